@@ -50,7 +50,7 @@ internal sealed class ConsumerGroup(
     /// Prepares the group before the host starts, so that it misses no event that the host publishes. If Redis is unavailable,
     /// <see cref="RunAsync"/> does this later.
     /// </summary>
-    /// <exception cref="PartitionException">The stream has other partitions in Redis.</exception>
+    /// <exception cref="PartitionException">The stream is partitioned differently in Redis.</exception>
     public async Task CreateAsync(CancellationToken cancellationToken)
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
@@ -83,7 +83,7 @@ internal sealed class ConsumerGroup(
 
     /// <inheritdoc/>
     /// <returns>A task that completes when the instance has stopped. It does not fail when Redis is unavailable.</returns>
-    /// <exception cref="PartitionException">The stream has other partitions in Redis.</exception>
+    /// <exception cref="PartitionException">The stream is partitioned differently in Redis.</exception>
     public Task RunAsync(CancellationToken stopping) => Background.Start(async () =>
     {
         if (await WaitUntilPreparedAsync(stopping).ConfigureAwait(false))

@@ -75,7 +75,7 @@ public class ConsumerGroupOptions
 
     /// <summary>
     /// Gets or sets how long an instance can be unresponsive before other instances take over its entries or partitions. Handlers can run
-    /// longer, because a running instance regularly renews its claim. Default 15 s, at most 1 h.
+    /// longer, because a running instance regularly renews its claim to them. Default 15 s, at most 1 h.
     /// </summary>
     public TimeSpan MinIdle { get; set; } = TimeSpan.FromSeconds(15);
 
@@ -93,7 +93,8 @@ public class ConsumerGroupOptions
 
     /// <summary>
     /// Gets or sets how long Redis remembers an event's final commit and named writes after the event was acknowledged. A duplicate that
-    /// arrives later counts as a new event. Nothing is forgotten while the event is pending or dead. Default 1 h, at most a year.
+    /// arrives later counts as a new event. Redis keeps this record while the event is pending or a dead letter.
+    /// Default 1 h, at most a year.
     /// </summary>
     public TimeSpan DeduplicationPeriod { get; set; } = Marks.DefaultWindow;
 
@@ -141,13 +142,14 @@ public class ConsumerGroupOptions
     /// </summary>
     public int MaxPending { get; set; } = 25_000;
 
-    // The marks of a batch count towards the changes that a transaction may make.
+    // A batch marks each of its events as handled in one transaction, whose number of writes is limited.
     internal int MaxBatchedEvents => Math.Min(BatchSize, 1000);
 
     // By default, a key whose handlers hang leaves most workers to the other keys.
     internal int KeyConcurrency => MaxKeyConcurrency ?? Math.Max(1, EffectiveConcurrency / 4);
 
-    // Entries wait for the permits of the group in order of arrival, so a long line would delay the other keys.
+    // Entries wait for the permits of the group in order of arrival, so a long queue would delay the other fairness
+    // keys.
     internal int MaxAwaitingPermit
     {
         get

@@ -53,7 +53,9 @@ internal sealed class ConsumerGroupService : BackgroundService
 
     public IReadOnlyList<ConsumerGroupRegistration> Registrations { get; }
 
-    /// <summary>Gets a sentence for each kind of work that a group in this process keeps trying without success.</summary>
+    /// <summary>
+    /// Gets an error message for each kind of work that a group in this process keeps trying without success.
+    /// </summary>
     public IEnumerable<string> Failures => _groups.SelectMany(group => group.Problems);
 
     public override async Task StartAsync(CancellationToken cancellationToken)

@@ -24,10 +24,12 @@ public sealed record DeadLetterFilter
     /// </summary>
     public TimeSpan? YoungerThan { get; set; }
 
-    /// <summary>Gets the search of the page for operators; null for none.</summary>
+    /// <summary>Gets the condition that an operator's search adds; null for none.</summary>
     internal Func<DeadLetter, bool>? Search { get; init; }
 
-    /// <summary>Gets the entry id of the last dead letter to select in each partition; null for the newest ones.</summary>
+    /// <summary>
+    /// Gets, for each partition, the highest entry id to select; null to select up to the newest dead letter.
+    /// </summary>
     internal string[]? Until { get; init; }
 
     /// <summary>Returns whether a dead letter meets all conditions except those for its age.</summary>

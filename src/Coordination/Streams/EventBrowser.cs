@@ -32,7 +32,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
 
     private const CommandFlags Flags = CommandFlags.DemandMaster;
 
-    // A script unpacks each timer, which takes much longer than reading an entry.
+    // A script unpacks each scheduled event, which takes much longer than reading an entry.
     private const int MaxTimers = 50;
 
     // Each pending entry needs a command of its own, so nothing limits their total size.

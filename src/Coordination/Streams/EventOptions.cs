@@ -56,8 +56,8 @@ public sealed class EventOptions<T> : EventOptions
     /// must be retried. The default is null, which uses the partition key. Events without any key are handled in no fixed order.
     /// </summary>
     /// <remarks>
-    /// With two or more partitions, only one instance reads each partition, so the order holds for the whole group. Otherwise, each
-    /// instance orders only the events that it has read.
+    /// With two or more partitions, only one instance reads each partition, so events stay in order across the whole
+    /// group. Otherwise, each instance orders only the events that it has read.
     /// </remarks>
     public Func<T, string?>? OrderingKey { get; set; }
 

@@ -129,7 +129,10 @@ internal sealed class EventType
         }
     }
 
-    /// <summary>Returns the payload that this code knows of a valid entry, as alternating field names and values.</summary>
+    /// <summary>
+    /// Returns those properties of a valid entry that the event's class declares, as alternating field names and
+    /// values.
+    /// </summary>
     public List<RedisValue> KnownPayloadOf(NameValueEntry[] fields)
     {
         var version = (int)StreamFields.Find(fields, StreamFields.RawSchemaVersion);

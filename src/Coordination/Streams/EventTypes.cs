@@ -37,20 +37,20 @@ internal sealed class EventTypes
     /// <summary>Gets the streams that were configured, handled or used so far.</summary>
     public IEnumerable<EventStream> Streams => _streams.Values;
 
-    /// <summary>Returns the description of a type or, in a hierarchy, that of its root.</summary>
+    /// <summary>Returns the description of a type or, in a class hierarchy, that of its root class.</summary>
     public EventType Of(Type type) => _types.TryGetValue(type, out var known) ? known : Add(type);
 
     /// <summary>Returns the description of a type; null if this process has not used it as an event.</summary>
     public EventType? Find(Type type) => _types.GetValueOrDefault(type);
 
-    /// <summary>Returns a stream as this process knows it. An unknown stream must be in the default partition.</summary>
+    /// <summary>Returns a stream of this process. Any other stream is assumed to be in the default partition.</summary>
     public EventStream StreamOf(string stream)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(stream);
         return _streams.GetValueOrDefault(stream) ?? new EventStream(stream, null);
     }
 
-    /// <summary>Returns a copy without event types that also knows the streams of other processes.</summary>
+    /// <summary>Returns a copy without event types that also contains the streams of other processes.</summary>
     public EventTypes With(IEnumerable<EventStream> others)
     {
         var all = new EventTypes(new Dictionary<Type, EventOptions>(), _json, _retentionPeriod, []);
@@ -63,7 +63,7 @@ internal sealed class EventTypes
     }
 
     /// <summary>Returns the partitions of a stream.</summary>
-    /// <exception cref="PartitionException">The stream has other partitions in Redis.</exception>
+    /// <exception cref="PartitionException">The stream is partitioned differently in Redis.</exception>
     public async Task<IReadOnlyList<StreamPart>> PartsOfAsync(
         string stream,
         RedisDeployment deployment,

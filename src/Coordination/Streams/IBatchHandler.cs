@@ -23,7 +23,9 @@ public interface IBatchHandler<T>
 /// <summary>One event of an <see cref="EventBatch{T}"/>. Immutable.</summary>
 /// <typeparam name="T">The event type.</typeparam>
 /// <param name="Message">The event.</param>
-/// <param name="Context">The id, the headers and the delivery count. The context's own methods for writing throw.</param>
+/// <param name="Context">
+/// The id, the headers and the delivery count. Its methods for writing throw; commit through the batch instead.
+/// </param>
 public sealed record BatchedEvent<T>(T Message, EventContext Context);
 
 /// <summary>The events for one call of an <see cref="IBatchHandler{T}"/>. Safe for concurrent use.</summary>

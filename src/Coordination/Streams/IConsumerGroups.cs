@@ -2,10 +2,11 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Inspects and controls consumer groups, including those of other services.</summary>
 /// <remarks>
-/// All methods throw a <see cref="PartitionException"/> if the stream has other partitions in Redis than in this process. They throw a
-/// <see cref="RedisUnavailableException"/> if no primary accepted a command in time, and a <see cref="RedisOutcomeUnknownException"/> if a
-/// reply was lost. In the last case, the change may have been made, and you can repeat the call. The same holds for a
-/// <see cref="NotDurableException"/>, which means that the replicas have not acknowledged a change. Safe for concurrent use.
+/// All methods throw a <see cref="PartitionException"/> if the stream is partitioned differently in Redis than in this
+/// process. They throw a <see cref="RedisUnavailableException"/> if no primary accepted a command in time, and a
+/// <see cref="RedisOutcomeUnknownException"/> if a reply was lost. In the last case, the change may have been made, and
+/// you can repeat the call. The same holds for a <see cref="NotDurableException"/>, which means that the replicas have
+/// not acknowledged a change. Safe for concurrent use.
 /// </remarks>
 public interface IConsumerGroups
 {
@@ -60,10 +61,10 @@ public interface IConsumerGroups
 
     /// <summary>Makes a group handle its events again, for example to rebuild data. Its instances keep running.</summary>
     /// <remarks>
-    /// The group begins a new <see cref="EventContext.Epoch"/>, in which its final commits and named writes take
-    /// effect again. This includes
-    /// the events that they publish. Unfinished events before <paramref name="from"/> are dropped, and a paused group stays paused. If the
-    /// call fails with an error of Redis, only some partitions may have restarted, so repeat it.
+    /// The group begins a new <see cref="EventContext.Epoch"/>, in which its final commits and named writes take effect
+    /// again. This includes the events that they publish. Unfinished events before <paramref name="from"/> are dropped,
+    /// and a paused group stays paused. If the call fails with an error of Redis, only some partitions may have
+    /// restarted, so repeat it.
     /// </remarks>
     /// <param name="stream">The name of the stream.</param>
     /// <param name="group">The name of the group.</param>
@@ -122,8 +123,8 @@ public interface IConsumerGroups
 
     /// <summary>Makes a group skip the waiting events of a fairness key, including those that wait for a retry.</summary>
     /// <remarks>
-    /// No give-up handler runs, and there are no dead letters. Other groups still get the events. Running events are not
-    /// skipped, so pause the key first, and let its handlers end.
+    /// No <see cref="IGiveUpHandler{T}"/> runs, and there are no dead letters. Other groups still get the events.
+    /// Running events are not skipped, so pause the key first, and let its handlers end.
     /// </remarks>
     /// <inheritdoc cref="PauseKeyAsync" path="/param"/>
     /// <returns>The number of skipped events, which is too low if a reply was lost.</returns>
@@ -151,8 +152,9 @@ public interface IConsumerGroups
 /// <param name="Stream">The name of the stream.</param>
 /// <param name="Group">The name of the group.</param>
 /// <param name="Lag">
-/// The number of events that have not been delivered yet, including overdue scheduled events; null if Redis does not know it, for example
-/// after entries were deleted. Events with a fairness key also count while they wait for a retry.
+/// The number of events that have not been delivered yet, including overdue scheduled events; null if Redis cannot
+/// determine it, for example after entries were deleted. Events with a fairness key also count while they wait for a
+/// retry.
 /// </param>
 /// <param name="Pending">The number of events that were delivered but not acknowledged yet.</param>
 /// <param name="OldestPendingAge">

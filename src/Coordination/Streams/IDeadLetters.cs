@@ -6,9 +6,10 @@ namespace AspireRedis.Coordination;
 /// Methods with a filter go through one partition after another, oldest first. One call examines up to 100,000 dead letters, and returns a
 /// cursor with which the next call continues.
 /// </para>
-/// All methods throw a <see cref="PartitionException"/> if the stream has other partitions in Redis than in this process. They throw a
-/// <see cref="RedisUnavailableException"/> if no primary accepted a command in time, and a <see cref="RedisOutcomeUnknownException"/> if a
-/// reply was lost. In the last case, the change may have been made, and you can repeat the call. Safe for concurrent use.
+/// All methods throw a <see cref="PartitionException"/> if the stream is partitioned differently in Redis than in this
+/// process. They throw a <see cref="RedisUnavailableException"/> if no primary accepted a command in time, and a
+/// <see cref="RedisOutcomeUnknownException"/> if a reply was lost. In the last case, the change may have been made, and
+/// you can repeat the call. Safe for concurrent use.
 /// </remarks>
 public interface IDeadLetters
 {

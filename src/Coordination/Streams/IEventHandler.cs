@@ -52,9 +52,10 @@ public interface IGiveUpHandler<in T>
 {
     /// <summary>Runs after the last delivery has failed, and before the event becomes a dead letter.</summary>
     /// <remarks>
-    /// This method follows the same rules as the handler, gets as many attempts, and shares the names of its named writes. It can make a
-    /// final commit too. That commit is not repeated if the event is requeued and fails again. The handler does not see the event
-    /// again unless an operator requeues the dead letter. The method is not called for an event that cannot be deserialized.
+    /// This method follows the same rules as the handler, gets as many attempts, and shares its named writes: a name
+    /// that the handler has used does not run again. It can make a final commit too. That commit is not repeated if the
+    /// event is requeued and fails again. The handler does not see the event again unless an operator requeues the dead
+    /// letter. The method is not called for an event that cannot be deserialized.
     /// </remarks>
     /// <param name="message">The event.</param>
     /// <param name="context">The id, the headers and the delivery count of the event.</param>

@@ -8,7 +8,10 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal sealed class ReadSize
 {
-    /// <summary>The maximum size of a read, in bytes. A read exceeds this size only if entries are larger than expected.</summary>
+    /// <summary>
+    /// The maximum bytes that one read command should return. A reply exceeds this size only if entries are larger than
+    /// expected.
+    /// </summary>
     public const long MaxBytes = 4 * 1024 * 1024;
 
     /// <summary>The size from which publishers report an entry, because a default batch of such entries is too large.</summary>
@@ -38,7 +41,7 @@ internal sealed class ReadSize
         return (int)Math.Clamp(room / Math.Max(_bytesPerEntry, LargestEntry), 1, max);
     }
 
-    /// <summary>Updates the expected size with the entries of a read.</summary>
+    /// <summary>Updates the expected size from the entries that were just read.</summary>
     public void Learn(long bytes, int entries)
     {
         if (entries > 0)

@@ -97,7 +97,7 @@ internal sealed partial class RedisConsumerGroups
 
         return count;
 
-        // Otherwise, the marks of an event's named writes would stay for ever.
+        // Otherwise, the keys that record an event's named writes would never expire.
         Task ReleaseMarksAsync(RedisResult delivered)
         {
             var markKeys = StreamKeys.MarksOf(

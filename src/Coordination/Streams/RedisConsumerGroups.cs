@@ -72,7 +72,7 @@ internal sealed partial class RedisConsumerGroups(
             part => EpochAsync(deployment, part, group, cancellationToken),
             cancellationToken).ConfigureAwait(false);
 
-        // A later group with this name has a new epoch, so the marks of this one do not apply to it.
+        // A later group with this name gets a new epoch number, so it does not skip the events that this one handled.
         var next = epochs.Max() + (exists ? 1 : 0);
         await RunDurablyAsync(s_change.EvenIfFull, stream, group, ["delete", next], cancellationToken)
             .ConfigureAwait(false);
@@ -162,7 +162,7 @@ internal sealed partial class RedisConsumerGroups(
         return scheduled;
     }
 
-    /// <summary>Cancels a timer, or makes it due now. Returns false if the timer with this event id does not exist.</summary>
+    /// <summary>Cancels a scheduled event, or makes it due now. Returns false if it is no longer scheduled.</summary>
     public async Task<bool> ChangeTimerAsync(
         string stream,
         string timer,
@@ -194,8 +194,8 @@ internal sealed partial class RedisConsumerGroups(
         var browser = new EventBrowser(deployment, events);
         long erased = 0;
 
-        // Events move in this order, so the search cannot miss one that moves meanwhile. Without a group, all entries
-        // count as waiting.
+        // Events pass through the states in this order, so the search cannot miss one that moves meanwhile. Without a
+        // group, all entries count as waiting.
         foreach (var state in new[] { EventState.Scheduled, EventState.Waiting, EventState.Dead })
         {
             var query = new EventQuery(type.Stream.Name, Group: null, state, Cursor: null) { IsWhole = true };
@@ -341,7 +341,10 @@ internal sealed partial class RedisConsumerGroups(
         return await DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false) is not null;
     }
 
-    /// <summary>Removes what a group has left unfinished, up to an epoch.</summary>
+    /// <summary>
+    /// Cleans up after a group was deleted or restarted. Releases the <see cref="Marks"/> of its unfinished events, and
+    /// deletes the attempts and queues of the <see cref="EventContext.Epoch"/> that has ended.
+    /// </summary>
     private Task<long[]> AbandonAsync(string stream, string group, long epoch, CancellationToken cancellationToken)
     {
         return InEachPartAsync(stream, AbandonPartAsync, cancellationToken);

@@ -135,7 +135,8 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
             repeatable: false,
             cancellationToken).ConfigureAwait(false);
 
-        // If another caller has requeued the letter in the meantime, its event still needs the marks.
+        // The marks record which writes the handler has already made. If another caller has just requeued the dead
+        // letter, they must stay, so that these writes are not repeated.
         if (deleted == 1 && letterMarks is not null)
         {
             await letterMarks.ReleaseAsync(Marks.DefaultWindow, CancellationToken.None).ConfigureAwait(false);

@@ -8,7 +8,10 @@ public enum RetryScope
     /// <summary>The event waits, and so do later events with its ordering key.</summary>
     Event,
 
-    /// <summary>All events with the same <see cref="EventOptions{T}.FairnessKey"/> wait. Without one, the delivery fails.</summary>
+    /// <summary>
+    /// All events with the same <see cref="EventOptions{T}.FairnessKey"/> wait. If the event has no such key, the
+    /// delivery fails.
+    /// </summary>
     FairnessKey,
 
     /// <summary>All events of the stream wait, in all instances of the group. Resuming the group ends the wait.</summary>

@@ -1,6 +1,9 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>Specifies how far an event has come. <see cref="Dead"/> and <see cref="Scheduled"/> are lists of a whole stream.</summary>
+/// <summary>
+/// Specifies the state of an event. <see cref="Dead"/> and <see cref="Scheduled"/> apply to the whole stream, the
+/// others to one group.
+/// </summary>
 internal enum EventState
 {
     Dead,
@@ -13,7 +16,7 @@ internal enum EventState
 }
 
 /// <summary>An event in Redis, as an operator sees it.</summary>
-/// <param name="Id">The id of the dead letter, of the entry, or of the timer.</param>
+/// <param name="Id">The id of the dead letter, of the entry, or of the scheduled event.</param>
 /// <param name="At">The time when the event became a dead letter, was appended, or is due.</param>
 /// <param name="Fields">The fields of the entry.</param>
 internal sealed record StoredEvent(string Id, DateTimeOffset At, IReadOnlyDictionary<string, string> Fields)

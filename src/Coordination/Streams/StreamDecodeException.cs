@@ -1,6 +1,6 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>The exception that is thrown when an entry cannot be read as an event of its topic.</summary>
+/// <summary>The exception that is thrown when an entry cannot be read as an event of its stream.</summary>
 /// <remarks>
 /// The entry becomes a dead letter immediately. However, an entry with a newer schema version first waits for an upgraded instance, for up
 /// to <see cref="ConsumerGroupOptions.NewerVersionsWait"/>.
@@ -14,6 +14,9 @@ public sealed class StreamDecodeException : PermanentFailureException
     {
     }
 
-    /// <summary>Gets whether the entry has a newer schema version than the topic, which happens during a rolling upgrade.</summary>
+    /// <summary>
+    /// Gets whether the entry has a newer schema version than this process supports, which happens during a rolling
+    /// upgrade.
+    /// </summary>
     public bool IsNewerVersion { get; init; }
 }

@@ -32,7 +32,9 @@ internal static class StreamFields
     /// <summary>The fairness key of the event.</summary>
     private const string FairnessKey = "fairness_key";
 
-    /// <summary>Beside a fairness key, a hash of the ordering key; empty if the event's ordering key is null.</summary>
+    /// <summary>
+    /// For an event with a fairness key, a digest of its ordering key; empty if the event's ordering key is null.
+    /// </summary>
     private const string OrderingHash = "ordering_hash";
 
     /// <summary>The headers of the event, as a JSON object.</summary>
@@ -151,7 +153,7 @@ internal static class StreamFields
         return [.. fields[..at], .. unpacked, .. fields[(at + 1)..]];
     }
 
-    /// <summary>Returns all fields as text. If several fields have one name, the first one counts.</summary>
+    /// <summary>Returns all fields as text. If several fields have one name, the first one is used.</summary>
     internal static Dictionary<string, string> ToText(NameValueEntry[] fields)
     {
         Dictionary<string, string> texts = new(fields.Length);

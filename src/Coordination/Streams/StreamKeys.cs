@@ -11,11 +11,11 @@ internal static partial class StreamKeys
 {
     /// <summary>
     /// The name of a group in Redis. Each restart gives it a new name, so that an instance that has not noticed the restart can neither
-    /// read nor acknowledge an entry of the new epoch.
+    /// read nor acknowledge an entry of the restarted group.
     /// </summary>
     public static string NameOf(string group, long epoch) => epoch == 0 ? group : $"{group}#{epoch}";
 
-    /// <summary>The group that has a name in Redis.</summary>
+    /// <summary>The name of a group without the suffix that <see cref="NameOf"/> adds.</summary>
     public static string GroupOf(string name) => EpochSuffix().Replace(name, "");
 
     /// <summary>The stream for entries that could not be handled.</summary>
@@ -34,7 +34,7 @@ internal static partial class StreamKeys
     public static string HandlerOf(string stream, string group, string eventName)
         => $"{stream}:handler:{Escape(group)}:{eventName}";
 
-    /// <summary>The hash that records the epoch of a group, and whether it is paused.</summary>
+    /// <summary>The hash that records a group's <see cref="EventContext.Epoch"/>, and whether it is paused.</summary>
     public static string StateOf(string stream, string group) => $"{stream}:state:{Escape(group)}";
 
     /// <summary>The hash with the <see cref="Streams.Consuming.EntryAttempts"/> of a group's pending entries, by entry id.</summary>
@@ -51,7 +51,10 @@ internal static partial class StreamKeys
     /// <summary>The key that exists while a running instance of the group has a fairness key.</summary>
     public static string FairInstancesOf(string stream, string group) => $"{stream}:keys:active:{Escape(group)}";
 
-    /// <summary>The keys that end with a group's epoch: its attempts, and the queues of its fairness keys.</summary>
+    /// <summary>
+    /// The keys that are deleted when a group is restarted or deleted: its attempts, and the queues of its fairness
+    /// keys.
+    /// </summary>
     /// <inheritdoc cref="AttemptsOf" path="/param"/>
     public static RedisKey[] DataOf(string stream, string name)
     {
@@ -69,11 +72,11 @@ internal static partial class StreamKeys
     public static string FailureOf(string stream, string group, string entryId)
         => $"{stream}:failure:{Escape(group)}:{entryId}";
 
-    /// <summary>The keys that remember what a group has written for an event.</summary>
+    /// <summary>The keys that record which commits a group has made for an event.</summary>
     /// <param name="name">The name of the stream.</param>
     /// <param name="stream">The key of the event's partition.</param>
     /// <param name="group">The name of the group.</param>
-    /// <param name="epoch">The epoch of the group.</param>
+    /// <param name="epoch">The number of times that the group was restarted or deleted.</param>
     /// <param name="eventName">The name of the event's type; null if the entry has none.</param>
     /// <param name="eventId">The id of the event.</param>
     public static MarkKeys MarksOf(

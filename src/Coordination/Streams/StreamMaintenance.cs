@@ -105,7 +105,7 @@ internal sealed class StreamMaintenance(
 
     private async Task DeleteOldDeadLettersAsync(EventStream stream, TimeSpan period, CancellationToken stopping)
     {
-        // XTRIM would leave the marks of these events behind. This call covers all partitions.
+        // XTRIM would leave behind the keys that record the commits for these events. This call covers all partitions.
         var letters = new RedisDeadLetters(deployment, events, marks);
         var filter = new DeadLetterFilter { OlderThan = period };
         var batch = await letters.DeleteAllAsync(stream.Name, filter, null, int.MaxValue, stopping)

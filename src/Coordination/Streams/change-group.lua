@@ -1,4 +1,4 @@
--- KEYS: stream, state of the group, and except for create: an unused key, the group's hold.
+-- KEYS: stream, state of the group, and except for create: an unused key, and StreamKeys.HoldOf.
 -- ARGV: group, operation, the id after which a new group reads (create) or the next epoch (delete), the channel that wakes consumers.
 -- The operations are create, delete, pause and resume. Returns 0 if the group already exists (create) or does not exist (all others).
 --@include find-group
@@ -19,6 +19,6 @@ if operation == 'delete' and tonumber(ARGV[3]) > epoch then
   if info then redis.call('XGROUP', 'DESTROY', KEYS[1], name) end
   redis.call('HSET', KEYS[2], 'epoch', ARGV[3])
 end
--- Consumers also poll, so a missing permission only delays them.
+-- Consumers also poll, so a missing PUBLISH permission only delays them.
 redis.pcall('PUBLISH', ARGV[4], 'state')
 return info and 1 or 0

@@ -9,6 +9,6 @@ end
 -- This is a write even if it is repeated, because WAIT covers only the writes of its own connection.
 redis.call('ZADD', holds, now, key)
 redis.call('ZADD', turns, 'XX', now, key)
--- Consumers also poll, so a missing permission only delays them.
+-- Consumers also poll, so a missing PUBLISH permission only delays them.
 redis.pcall('PUBLISH', ARGV[4], 'entries')
 return 1

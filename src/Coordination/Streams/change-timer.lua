@@ -10,7 +10,7 @@ if ARGV[3] == '1' then
   redis.call('HDEL', KEYS[2], ARGV[1])
 else
   redis.call('ZADD', KEYS[1], string.format('%.0f', server_ms()), ARGV[1])
-  -- Consumers also poll, so a missing permission only delays them.
+  -- Consumers also poll, so a missing PUBLISH permission only delays them.
   redis.pcall('PUBLISH', ARGV[4], 'schedule')
 end
 return 1

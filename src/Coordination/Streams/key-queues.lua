@@ -1,8 +1,10 @@
 -- The queues of a group that serves fairness keys in turns. KEYS: see StreamKeys.QueuesOf. ARGV[1]: the group's name in Redis.
 -- The queues contain only ids. A waiting entry is also pending for the consumer BACKLOG, so nothing trims or erases it, and an instance
--- without the fairness key can still take it over. The pending entries are the truth: a ticket whose entry is not pending is dropped.
--- A ticket consists of a fairness key, an entry id that sorts as text, and a lane. Entries of one lane are delivered one at a time.
--- The lane is the hash of the ordering key, or '' for an entry that is not ordered.
+-- without the fairness key can still take it over. The list of pending entries takes precedence: a queued id whose
+-- entry is not pending is dropped.
+-- A ticket represents an entry in the queues. It consists of a fairness key, an entry id that sorts as text, and a
+-- lane. The lane is a digest of the ordering key, or '' for an entry that is not ordered. Entries with the same
+-- non-empty lane are delivered one at a time.
 local stream, attempts, group = KEYS[1], KEYS[2], ARGV[1]
 -- Sorted as text: all unfinished entries by key and lane; the tickets that may start; the tickets that instances have taken.
 local unfinished, ready, running = KEYS[3], KEYS[4], KEYS[5]

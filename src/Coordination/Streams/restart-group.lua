@@ -1,5 +1,6 @@
--- Replaces a group with one of a higher epoch. KEYS: stream, state of the group, the count of erased entries. ARGV: group, the id after
--- which the new group reads, its epoch or 0 to change nothing, the channel that wakes consumers.
+-- Restarts a group by replacing it with one whose epoch (see find-group.lua) is higher. KEYS: stream, state of the
+-- group, the count of erased entries. ARGV: group, the id after which the new group reads, its epoch or 0 to change
+-- nothing, the channel that wakes consumers.
 -- Returns the epoch before the call, or -1 if entries are missing.
 --@include find-group
 local after = ARGV[2]

@@ -115,7 +115,9 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
         }
     }
 
-    /// <summary>Acknowledges entries, and starts the deduplication period of their <see cref="Marks"/>.</summary>
+    /// <summary>
+    /// Acknowledges entries, and sets their <see cref="Marks"/> to expire after the deduplication period.
+    /// </summary>
     private Task AcknowledgeAsync(List<InFlightEntry> entries, DedicatedConnection commands)
     {
         List<RedisValue> ids = [];

@@ -17,8 +17,10 @@ internal sealed class AttemptStore(GroupContext group)
     private static readonly RedisScript s_deadLetter = RedisScript.Load<AttemptStore>("dead-letter", repeatable: true);
     private static readonly RedisScript s_release = RedisScript.Load<AttemptStore>("release-unstarted");
 
-    /// <summary>Stores the attempts of an entry, so that the next instance knows them if this process crashes.</summary>
-    /// <returns>false if they could not be stored, or if the entry is no longer assigned to this instance.</returns>
+    /// <summary>
+    /// Stores the delivery history of an entry, so that another instance can read it if this process crashes.
+    /// </summary>
+    /// <returns>false if it could not be stored, or if the entry is no longer assigned to this instance.</returns>
     public async ValueTask<bool> TrySaveAsync(
         InFlightEntry entry,
         EntryAttempts attempts,

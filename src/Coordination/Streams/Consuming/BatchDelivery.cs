@@ -3,7 +3,10 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>One call of an <see cref="IBatchHandler{T}"/>, both on Redis and in memory.</summary>
-/// <remarks>The final commit is that of the first event. It also writes the marks that each other event would get by itself.</remarks>
+/// <remarks>
+/// The batch uses the final commit of its first event. This commit also marks each other event as handled, as that
+/// event's own commit would.
+/// </remarks>
 internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
 {
     private volatile bool _hasTriedToCommit;

@@ -3,7 +3,10 @@ using System.Threading.Channels;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>The entries that wait for a batch handler, and have the turn for their keys. Only one worker takes entries.</summary>
+/// <summary>
+/// The entries that wait for a batch handler. Each is the first unfinished entry of its ordering key. Only one worker
+/// takes entries.
+/// </summary>
 [SuppressMessage("Design", "CA1001", Justification = "A semaphore whose AvailableWaitHandle is never used has nothing to dispose.")]
 internal sealed class BatchQueue(int capacity)
 {
@@ -11,14 +14,17 @@ internal sealed class BatchQueue(int capacity)
         = Channel.CreateUnbounded<(InFlightEntry, bool)>();
     private readonly SemaphoreSlim _room = new(capacity);
 
-    /// <summary>Adds an entry for the reader, which waits while it is a whole batch ahead.</summary>
+    /// <summary>Adds an entry from the reader. Waits while a whole batch is already queued.</summary>
     public async ValueTask AddAsync(InFlightEntry entry, CancellationToken cancellationToken)
     {
         await _room.WaitAsync(cancellationToken).ConfigureAwait(false);
         _entries.Writer.TryWrite((entry, true));
     }
 
-    /// <summary>Adds an entry that was parked. This never waits, because the caller may be the worker that makes room.</summary>
+    /// <summary>
+    /// Adds an entry that was waiting behind another with its ordering key. This never waits, because the caller may be
+    /// the worker that makes room.
+    /// </summary>
     public void AddParked(InFlightEntry entry) => _entries.Writer.TryWrite((entry, false));
 
     public void Complete() => _entries.Writer.TryComplete();

@@ -12,6 +12,6 @@ internal enum ConsumerSignal
     /// <summary>The entry is a dead letter, and is no longer pending.</summary>
     DeadLettered,
 
-    /// <summary>The entry stays pending for an instance that knows its schema version.</summary>
+    /// <summary>The entry stays pending for an instance that can read its schema version.</summary>
     Postponed,
 }

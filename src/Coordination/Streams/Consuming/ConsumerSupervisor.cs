@@ -3,7 +3,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>Decides when this instance consumes a partition. It alone starts and stops the <see cref="EntryPipeline"/>.</summary>
+/// <summary>Starts and stops the <see cref="EntryPipeline"/> of a partition. No other class does.</summary>
 /// <remarks>
 /// One token stops the pipeline: at a shutdown, a pause, a restart, or the loss of the partition. It therefore covers
 /// reads, retries and takeovers alike. Scheduled events are still appended, because other groups need them too.
@@ -78,7 +78,7 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
             startNow: true);
     }
 
-    /// <summary>Runs a pipeline for one epoch, until the state of the group changes or the reader ends.</summary>
+    /// <summary>Runs a pipeline until the state of the group changes or the reader ends.</summary>
     private async Task ConsumeAsync(GroupContext inEpoch, CancellationToken stopping)
     {
         using var running = CancellationTokenSource.CreateLinkedTokenSource(stopping);
@@ -94,7 +94,10 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
         await Task.WhenAll(changed, reading).ConfigureAwait(false);
     }
 
-    /// <summary>Waits until another epoch must run, and returns it. Null stands for a pause or a cancellation.</summary>
+    /// <summary>
+    /// Waits until the pipeline must start, stop or restart. Returns the <see cref="EventContext.Epoch"/> to run; null
+    /// after a pause or a cancellation.
+    /// </summary>
     private async Task<long?> WaitForChangeAsync(long? running, CancellationToken cancellationToken)
     {
         while (!cancellationToken.IsCancellationRequested)
@@ -127,7 +130,10 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
         return null;
     }
 
-    /// <summary>Updates the hold, and returns the epoch that must run; null if this instance must not consume.</summary>
+    /// <summary>
+    /// Updates the <see cref="GroupHold"/>, and returns the epoch that must run; null if this instance must not
+    /// consume.
+    /// </summary>
     private async Task<long?> ReadEpochAsync(CancellationToken cancellationToken)
     {
         await group.Primary.WaitUntilActiveAsync(cancellationToken).ConfigureAwait(false);

@@ -5,7 +5,8 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <summary>One call of a handler.</summary>
 /// <remarks>
 /// No commit acknowledges the event. The entry stays pending until the commit is durable, so a failover cannot let a later event with the
-/// same ordering key overtake it. The marks do not expire before the acknowledgement.
+/// same ordering key overtake it. The marks, which record the handler's commits, do not expire before the
+/// acknowledgement.
 /// </remarks>
 internal sealed class Delivery : UnitOfWork
 {
@@ -38,7 +39,10 @@ internal sealed class Delivery : UnitOfWork
     /// <summary>Gets a value indicating whether this is a call of an <see cref="IGiveUpHandler{T}"/>.</summary>
     public bool IsGivingUp { get; init; }
 
-    /// <summary>Gets a value indicating whether an earlier delivery may have left marks: in a retry, a takeover or a requeue.</summary>
+    /// <summary>
+    /// Gets a value indicating whether an earlier delivery may have committed something: in a retry, a takeover or a
+    /// requeue.
+    /// </summary>
     public bool IsRepeated { get; init; }
 
     public override string Remedy
@@ -50,7 +54,10 @@ internal sealed class Delivery : UnitOfWork
     // The commit of a give-up handler does not finish the event, because an operator may requeue the dead letter.
     protected override string CommitField => IsGivingUp ? "give-up" : base.CommitField;
 
-    /// <summary>Calls a handler, and waits even if it ignores its token. A retry beside it could break the order.</summary>
+    /// <summary>
+    /// Calls a handler, and waits even if it ignores its token. A retry while it still runs could handle events out of
+    /// order.
+    /// </summary>
     /// <param name="handlerAsync">The handler.</param>
     /// <param name="clock">The clock for the timeout.</param>
     /// <param name="onOverdue">Called as soon as the handler exceeds its timeout.</param>

@@ -1,14 +1,16 @@
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>Decides what happens next to an event, both on Redis and in memory. No method has side effects.</summary>
+/// <summary>
+/// The rules for retrying an event and for giving up on it, both on Redis and in memory. No method has side effects.
+/// </summary>
 internal static class DeliveryRules
 {
     private const int MaxCrashes = 10;
 
-    // The delay after an outage stays short, so that the group continues soon.
+    // Limits the retry delay during an outage, so that the group resumes soon after Redis is available again.
     private const int MaxOutageDoublings = 4;
 
-    /// <summary>Decides what follows an exception of a handler or a give-up handler.</summary>
+    /// <summary>Returns the next step after a handler or an <see cref="IGiveUpHandler{T}"/> has thrown.</summary>
     /// <param name="options">The options of the group.</param>
     /// <param name="attempts">The attempts so far, including the current one.</param>
     /// <param name="failure">The exception.</param>
@@ -37,7 +39,7 @@ internal static class DeliveryRules
         return options.AfterFailure(attempts, failure);
     }
 
-    /// <summary>Returns the decision for an exception that counts against the event.</summary>
+    /// <summary>Returns the decision for an exception that counts towards MaxDeliveries.</summary>
     private static DeliveryDecision AfterFailure(
         this ConsumerGroupOptions options,
         EntryAttempts attempts,
@@ -105,7 +107,7 @@ internal readonly record struct DeliveryDecision(
     TimeSpan Delay = default,
     Exception? Failure = null)
 {
-    /// <summary>Gets a value indicating whether the exception counts against the event.</summary>
+    /// <summary>Gets a value indicating whether the exception counts as a failure of the event.</summary>
     public bool BlamesEvent => Outcome is EntryOutcome.Failed or EntryOutcome.GivenUp or EntryOutcome.DeadLettered;
 
     /// <summary>Gets the events that must wait for the delay.</summary>
@@ -118,7 +120,7 @@ internal readonly record struct DeliveryDecision(
     {
         if (Scope == RetryScope.Group)
         {
-            // The hold of the group delays this event too, so that resuming the group ends both waits.
+            // The GroupHold delays this event too, so that resuming the group ends both waits.
             return TimeSpan.Zero;
         }
 

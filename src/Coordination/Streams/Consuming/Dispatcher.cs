@@ -5,8 +5,9 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>Distributes entries to a limited number of workers, and passes each result on.</summary>
 /// <remarks>
-/// If entries are ordered, only the first entry of each key is handled or retried. Each batch handler has one more
-/// worker, whose batches also include parked entries.
+/// If entries are ordered, only the first entry of each ordering key is handled or retried: it has the turn. The others
+/// are parked in <see cref="OrderingQueues"/>. Each batch handler has one more worker, whose batches also include
+/// parked entries.
 /// </remarks>
 internal sealed class Dispatcher(
     GroupContext group,
@@ -15,8 +16,8 @@ internal sealed class Dispatcher(
     Acknowledger acknowledger,
     Action<InFlightEntry, DeliveryDecision> retry)
 {
-    // This limit stops the reader while the workers are busy, so that the reader is at most one batch ahead. The
-    // reader of fairness keys limits itself, and must not wait here, because it also reports the results.
+    // This limit stops the reader while the workers are busy, so that the reader is at most one batch ahead. FairReader
+    // limits itself, and must not wait here, because it also reports the results.
     private readonly Channel<InFlightEntry> _ready
         = Channel.CreateBounded<InFlightEntry>(group.IsFair ? group.Options.MaxConcurrency : group.Options.BatchSize);
 
@@ -38,7 +39,7 @@ internal sealed class Dispatcher(
     /// <remarks>Parking never waits for room, because the caller may hold the entry that the parked ones wait for.</remarks>
     public ValueTask AddAsync(InFlightEntry entry, CancellationToken cancellationToken)
     {
-        // An entry that already has its key also has the turn.
+        // If OrderingKey is already set, the entry is the first of its key and need not wait.
         var needsTurn = group.IsOrdered && entry.OrderingKey is null;
         if (needsTurn && processor.Routes.OrderingKeyOf(entry) is { } key && !_order.TryTakeTurn(entry, key))
         {
@@ -225,7 +226,7 @@ internal sealed class Dispatcher(
 
         foreach (var entry in batch)
         {
-            // The handler may have changed the object.
+            // The handler may have modified the decoded event.
             entry.Value = null;
             entry.State = EntryState.Queued;
         }

@@ -10,7 +10,8 @@ internal sealed class DueEvents(GroupContext group, WakeUps wakeUps)
 {
     private const string Work = "append due events";
 
-    // A pub/sub message announces each event that is due first. If the message is lost, the event is appended up to 5 s late.
+    // A pub/sub message announces each new event that is due before all others. If the message is lost, the event is
+    // appended up to 5 s late.
     private static readonly TimeSpan s_maxSleep = TimeSpan.FromSeconds(5);
 
     private static readonly RedisScript s_appendDue = RedisScript.Load<DueEvents>("append-due", repeatable: true);

@@ -20,13 +20,19 @@ internal sealed record EntryAttempts
     /// <summary>Gets the number of deliveries that had a result. <c>release-unstarted.lua</c> reads it too.</summary>
     public long Ended { get; init; }
 
-    /// <summary>Gets the number of failures of the handler or, after giving up, of the give-up handler.</summary>
+    /// <summary>
+    /// Gets the number of failures of the handler or, after the group has given up, of its
+    /// <see cref="IGiveUpHandler{T}"/>.
+    /// </summary>
     public long Failures { get; init; }
 
     /// <summary>Gets the number of deliveries that an outage has interrupted.</summary>
     public int Interruptions { get; init; }
 
-    /// <summary>Gets a value indicating whether an earlier delivery began the last try, and had no result.</summary>
+    /// <summary>
+    /// Gets a value indicating whether an earlier delivery began the last try after repeated crashes, and had no
+    /// result.
+    /// </summary>
     public bool IsAfterLastTry { get; init; }
 
     /// <summary>Gets the reason why the group has given up; null if it has not.</summary>
@@ -62,10 +68,12 @@ internal sealed record EntryAttempts
 
     public byte[] ToRecord() => JsonSerializer.SerializeToUtf8Bytes(this, AttemptsJson.Default.EntryAttempts);
 
-    /// <summary>Ends the current delivery without counting it against the event.</summary>
+    /// <summary>Ends the current delivery without counting it as a failure or a crash.</summary>
     public EntryAttempts End() => this with { Ended = Ended + 1 };
 
-    /// <summary>Starts afresh for the give-up handler, whose first call belongs to the current delivery.</summary>
+    /// <summary>
+    /// Resets the counts for the <see cref="IGiveUpHandler{T}"/>, whose first call belongs to the current delivery.
+    /// </summary>
     public EntryAttempts GiveUp(string reason, Exception? cause)
     {
         return new()
@@ -76,7 +84,9 @@ internal sealed record EntryAttempts
         };
     }
 
-    /// <summary>Returns the attempts of the next delivery. Redis may have missed the end of this one in an outage.</summary>
+    /// <summary>
+    /// Returns the history for the next delivery: the stored one, or this one if an outage kept it from being stored.
+    /// </summary>
     public EntryAttempts ContinueWith(EntryAttempts stored)
     {
         if (stored.Ended >= Ended)
@@ -91,7 +101,7 @@ internal sealed record EntryAttempts
 /// <summary>The details that the dead letter of an event will have.</summary>
 /// <param name="Text">The reason.</param>
 /// <param name="StackTrace">The last exception of the handler; empty if it is unknown.</param>
-/// <param name="Deliveries">The number of deliveries that have counted.</param>
+/// <param name="Deliveries">The value of <see cref="EventContext.DeliveryCount"/> when the group gave up.</param>
 internal sealed record GiveUpReason(string Text, string StackTrace, long Deliveries)
 {
     public const int MaxStackTrace = 16_000;

@@ -9,7 +9,9 @@ internal enum EntryOutcome
     /// <summary>The entry is not meant for this group, or a failover has lost it. No handler was called.</summary>
     Skipped,
 
-    /// <summary>The event has failed. The entry will be retried, and the failure counts.</summary>
+    /// <summary>
+    /// The event has failed. The entry will be retried, and the failure counts towards MaxDeliveries.
+    /// </summary>
     Failed,
 
     /// <summary>Redis or its replicas were unavailable. The entry will be retried.</summary>
@@ -21,7 +23,9 @@ internal enum EntryOutcome
     /// <summary>The handler was cancelled. The entry stays pending for another instance.</summary>
     Cancelled,
 
-    /// <summary>The handler has failed for the last time. The delivery continues with the give-up handler.</summary>
+    /// <summary>
+    /// The handler has failed for the last time. The delivery continues with the <see cref="IGiveUpHandler{T}"/>.
+    /// </summary>
     GivenUp,
 
     /// <summary>The entry was moved to the dead letters, which also acknowledges it.</summary>

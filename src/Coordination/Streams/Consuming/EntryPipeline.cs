@@ -3,7 +3,9 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>Connects the parts that consume one partition in one epoch.</summary>
+/// <summary>
+/// Connects the components that consume one partition. A restart of the group creates a new pipeline.
+/// </summary>
 /// <remarks>
 /// An entry passes from the <see cref="EntrySource"/> through the <see cref="Dispatcher"/> and the
 /// <see cref="EventProcessor"/> to the <see cref="Acknowledger"/>. For a retry, it returns to the source.
@@ -53,7 +55,7 @@ internal sealed class EntryPipeline : IDisposable
         wakeUps.OnRetry = _source.RetryNow;
     }
 
-    /// <summary>Starts all parts.</summary>
+    /// <summary>Starts all components.</summary>
     /// <returns>A task that completes when the source has stopped, because of the token or a lost partition.</returns>
     public Task Start(CancellationToken stopping)
     {
@@ -64,7 +66,7 @@ internal sealed class EntryPipeline : IDisposable
             _registering = _group.RepeatAsync("register its name", _presence.RegisterAsync, _leaving.Token);
         }
 
-        // Refreshing outlasts the source, so that no other instance claims the entries of running handlers.
+        // Idle times are still reset after reading stops, so that no other instance claims entries whose handlers run.
         var refreshing = _group.RepeatAsync("keep its entries", _pending.RefreshAsync, _closed.Token);
         _background = Task.WhenAll(refreshing, _source.RedeliverAsync(stopping));
         return _source.RunAsync(stopping);

@@ -51,7 +51,7 @@ internal abstract class EntrySource(GroupContext group)
     /// <summary>Delivers entries again that are due or idle, if the source needs separate loops for this.</summary>
     public virtual Task RedeliverAsync(CancellationToken stopping) => Task.CompletedTask;
 
-    /// <summary>Takes an entry back, and delivers it again after the delay of a decision.</summary>
+    /// <summary>Delivers an entry again after the delay that <paramref name="decision"/> specifies.</summary>
     public abstract void Retry(InFlightEntry entry, DeliveryDecision decision);
 
     /// <summary>Ends the delay of an entry. Does nothing unless the entry is waiting for its retry.</summary>
@@ -69,7 +69,10 @@ internal abstract class EntrySource(GroupContext group)
         group.Clear(Work);
     }
 
-    /// <summary>Runs a script that assigns entries. It ignores a shutdown, because these entries must be released.</summary>
+    /// <summary>
+    /// Runs a script that assigns entries to this consumer. A shutdown does not cancel the call, because the consumer
+    /// must learn which entries to release.
+    /// </summary>
     protected async Task<RedisResult> AssignAsync(
         DedicatedConnection commands,
         RedisScript script,

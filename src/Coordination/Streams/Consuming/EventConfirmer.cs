@@ -4,7 +4,10 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>Waits until events have reached <see cref="ConsumerGroupOptions.Durability"/>.</summary>
-/// <remarks>Replicas receive entries in order. If they have the last entry of a read, they have all of them.</remarks>
+/// <remarks>
+/// Replicas receive entries in order. If they have the last of the entries that were read together, they have all of
+/// them.
+/// </remarks>
 internal sealed class EventConfirmer(GroupContext group, DurableWriter writer, DefaultDurability defaults)
 {
     private static readonly RedisScript s_confirm = RedisScript.Load<EventConfirmer>("confirm-event", repeatable: true);
@@ -29,7 +32,8 @@ internal sealed class EventConfirmer(GroupContext group, DurableWriter writer, D
         {
             var hasLast = await CheckOnceAsync(read, durability).WaitAsync(cancellationToken).ConfigureAwait(false);
 
-            // After a failover, the last entry proves nothing. Its producer may have appended it again.
+            // After a failover, the last entry can exist although earlier ones are lost: its producer may have appended
+            // it again.
             if (hasLast && readFrom.IsConnected)
             {
                 return true;

@@ -3,7 +3,10 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>Runs one delivery: it decodes the entry, calls the handler, and stores what the <see cref="DeliveryRules"/> decide.</summary>
+/// <summary>
+/// Runs one delivery: decodes the entry, calls the handler, applies the <see cref="DeliveryRules"/>, and stores the
+/// result.
+/// </summary>
 /// <param name="group">The consumer.</param>
 /// <param name="routes">The handlers, one for each event type.</param>
 /// <param name="handledTypes">The event types of the whole group; null if the stream has only one type.</param>
@@ -65,7 +68,9 @@ internal sealed class EventProcessor(
         return decision;
     }
 
-    /// <summary>Handles entries with one call of their batch handler. A failure counts against none of them.</summary>
+    /// <summary>
+    /// Handles entries with one call of their batch handler. A failure does not count towards MaxDeliveries.
+    /// </summary>
     /// <returns>true if all entries can be acknowledged; false if each must be processed by itself.</returns>
     public async Task<bool> TryProcessBatchAsync(
         List<InFlightEntry> entries,
@@ -306,7 +311,10 @@ internal sealed class EventProcessor(
         return true;
     }
 
-    /// <summary>Calls the <see cref="IGiveUpHandler{T}"/> if there is one, unless the event has its final commit.</summary>
+    /// <summary>
+    /// Calls the <see cref="IGiveUpHandler{T}"/> if there is one, unless the event's final commit has already
+    /// succeeded.
+    /// </summary>
     private async ValueTask<DeliveryDecision> GiveUpAsync(
         InFlightEntry entry,
         EntryAttempts givenUp,
@@ -469,7 +477,8 @@ internal sealed class EventProcessor(
             Event = entry.Value,
             Fence = group.Fence?.Lease,
             IsGivingUp = entry.Attempts.GivenUp is not null,
-            // A batch handler never gets a handled event. A larger batch looks for the marks of all its events at once.
+            // A batch handler never gets a handled event. A larger batch checks all its events for earlier commits at
+            // once.
             IsRepeated = route.IsBatched ? !isInBatch : entry.IsRepeated,
         };
     }

@@ -3,7 +3,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>Leads the events of one type to a consumer group's handler.</summary>
+/// <summary>Routes the events of one type to a consumer group's handler.</summary>
 /// <param name="EventName">The name of the event type.</param>
 /// <param name="Decode">Returns the event in an entry.</param>
 /// <param name="OrderingKeyOf">Returns the ordering key of an event; null if the events are not ordered.</param>
@@ -89,7 +89,9 @@ internal sealed record EventRoute(
         }
     }
 
-    /// <summary>Returns true if an inbox has the event's final commit, of which Redis knows nothing.</summary>
+    /// <summary>
+    /// Returns true if a SQL inbox has recorded the event as handled. Redis has no record of such a commit.
+    /// </summary>
     private static async Task<bool> IsHandledInSqlAsync(
         IServiceScopeFactory scopes,
         Delivery delivery,

@@ -6,8 +6,9 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>Takes entries from the queues of their fairness keys, and only as many as there are free workers.</summary>
 /// <remarks>
-/// Redis has all waiting entries, also those that wait for a retry. <c>take-turns.lua</c> enforces the turns, the
-/// limits and the order for all instances. One loop calls it, and passes the results of earlier entries along.
+/// All waiting entries stay in Redis, also those that wait for a retry. <c>take-turns.lua</c> serves the keys
+/// round-robin, and enforces their limits and the event order for all instances. One loop calls it, and passes the
+/// results of earlier entries along.
 /// </remarks>
 internal sealed class FairReader : EntrySource
 {
@@ -188,12 +189,14 @@ internal sealed class FairReader : EntrySource
     }
 
     /// <param name="count">The number of entries to take.</param>
-    /// <param name="kept">The entries to keep while Redis requeues all lost ones; null to skip this recovery.</param>
+    /// <param name="kept">
+    /// The entries that this instance keeps while the script requeues abandoned ones; null to skip this recovery.
+    /// </param>
     private RedisValue[] ArgumentsOf(int count, IEnumerable<InFlightEntry>? kept)
     {
         var options = Group.Options;
 
-        // Only one instance reads a partition, so the entries of all others are lost.
+        // Only one instance reads a partition, so the entries of all other instances are abandoned.
         var minIdle = Group.Fence is null ? (long)options.MinIdle.TotalMilliseconds : 0;
         var keptIds = kept?.Select(entry => entry.Id) ?? [];
         List<RedisValue> arguments =
@@ -264,7 +267,7 @@ internal sealed class FairReader : EntrySource
         return _dispatcher.AddAsync(added, stopping);
     }
 
-    /// <summary>Moves an entry whose publisher did not know the fairness key to the queue of its key.</summary>
+    /// <summary>Moves an entry that was published without a fairness key to the queue of its key.</summary>
     /// <remarks>Otherwise, all tenants with such entries would share one queue, and wait for each other's retries.</remarks>
     private bool TryMove(StreamEntryReply entry, RedisValue ticket)
     {
@@ -313,7 +316,9 @@ internal sealed class FairReader : EntrySource
     /// <summary>The arguments of <c>record_result</c> in <c>take-turns.lua</c>.</summary>
     private sealed record Result(string Kind, InFlightEntry? Entry, TimeSpan Delay = default)
     {
-        /// <summary>Gets the entry id or the ticket if the entry is not in flight.</summary>
+        /// <summary>
+        /// Gets the entry id or the ticket (see <c>key-queues.lua</c>) if the entry is not in flight.
+        /// </summary>
         public RedisValue Subject { get; init; }
 
         public RedisValue NewQueue { get; init; } = RedisValue.EmptyString;

@@ -29,7 +29,9 @@ internal sealed record GroupContext(
     /// <inheritdoc cref="StreamKeys.NameOf"/>
     public string Name => StreamKeys.NameOf(Options.Group, Epoch);
 
-    /// <summary>Gets the fence that protects the partition from its former owners; null if the topic has no partitions.</summary>
+    /// <summary>
+    /// Gets the fence that protects the partition from its former owners; null if the stream has no partitions.
+    /// </summary>
     public PartitionFence? Fence { get; init; }
 
     /// <summary>Gets the store for the final commits and named writes of the handlers.</summary>
@@ -38,7 +40,7 @@ internal sealed record GroupContext(
     /// <summary>Gets the limit for concurrent handlers, which all partitions of an instance share.</summary>
     public required SemaphoreSlim Handlers { get; init; }
 
-    /// <summary>Gets the limits that the instances share; null if there are none.</summary>
+    /// <summary>Gets the rate and concurrency limits that all instances share; null if there are none.</summary>
     public GroupLimits? Limits { get; init; }
 
     /// <summary>Gets the lock for the last try of an entry that may crash the process. All partitions of an instance share it.</summary>
@@ -70,7 +72,10 @@ internal sealed record GroupContext(
 
     public TagList Tags { get; } = StreamMetrics.Tags(Part, Options.Group);
 
-    /// <summary>Gets the first keys of most scripts: the stream, and the attempts of the group's entries.</summary>
+    /// <summary>
+    /// Gets the first keys of most scripts: the stream, and the hash with the <see cref="EntryAttempts"/> of the
+    /// group's entries.
+    /// </summary>
     public RedisKey[] Keys => [Stream, StreamKeys.AttemptsOf(Stream, Name)];
 
     /// <summary>Runs a script on the primary.</summary>

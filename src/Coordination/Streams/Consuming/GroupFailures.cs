@@ -13,7 +13,7 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
 
     private readonly ConcurrentDictionary<(StreamPart Part, string Work), LastFailure> _current = new();
 
-    /// <summary>Gets a sentence for each kind of work that is failing.</summary>
+    /// <summary>Gets an error message for each kind of work that is failing.</summary>
     public IEnumerable<string> Descriptions
     {
         get

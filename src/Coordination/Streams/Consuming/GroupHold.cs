@@ -49,14 +49,14 @@ internal sealed class GroupHold(TimeProvider clock)
         }
     }
 
-    /// <summary>Replaces the hold with the one in Redis.</summary>
+    /// <summary>Replaces the local wait time with the one that is stored in Redis.</summary>
     /// <param name="readAsync">Returns the remaining time of the hold in Redis; null if there is none.</param>
     public async Task RefreshAsync(Func<Task<TimeSpan?>> readAsync)
     {
         var storedBefore = Volatile.Read(ref _stored);
         var remaining = await readAsync().ConfigureAwait(false);
 
-        // A read that has overtaken a new hold must not end it.
+        // If Redis was read before a new hold was stored there, the empty result must not end that hold.
         if (remaining is not null || Volatile.Read(ref _begun) == storedBefore)
         {
             Set(remaining);

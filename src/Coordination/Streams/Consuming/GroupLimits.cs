@@ -12,7 +12,8 @@ internal sealed class GroupLimits(IRateLimiters limiters, ConsumerGroupOptions o
     /// <exception cref="InvalidOperationException">Redis is unavailable, or rejects the limiter's script.</exception>
     public async ValueTask<IDisposable?> AcquireAsync(CancellationToken cancellationToken)
     {
-        // The rate comes last. Otherwise, handlers could collect their permits while they wait, and then start all at once.
+        // The rate permit is acquired last. Otherwise, handlers could collect their permits while they wait, and then
+        // start all at once.
         var running = await AcquireAsync(_concurrency, cancellationToken).ConfigureAwait(false);
         try
         {

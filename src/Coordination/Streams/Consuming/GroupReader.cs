@@ -148,7 +148,9 @@ internal sealed class GroupReader(
         }
     }
 
-    /// <summary>Dispatches the entries of a read. After a partial batch, waits for the batch delay.</summary>
+    /// <summary>
+    /// Dispatches the entries that one read command has returned. After a partial batch, waits for the batch delay.
+    /// </summary>
     /// <returns>true if the batch was full; otherwise, false.</returns>
     private async ValueTask<bool> DispatchAsync(
         StreamEntryReply[] entries,

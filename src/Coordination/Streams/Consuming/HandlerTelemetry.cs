@@ -20,7 +20,9 @@ internal sealed class HandlerTelemetry(GroupContext group)
         return ActivityContext.TryParse(parent, state, isRemote: true, out var producer) ? producer : default;
     }
 
-    /// <summary>Starts the span of a delivery. It is a child of the producer's span, so that an order has one trace.</summary>
+    /// <summary>
+    /// Starts the span of a delivery. It is a child of the producer's span, so that both are in one trace.
+    /// </summary>
     public Activity? Start(InFlightEntry entry)
     {
         if (!CoordinationDiagnostics.ActivitySource.HasListeners())

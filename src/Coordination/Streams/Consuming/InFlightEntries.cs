@@ -17,7 +17,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
     private bool HasRoom => ReadSize.HasRoom(_waitingBytes, _entries.Count, maxCount);
 
     /// <summary>Waits while there are too many entries, or while those that wait for a handler are too large.</summary>
-    /// <remarks>Do not call this method before a retry, because only the retry may make room.</remarks>
+    /// <remarks>Do not call this method before a retry, because room may become free only after that retry.</remarks>
     public Task WaitForRoomAsync(CancellationToken cancellationToken)
     {
         lock (_lock)
@@ -61,12 +61,14 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
 
     /// <summary>Adds entries that are not in flight yet, and returns them.</summary>
     /// <remarks>
-    /// Call this method for a whole read before any of its entries waits for a handler. Only added entries are
-    /// refreshed in Redis, so other instances would claim the rest.
+    /// Add all entries of a Redis reply before you dispatch the first one, because dispatching can wait. Only added
+    /// entries have their idle time reset, so other instances would claim the rest.
     /// </remarks>
     /// <param name="replies">The delivered entries.</param>
     /// <param name="readFrom">The dedicated connection that has delivered them; null for the shared one.</param>
-    /// <param name="isFair">true if they come from the queues of fairness keys, which decide about all retries.</param>
+    /// <param name="isFair">
+    /// true if they come from the queues of fairness keys, where Redis schedules all retries.
+    /// </param>
     public List<InFlightEntry> Add(
         StreamEntryReply[] replies,
         DedicatedConnection? readFrom = null,
@@ -140,7 +142,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
         var read = new FirstRead(last);
         foreach (var entry in entries)
         {
-            // Only an entry without earlier attempts has this instance.
+            // Only an entry without earlier attempts refers to the object EntryAttempts.First.
             var isNew = ReferenceEquals(entry.Attempts, EntryAttempts.First);
             entry.FirstRead = isNew ? read : null;
         }

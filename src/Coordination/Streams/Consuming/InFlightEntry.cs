@@ -48,13 +48,19 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     /// <summary>Gets or sets the decoded event; null before it is decoded.</summary>
     public object? Value { get; set; }
 
-    /// <summary>Gets or sets the read that delivered the entry for the first time; null in any later delivery.</summary>
+    /// <summary>
+    /// Gets or sets the state that the entry shares with the new entries in the same Redis reply; null after its first
+    /// delivery.
+    /// </summary>
     public FirstRead? FirstRead { get; set; }
 
     /// <summary>Gets or sets the connection to the server that is known to have the entry; null if there is none.</summary>
     public DedicatedConnection? VerifiedBy { get; set; } = verifiedBy;
 
-    /// <summary>Gets or sets the marks that the acknowledgement lets expire; null if the event has none.</summary>
+    /// <summary>
+    /// Gets or sets the keys that record the handler's commits; null if there are none. The acknowledgement sets their
+    /// expiry.
+    /// </summary>
     public MarkKeys? Marks { get; set; }
 
     /// <summary>Gets or sets the timestamp at which the entry's idle time in Redis was last zero.</summary>
@@ -63,7 +69,9 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     /// <summary>Gets the timestamp at which the retry is due.</summary>
     public long RetryAt { get; private set; }
 
-    /// <summary>Gets or sets the ordering key while the entry has the turn for it, or is parked; otherwise, null.</summary>
+    /// <summary>
+    /// Gets or sets the ordering key while the entry is in <see cref="OrderingQueues"/>; otherwise, null.
+    /// </summary>
     public string? OrderingKey { get; set; }
 
     /// <summary>Gets or sets the exception of the function that returns the ordering key.</summary>
@@ -96,7 +104,9 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     /// <summary>Returns whether a reply has the same event. After a failover, another event can have this entry id.</summary>
     public bool Is(StreamEntryReply reply) => EventId == StreamFields.Find(reply.Fields, StreamFields.RawEventId);
 
-    /// <summary>Reports that the entry has a permit of its group, or no longer needs one. Only the first call counts.</summary>
+    /// <summary>
+    /// Reports that the entry has a permit of its group, or no longer needs one. Later calls do nothing.
+    /// </summary>
     public void EndWaitForPermit()
     {
         var onPermit = OnPermit;
@@ -140,7 +150,7 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     }
 }
 
-/// <summary>One read of new entries. They share the check of their durability.</summary>
+/// <summary>The new entries that one read command has returned. They share one durability check.</summary>
 /// <param name="last">The entry with the highest id.</param>
 internal sealed class FirstRead(InFlightEntry last)
 {

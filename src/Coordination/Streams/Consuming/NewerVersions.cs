@@ -2,7 +2,9 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>Decides how long entries with a newer schema version wait for an upgrade. Safe for concurrent use.</summary>
+/// <summary>
+/// Determines how long entries with a newer schema version wait for an upgrade. Safe for concurrent use.
+/// </summary>
 internal sealed class NewerVersions(GroupContext group)
 {
     private readonly Lock _lock = new();

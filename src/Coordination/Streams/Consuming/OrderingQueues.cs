@@ -3,8 +3,14 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>Gives the turn to the first entry of each ordering key, and parks the others. Safe for concurrent use.</summary>
-/// <remarks>Behind a failing or slow entry, parked entries keep only their ids. Otherwise, they would stop the reader.</remarks>
+/// <summary>
+/// Lets only the first entry of each ordering key run: it has the turn. The others are parked in a queue. Safe for
+/// concurrent use.
+/// </summary>
+/// <remarks>
+/// If the first entry fails or is slow, the waiting entries keep only their ids in memory. Otherwise, they would reach
+/// the memory limit at which the consumer stops reading.
+/// </remarks>
 internal sealed class OrderingQueues(GroupContext group, InFlightEntries inFlight)
 {
     private const long MaxParkedBytes = ReadSize.MaxBytes / 4;

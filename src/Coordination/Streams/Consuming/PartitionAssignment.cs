@@ -7,15 +7,15 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <summary>Determines this instance's share of the partitions, and holds their leases.</summary>
 /// <remarks>
 /// <para>
-/// A group has no leader. Each instance regularly runs a script that renews its membership. If instances have joined or left, the script
-/// also divides the partitions again.
+/// A group has no leader. Each instance regularly runs a script that renews its registration as a member of the group.
+/// If instances have joined or left, the script also divides the partitions again.
 /// </para>
 /// <para>
 /// An instance reads a partition only while it holds the partition's lease. Even if two instances briefly disagree about their shares, only
 /// one of them reads the partition.
 /// </para>
 /// </remarks>
-/// <param name="deployment">The deployment that has the topic.</param>
+/// <param name="deployment">The deployment that stores the stream.</param>
 /// <param name="stream">The stream.</param>
 /// <param name="options">
 /// The options of the group. <see cref="ConsumerGroupOptions.MinIdle"/> is the TTL of the partition leases.
@@ -23,7 +23,7 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <param name="consumer">The name of the consumer.</param>
 /// <param name="consumeAsync">A function that consumes one partition until its token is cancelled.</param>
 /// <param name="failures">The failures of this instance.</param>
-/// <param name="clock">The clock for the leases and the membership.</param>
+/// <param name="clock">The clock for renewing the leases and the registration.</param>
 /// <param name="logger">The logger for partitions that this instance takes over or loses.</param>
 internal sealed class PartitionAssignment(
     RedisDeployment deployment,
@@ -44,7 +44,7 @@ internal sealed class PartitionAssignment(
         = RedisScript.Load<PartitionAssignment>("divide-partitions", repeatable: true);
 
     // The interval is a third of MinIdle, so that two renewals can fail. It is at most 5 s, because a new instance receives partitions only
-    // after the others have renewed their membership.
+    // after the others have renewed their registrations.
     private readonly TimeSpan _interval = TimeSpan.FromSeconds(Math.Min(options.MinIdle.TotalSeconds / 3, 5));
     private readonly string _instance = Guid.NewGuid().ToString("N");
     private readonly Dictionary<int, Share> _shares = [];
@@ -103,7 +103,9 @@ internal sealed class PartitionAssignment(
         }
     }
 
-    /// <summary>Renews or ends the membership of this instance. Returns the numbers of its partitions.</summary>
+    /// <summary>
+    /// Renews or removes this instance's registration in the group. Returns the numbers of its partitions.
+    /// </summary>
     private async Task<int[]> RenewMembershipAsync(bool leaving, CancellationToken cancellationToken)
     {
         var key = StreamKeys.MembersOf(stream.Name, options.Group);

@@ -12,7 +12,7 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 [SuppressMessage("Design", "CA1001", Justification = "A semaphore without a wait handle has nothing to dispose.")]
 internal sealed class PendingEntries(GroupContext group, InFlightEntries inFlight, Dispatcher dispatcher)
 {
-    // The consumer that has the entries in the queues of fairness keys; see key-queues.lua.
+    // The consumer to which entries are assigned while they wait in the queues of fairness keys; see key-queues.lua.
     private const string Backlog = "(backlog)";
 
     private const int ClaimBatch = 100;

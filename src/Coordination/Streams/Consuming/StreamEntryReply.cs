@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <summary>A stream entry in a Redis reply.</summary>
 /// <param name="Id">The entry id.</param>
 /// <param name="Fields">The fields.</param>
-/// <param name="Attempts">The attempts of a claimed entry; null for a new one.</param>
+/// <param name="Attempts">The delivery history of the entry; null if it is delivered for the first time.</param>
 internal readonly record struct StreamEntryReply(string Id, NameValueEntry[] Fields, EntryAttempts? Attempts = null)
 {
     /// <summary>Parses a list of <c>[id, [name, value, ...]]</c>. See <c>with-attempts.lua</c> for claimed entries.</summary>

@@ -18,7 +18,7 @@ for i = 4, #ARGV do
     if redis.call('XRANGE', KEYS[1], id, id)[1] and is_delivered(id) then dropped[#dropped + 1] = id end
     redis.call('HDEL', KEYS[2], id)
   elseif pending[2] == ARGV[2] or ARGV[3] == '1' or pending[2] == '(backlog)' then
-    -- Sorting an entry into the queue of its fairness key is no delivery. See key-queues.lua.
+    -- Sorting an entry into the queue of its fairness key does not count as a delivery. See key-queues.lua.
     local is_first = pending[2] == '(backlog)' and not redis.call('HGET', KEYS[2], id)
     local deliveries = is_first and 1 or pending[4] + 1
     local claimed = redis.call('XCLAIM', KEYS[1], ARGV[1], ARGV[2], 0, id, 'RETRYCOUNT', deliveries)[1]

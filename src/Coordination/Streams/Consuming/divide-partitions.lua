@@ -1,6 +1,6 @@
 #!lua flags=allow-oom
--- Divides the partitions of a topic among the running instances of a group. The shares differ by at most one partition, and as few
--- partitions as possible change their owner. Returns the partitions of the calling instance.
+-- Divides the partitions of a stream among the running instances of a group. The shares differ by at most one
+-- partition, and as few partitions as possible change their owner. Returns the partitions of the calling instance.
 -- KEYS: members of the group, a hash with two kinds of fields. The field m:INSTANCE contains the server time in ms of the instance's last
 -- call, and its consumer name. The field p:NUMBER contains the instance that owns the partition.
 -- ARGV: the calling instance, its consumer name, the number of partitions, the timeout for silent instances in ms, and 1 if the calling

@@ -1,4 +1,5 @@
--- For scripts that acknowledge entries. Deletes the records of their attempts, and lets their marks expire.
+-- For scripts that acknowledge entries. Deletes the records of their attempts, and sets an expiry on their marks, the
+-- keys that record the handlers' commits.
 -- KEYS: stream, attempts, then optionally the group's unfinished events and the marks of these entries.
 -- ARGV: group, entry ids, the time in ms for which the marks outlive the acknowledgement. The last argument is removed here.
 local window = table.remove(ARGV)

@@ -1,8 +1,9 @@
 #!lua flags=allow-oom
 -- Records the results of an instance, sorts new entries into the queues of their keys, and assigns entries to the instance in turns.
 -- KEYS: see key-queues.lua. ARGV: group, consumer, the number of entries to take, MaxKeyConcurrency, the ms between two entries of a key,
--- a JSON object that says for each handled event type whether it is ordered, the idle time in ms after which other consumers lose their
--- entries or -1 to skip this check, the ids that the consumer has, and then four arguments for each result (see record_result).
+-- a JSON object that maps each handled event type to whether it is ordered, the idle time in ms after which other
+-- consumers lose their entries or -1 to skip this check, the ids of the consumer's entries in flight, and then four
+-- arguments for each result (see record_result).
 -- Returns {entries, their tickets, ids of deleted entries, ms until more entries may start or -1, number of recovered entries, number of
 -- retries, 1 if the recovery is unfinished, 1 if more entries wait to be sorted}.
 --@include entry-ids
@@ -17,7 +18,8 @@ local recovered, has_more = 0, false
 
 local function ticket_of(entry)
   local key = field_of(entry, 'fairness_key') or ''
-  -- If the publisher did not know the keys, one lane keeps all such entries in order until an instance moves them.
+  -- Entries that were published without keys share the lane '*' (see key-queues.lua). It keeps them in order until an
+  -- instance moves them to their own queues.
   local lane = field_of(entry, 'ordering_hash') or (is_ordered[field_of(entry, 'event_type') or ''] and '*' or '')
   local ms, sequence = string.match(entry[1], '^(%d+)-(%d+)$')
   local position = string.char(64 + #ms) .. ms .. string.char(64 + #sequence) .. sequence
@@ -30,7 +32,7 @@ local function enqueue(ticket)
   changed_keys[ticket.key] = true
 end
 
--- Takes an entry from its consumer. The record shows that the next delivery is not the first.
+-- Reassigns an entry from its consumer to BACKLOG. The stored attempts show that the next delivery is not the first.
 local function take_back(ticket, record)
   redis.call('XCLAIM', stream, group, BACKLOG, 0, ticket.id, 'JUSTID')
   redis.call('HSET', attempts, ticket.id, record)
@@ -38,7 +40,7 @@ local function take_back(ticket, record)
   changed_keys[ticket.key] = true
 end
 
--- Takes an entry back without counting its delivery, and puts it into another queue: a key and a lane.
+-- Reassigns an entry to BACKLOG without counting its delivery, and moves it to the fairness key and lane in 'queue'.
 local function move(ticket, queue, deliveries)
   local record = redis.call('HGET', attempts, ticket.id)
   redis.call('XCLAIM', stream, group, BACKLOG, 0, ticket.id, 'RETRYCOUNT', record and math.max(0, deliveries - 1) or 1, 'JUSTID')
@@ -64,7 +66,7 @@ local function record_result(kind, text, delay, record)
   if kind == 'done' or pending[2] ~= consumer or not redis.call('ZSCORE', running, text) then return end
   if kind == 'move' then return move(ticket, record, pending[4]) end
   take_back(ticket, record)
-  -- A hold covers its own entry too, so that resuming the key ends both waits.
+  -- The wait of the whole key also delays this entry, so that resuming the key ends both waits.
   redis.call('ZADD', delayed, kind == 'hold' and now or now + delay, ticket.text)
 end
 
@@ -147,7 +149,7 @@ local function assign(ticket)
   return entry
 end
 
--- Starts at most one entry of a key, and moves the key to the end of the line.
+-- Starts at most one entry of a key, and moves the key behind the other waiting keys.
 local function serve(key)
   local hold = tonumber(redis.call('ZSCORE', holds, key)) or 0
   if hold <= now then
@@ -156,7 +158,7 @@ local function serve(key)
     redis.call('ZREM', ready, text)
     local entry = assign(parse_ticket(text))
     if entry and interval > 0 and key ~= '' and is_ordered[field_of(entry, 'event_type') or ''] ~= nil then
-      -- A key may start the entries of a tenth of a second at once. Otherwise, the timers would limit high rates.
+      -- A key may start 100 ms worth of entries in a burst. Otherwise, timer resolution would limit high rates.
       hold = math.max(hold, now - math.max(0, 100 - interval)) + interval
       redis.call('ZADD', holds, hold, key)
     end
@@ -181,7 +183,7 @@ end
 for i = 9, #ARGV, 4 do record_result(unpack(ARGV, i, i + 3)) end
 if min_idle >= 0 then recover() end
 if recovered == MAX_STEPS then
-  -- Older entries must be in their lanes before newer ones start.
+  -- Older entries must be requeued before newer ones start.
   update_keys()
   return { entries, tickets, deleted, 0, recovered, 0, 1, 1 }
 end
@@ -193,7 +195,8 @@ update_keys()
 
 local due = math.min(earliest(turns), earliest(delayed))
 if not entries[1] and due > now + 1000 then
-  -- This read returns nothing, but shows that the instance runs. Otherwise, a group whose keys must all wait would look dead.
+  -- This XREADGROUP returns no entries, but resets the consumer's idle time. Otherwise, a group whose keys must all
+  -- wait would appear to have no running instance.
   redis.call('XREADGROUP', 'GROUP', group, consumer, 'STREAMS', stream, '18446744073709551615-0')
 end
 local wait = due < PAUSED and math.max(0, math.ceil(due - now)) or -1
