@@ -4,24 +4,24 @@ using Microsoft.EntityFrameworkCore;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Lets a handler make its final commit in a SQL database. See docs/sql.md.</summary>
+/// <summary>Lets a handler commit its work in a SQL database, once for each event. See docs/sql.md.</summary>
 public static class InboxExtensions
 {
-    // This only detects events outside the final commit, and a function that commits by itself.
+    // Only used to detect misuse: publishing outside CommitAsync, or committing inside its function.
     private static readonly AsyncLocal<DbContext?> s_committing = new();
 
     /// <summary>
-    /// Runs the final commit as one SQL transaction: the function, <c>SaveChanges</c>, and a mark that the event is
-    /// handled.
+    /// Makes the handler's final commit as one SQL transaction. It runs the function, calls <c>SaveChanges</c>, and
+    /// records in the inbox that the event is handled.
     /// </summary>
     /// <remarks>
-    /// The function runs again for a duplicate, and if the execution strategy retries, but only one run is committed.
-    /// Each run starts without tracked entities. When the call has returned, the event is not retried, even if the
-    /// handler throws. If the call throws, you may call it again.
+    /// The function runs again for a duplicate event, and if the execution strategy retries, but only one run is
+    /// committed. Each run starts without tracked entities. When the call has returned, the event is not retried, even
+    /// if the handler throws. If the call throws, you may call it again.
     /// </remarks>
     /// <param name="context">The context of the delivery.</param>
-    /// <param name="database">The context of the database. It must have no tracked entities and no transaction.</param>
-    /// <param name="transaction">The function. If it throws, nothing is committed.</param>
+    /// <param name="database">The EF Core context. It must have no tracked entities and no transaction.</param>
+    /// <param name="transaction">The function that makes the changes. If it throws, nothing is committed.</param>
     /// <param name="cancellationToken">
     /// The token to monitor for cancellation requests. A cancelled call may still take effect.
     /// </param>
@@ -91,7 +91,8 @@ public static class InboxExtensions
         }
         catch (Exception)
         {
-            // A duplicate fails at its mark, or earlier on the data of the first copy. Or only the reply was lost.
+            // The event may be handled despite the exception. A duplicate conflicts with the inbox row or the data that
+            // the first delivery wrote. Or this commit succeeded, and only its reply was lost.
             database.ChangeTracker.Clear();
             var winner = await FindCommitAsync(database, mark.Id, cancellationToken).ConfigureAwait(false);
             if (winner is null)
@@ -118,7 +119,7 @@ public static class InboxExtensions
             throw new InvalidOperationException("The function of CommitAsync must not end its SQL transaction.");
         }
 
-        // The mark comes last, so that the function can neither clear it nor roll it back to a savepoint.
+        // The inbox row is added last, so that the function can neither clear it nor roll it back to a savepoint.
         database.Add(mark);
         var usesSavepoints = facade.AutoSavepointsEnabled;
         try

@@ -6,8 +6,10 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.EntityFrameworkCore;
 
-/// <summary>One outbox, as this process sees it. Safe for concurrent use.</summary>
-/// <remarks>It resolves services late, because the tools for migrations create a context without Redis.</remarks>
+/// <summary>The settings, queries and wake-up signals of one outbox in this process. Safe for concurrent use.</summary>
+/// <remarks>
+/// It resolves services on first use, because EF Core's migration tools create a context without Redis.
+/// </remarks>
 internal abstract class Outbox(string name, OutboxOptions options, string connectionName, IServiceProvider services)
     : IOutbox, IHealthCheck
 {
@@ -26,7 +28,7 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     /// <summary>Gets the signal that wakes the relay of this process.</summary>
     public Channel<bool> LocalWakeUps { get; } = CreateSignal();
 
-    /// <summary>Gets the signal that makes this process wake the relay of another one.</summary>
+    /// <summary>Gets the signal that makes this process wake the relay in another process.</summary>
     public Channel<bool> RemoteWakeUps { get; } = CreateSignal();
 
     /// <summary>Gets or sets a value indicating whether this process runs the relay.</summary>
@@ -40,8 +42,11 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
 
     public void WakeRelay() => (HasRelay ? LocalWakeUps : RemoteWakeUps).Writer.TryWrite(true);
 
-    /// <summary>Encodes one change, with the checks of a Redis transaction.</summary>
-    /// <param name="write">The function that makes the change.</param>
+    /// <summary>
+    /// Creates the row for one publish, schedule or cancel call. The call runs in a Redis transaction that is never
+    /// sent, so it is validated and serialized as usual.
+    /// </summary>
+    /// <param name="write">The function that makes the call.</param>
     /// <param name="published">The event that the function publishes; null for a timer.</param>
     public OutboxEvent CreateRow(Action<IRedisTransaction> write, object? published)
     {
@@ -67,14 +72,17 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     /// <summary>Runs work with a new context.</summary>
     public async Task<T> UseAsync<T>(Func<DbContext, Task<T>> work)
     {
-        // Otherwise, a fake clock would run a query of SQLite inside each timer tick, and skipping a week would take minutes.
+        // Otherwise, a fake clock would run a SQLite query inside each timer tick, and skipping a week would take
+        // minutes.
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         var scope = services.CreateAsyncScope();
         await using var disposal = scope.ConfigureAwait(false);
         return await work((DbContext)scope.ServiceProvider.GetRequiredService(ContextType)).ConfigureAwait(false);
     }
 
-    /// <summary>Returns the rows that wait neither for their own retry nor for that of a row with their key.</summary>
+    /// <summary>
+    /// Returns the rows to publish now. Skips a failed row, and all rows with its key, until its retry is due.
+    /// </summary>
     public IQueryable<OutboxEvent> DueRows(DbContext database)
     {
         var now = Now;
@@ -93,7 +101,9 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
         return UseAsync(database => database.Set<InboxMark>().AnyAsync(mark => mark.Id == id, cancellationToken));
     }
 
-    /// <summary>Examines the rows of all outboxes, so that those of a renamed one do not wait unnoticed.</summary>
+    /// <summary>
+    /// Examines the rows of all outboxes, so that rows left behind by a renamed outbox are reported too.
+    /// </summary>
     public Task<OutboxStatus> ReadStatusAsync(CancellationToken cancellationToken) => UseAsync(async database =>
     {
         var rows = database.Set<OutboxEvent>();

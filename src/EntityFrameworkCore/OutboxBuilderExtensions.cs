@@ -9,11 +9,11 @@ namespace AspireRedis.Coordination;
 public static class OutboxBuilderExtensions
 {
     /// <summary>
-    /// Lets a <see cref="DbContext"/> publish events and commit for handlers. Adds the relay, which runs on one
-    /// instance at a time, and the health check <c>outbox:NAME</c> with the tag <c>ready</c>.
+    /// Lets a <see cref="DbContext"/> publish events and store a handler's final commit. Adds the relay, which runs on
+    /// one instance at a time, and the health check <c>outbox:NAME</c> with the tag <c>ready</c>.
     /// </summary>
     /// <typeparam name="TContext">The context. Register it as a service, before or after this call.</typeparam>
-    /// <param name="redis">The deployment that gets the events.</param>
+    /// <param name="redis">The Redis deployment to which the events are published.</param>
     /// <param name="name">
     /// The name of the outbox. It must be the same on all instances, and differ from that of any other outbox.
     /// </param>
@@ -54,7 +54,9 @@ public static class OutboxBuilderExtensions
         static Outbox OutboxOf(IServiceProvider provider) => provider.GetRequiredService<Outbox<TContext>>();
     }
 
-    /// <summary>Adds the tables <c>redis_outbox</c>, <c>redis_outbox_locks</c> and <c>redis_inbox</c> to a model.</summary>
+    /// <summary>
+    /// Adds the tables <c>redis_outbox</c>, <c>redis_outbox_locks</c> and <c>redis_inbox</c> to an EF Core model.
+    /// </summary>
     /// <param name="model">The builder that <c>OnModelCreating</c> receives.</param>
     public static ModelBuilder AddOutboxAndInbox(this ModelBuilder model)
     {

@@ -10,10 +10,12 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 public static class OutboxExtensions
 {
-    /// <summary>Adds an event. Events with one ordering key are published in the order of their commits.</summary>
+    /// <summary>
+    /// Adds an event to the outbox. Events with the same ordering key are published in the order of their commits.
+    /// </summary>
     /// <param name="database">The context.</param>
     /// <param name="message">The event. It is serialized at once.</param>
-    /// <param name="headers">The texts for <see cref="EventContext.Headers"/>; null if there are none.</param>
+    /// <param name="headers">The values for <see cref="EventContext.Headers"/>; null if there are none.</param>
     /// <param name="eventId">The id of the event; null for a new UUID.</param>
     /// <param name="isRepeatable">
     /// true if each attempt of a handler, a job or an idempotent request may make this call again. Otherwise, such code
@@ -21,8 +23,8 @@ public static class OutboxExtensions
     /// </param>
     /// <exception cref="ArgumentException">A key or the id is invalid.</exception>
     /// <exception cref="InvalidOperationException">
-    /// The context has no outbox, or still has the events of a failed <c>SaveChanges</c> or a rollback. Or the call
-    /// could be repeated, but is not declared repeatable.
+    /// The context has no outbox, or still has the events of a failed <c>SaveChanges</c> or a rollback. Or the calling
+    /// code can run again, but <paramref name="isRepeatable"/> is false.
     /// </exception>
     public static void Publish<T>(
         this DbContext database,
@@ -38,7 +40,7 @@ public static class OutboxExtensions
     /// <param name="message">The event. It is serialized at once.</param>
     /// <param name="dueAt">The time when the event is due.</param>
     /// <param name="key">The key by which the timer can be replaced or cancelled; null if it needs none.</param>
-    /// <param name="headers">The texts for <see cref="EventContext.Headers"/>; null if there are none.</param>
+    /// <param name="headers">The values for <see cref="EventContext.Headers"/>; null if there are none.</param>
     /// <param name="isRepeatable">true if each attempt may make this call again; see <see cref="Publish"/>.</param>
     /// <inheritdoc cref="Publish" path="/exception"/>
     public static void Schedule<T>(
@@ -51,12 +53,14 @@ public static class OutboxExtensions
         where T : class
         => Add(database, tx => tx.Schedule(message, dueAt, key, headers), isRepeatable);
 
-    /// <summary>Adds a timer that publishes an event after a delay, which starts now, by this process's clock.</summary>
+    /// <summary>
+    /// Adds a timer that publishes an event after a delay, measured from now on this process's clock.
+    /// </summary>
     /// <param name="database">The context.</param>
     /// <param name="message">The event. It is serialized at once.</param>
     /// <param name="delay">The time until the event is due.</param>
     /// <param name="key">The key by which the timer can be replaced or cancelled; null if it needs none.</param>
-    /// <param name="headers">The texts for <see cref="EventContext.Headers"/>; null if there are none.</param>
+    /// <param name="headers">The values for <see cref="EventContext.Headers"/>; null if there are none.</param>
     /// <param name="isRepeatable">true if each attempt may make this call again; see <see cref="Publish"/>.</param>
     /// <inheritdoc cref="Publish" path="/exception"/>
     public static void Schedule<T>(
@@ -69,7 +73,9 @@ public static class OutboxExtensions
         where T : class
         => Add(database, tx => tx.Schedule(message, delay, key, headers), isRepeatable);
 
-    /// <summary>Adds the cancellation of a timer. The timer can still fire until the cancellation reaches Redis.</summary>
+    /// <summary>
+    /// Cancels a timer if the SQL transaction commits. The timer can still fire until the cancellation reaches Redis.
+    /// </summary>
     /// <param name="database">The context.</param>
     /// <param name="key">The key of the timer.</param>
     /// <param name="isRepeatable">true if each attempt may make this call again; see <see cref="Publish"/>.</param>

@@ -7,8 +7,13 @@ using Microsoft.EntityFrameworkCore.Infrastructure;
 
 namespace AspireRedis.EntityFrameworkCore;
 
-/// <summary>Locks the keys of new events before they are saved, and wakes the relay after their commit.</summary>
-/// <remarks>Only a command's interceptor runs inside every transaction of <c>SaveChanges</c>, also in a retry.</remarks>
+/// <summary>
+/// Locks the ordering keys and timer keys of new events before they are saved, and wakes the relay after the commit.
+/// </summary>
+/// <remarks>
+/// It intercepts commands, because no other hook runs inside every transaction that <c>SaveChanges</c> uses, including
+/// retries.
+/// </remarks>
 internal sealed class OutboxInterceptor(Outbox outbox) : DbCommandInterceptor, IDbTransactionInterceptor
 {
     private readonly ConditionalWeakTable<DbContext, PendingEvents> _events = [];

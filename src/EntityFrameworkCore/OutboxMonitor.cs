@@ -8,7 +8,9 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.EntityFrameworkCore;
 
-/// <summary>Runs on every instance: announces its commits to the relay, and samples the outbox for the metrics.</summary>
+/// <summary>
+/// Runs on every instance: notifies the relay of local commits, and samples the outbox for the metrics.
+/// </summary>
 /// <remarks>The relay cannot take the samples, because no relay runs while Redis is unavailable.</remarks>
 internal sealed class OutboxMonitor<TContext>(Outbox<TContext> outbox, TimeProvider clock, ILogger<Outbox> logger)
     : BackgroundService

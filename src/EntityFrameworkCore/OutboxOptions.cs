@@ -18,14 +18,14 @@ public sealed class OutboxOptions
     public TimeSpan LeaseTtl { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Gets or sets the age of the oldest event above which the health check is degraded. Default 1 min, from 1 ms to
-    /// 30 days.
+    /// Gets or sets how long an event may wait in the outbox before the health check is degraded. Default 1 min, from
+    /// 1 ms to 30 days.
     /// </summary>
     public TimeSpan MaxLag { get; set; } = TimeSpan.FromMinutes(1);
 
     /// <summary>
-    /// Gets or sets how long the inbox remembers a handled event. A later delivery takes effect again. Default 7 days,
-    /// from 1 min to 10 years.
+    /// Gets or sets how long the inbox remembers a handled event. A duplicate that arrives later takes effect again.
+    /// Default 7 days, from 1 min to 10 years.
     /// </summary>
     public TimeSpan InboxRetentionPeriod { get; set; } = TimeSpan.FromDays(7);
 

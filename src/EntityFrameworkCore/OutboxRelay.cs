@@ -7,10 +7,10 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.EntityFrameworkCore;
 
-/// <summary>Moves events from the outbox to Redis, and removes old marks of the inbox. Runs as a leader service.</summary>
+/// <summary>Moves events from the outbox to Redis, and deletes expired inbox rows. Runs as a leader service.</summary>
 /// <remarks>
-/// It keeps no position, because ids can commit out of order. It deletes a row only when Redis has it, so after a crash,
-/// the next relay publishes the row again, with the same event id.
+/// It does not remember the last id it read, because a row with a lower id can commit later. It deletes a row only
+/// after Redis has stored the event. After a crash, the next relay publishes the row again, with the same event id.
 /// </remarks>
 internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease lease, ILogger<Outbox> logger)
     : BackgroundService, IChannelHandler<OutboxWake>
@@ -82,7 +82,7 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
             }
         }
 
-        // If one shard is unavailable, the rows of the others are still deleted.
+        // If one shard is unavailable, the rows that were published to other shards are still deleted.
         var outcomes = new ConcurrentDictionary<OutboxEvent, Exception?>();
         var publishing = Task.WhenAll(
             rows.GroupBy(row => row.Stream).Select(stream => PublishStreamAsync([.. stream], outcomes, stopping)));

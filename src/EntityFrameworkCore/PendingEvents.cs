@@ -9,8 +9,8 @@ namespace AspireRedis.EntityFrameworkCore;
 
 /// <summary>The events that one context has not saved yet. Not safe for concurrent use.</summary>
 /// <remarks>
-/// The change tracker decides what is saved. This list can be outdated, because the application can clear the tracker,
-/// and a pool reuses the context.
+/// EF Core saves only the rows in its change tracker. The list here can differ from those, because the application can
+/// clear the tracker, and a pool reuses the context.
 /// </remarks>
 internal sealed class PendingEvents(DbContext database, Outbox outbox)
 {
@@ -73,8 +73,8 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
 
     /// <summary>Returns the statements that lock the events' keys; null if no key needs a lock.</summary>
     /// <remarks>
-    /// An inserted key blocks other inserts until its transaction ends, even if the row is deleted again. The events of
-    /// a key therefore get their ids in the order of their commits.
+    /// Inserting a key blocks other inserts of that key until the transaction ends, even if the row is deleted again.
+    /// Events with the same key therefore get their ids in the order of their commits.
     /// </remarks>
     public string? TakeLockSql()
     {

@@ -4,13 +4,13 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.EntityFrameworkCore;
 
-/// <summary>The <see cref="OutboxEvent.Content"/> of a row.</summary>
-/// <remarks>It needs no event class, so an instance of an older version can relay it.</remarks>
+/// <summary>The event, timer or timer cancellation that a row stores in <see cref="OutboxEvent.Content"/>.</summary>
+/// <remarks>Reading it needs no event class, so an older version of the service can relay new event types.</remarks>
 /// <param name="Stream">The name of the stream.</param>
-/// <param name="Partitions">The partitions of the stream; null for the default partition.</param>
+/// <param name="Partitions">The partitions across which the stream is split; null if it is not partitioned.</param>
 internal sealed record StoredChange(string Stream, Partitions? Partitions = null)
 {
-    /// <summary>Gets the alternating names and values of the entry; null for the cancellation of a timer.</summary>
+    /// <summary>Gets the alternating names and values of the stream entry; null if the row cancels a timer.</summary>
     public string[]? Fields { get; init; }
 
     public bool WakesReaders { get; init; }

@@ -38,17 +38,24 @@ public class OutboxEvent
         => BinaryPrimitives.ReadInt64LittleEndian(SHA256.HashData(Encoding.UTF8.GetBytes($"{stream}\n{key}")));
 }
 
-/// <summary>A row that exists only inside a transaction, so that other writers of its key must wait.</summary>
+/// <summary>
+/// A row that a transaction inserts and deletes again, so that other transactions with the same key must wait.
+/// </summary>
 public class OutboxLock
 {
     /// <summary>Gets the <see cref="OutboxEvent.KeyHash"/> that is locked.</summary>
     public long Id { get; private set; }
 }
 
-/// <summary>A row of the inbox, which marks an event as handled by one group. Not safe for concurrent use.</summary>
+/// <summary>
+/// A row of the inbox, which marks an event as handled by one consumer group. Not safe for concurrent use.
+/// </summary>
 public class InboxMark
 {
-    /// <summary>Gets a hash of the stream, the group, its epoch, and the event's type and id.</summary>
+    /// <summary>
+    /// Gets a hash computed from the stream, the group, the event's type and id, and the group's epoch. The epoch
+    /// changes when the group is restarted.
+    /// </summary>
     public Guid Id { get; internal set; }
 
     /// <summary>Gets a random id by which a caller recognizes its own commit after a lost reply.</summary>
@@ -57,7 +64,8 @@ public class InboxMark
     /// <summary>Gets the time when the event was handled, in Unix milliseconds.</summary>
     public long HandledAt { get; internal set; }
 
-    // A give-up handler has its own mark, because an operator may requeue the dead letter.
+    // The commit of an IGiveUpHandler gets a different id. Otherwise, the event would look handled if an operator later
+    // requeues its dead letter.
     internal static Guid IdOf(MarkKeys keys, bool isGivingUp = false)
         => new(SHA256.HashData(Encoding.UTF8.GetBytes($"{isGivingUp}:{keys.HomeKey}")).AsSpan(0, 16));
 }
