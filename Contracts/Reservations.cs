@@ -5,7 +5,9 @@ namespace AspireRedis.Contracts;
 
 /// <summary>The request body for <c>PUT /reservations/{orderId}</c> in Inventory.Api.</summary>
 /// <param name="Lines">The products and quantities. Each SKU may appear only once.</param>
-/// <param name="Holder">The id of the customer or of the anonymous network address. A holder may reserve only a share of the stock.</param>
+/// <param name="Holder">
+/// The id of the customer or of the anonymous network address. Each may reserve only a share of the stock.
+/// </param>
 public sealed record ReservationRequest(
     [property: Required(ErrorMessage = "lines is required.")]
     [property: Length(1, 50, ErrorMessage = "lines must have 1 to 50 items.")]

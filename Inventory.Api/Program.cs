@@ -32,7 +32,7 @@ redis.ConfigureEvent<ItemsSold>(options => options.RetentionPeriod = TimeSpan.Fr
 redis.AddBatchHandler<OrderPaid, Settlement>("stock")
     .AddHandler<ReservationPaid, Settlement>("stock")
     .AddHandler<OrderEnded, Settlement>("stock")
-    // Reminders are repeated, so they would take much memory if they were kept.
+    // Each open reservation publishes this event repeatedly, so delete handled ones to save memory.
     .AddHandler<ReservationOverdue, Reminders>("reminders", group => group.DeleteHandled = true)
     .AddBatchHandler<ItemsSold, SalesProjection>(SalesProjection.Group);
 builder.AddRedisRateLimits();

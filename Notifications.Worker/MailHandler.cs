@@ -58,7 +58,7 @@ internal sealed class MailHandler(
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested)
         {
-            // A retry would send the email again, and only the page shows this time.
+            // Do not rethrow: a retry would send the email again, and MailedAt is only used for display.
             logger.LogWarning("Could not store the time of the email about order {OrderId}: {Reason}", orderId, e.Message);
         }
     }

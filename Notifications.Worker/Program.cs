@@ -18,7 +18,8 @@ builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSour
 var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
 builder.AddRedisCoordination()
     .AddShopContracts(partitions)
-    // If the mail server is unavailable, the group retries for more than an hour. It accepts only a few connections from each client.
+    // If the mail server is unavailable, the group retries for more than an hour. A mail server accepts only a few
+    // connections from each client.
     .AddHandler<EmailRequested, MailHandler>("mailers", group => group.MaxConcurrency = writesFiles ? 32 : 8);
 
 var app = builder.Build();

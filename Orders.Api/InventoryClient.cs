@@ -19,7 +19,10 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
     private readonly HttpClient _http = clients.CreateClient(Service);
     private volatile Outage? _outage;
 
-    /// <summary>Reports a reservation that got no answer, until the next one gets an answer or five minutes have passed.</summary>
+    /// <summary>
+    /// Reports degraded after a reservation request got no answer, until the next one gets an answer or five minutes
+    /// have passed.
+    /// </summary>
     public Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context,
         CancellationToken cancellationToken = default)
@@ -51,7 +54,7 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
         return new ReservationAnswer(reservation, Refusal: null);
     }
 
-    /// <summary>Returns the first products.</summary>
+    /// <summary>Returns the first SKUs in the catalogue.</summary>
     public async Task<IReadOnlyList<string>> FindSkusAsync(int limit)
     {
         var path = string.Create(CultureInfo.InvariantCulture, $"/products?limit={limit}");

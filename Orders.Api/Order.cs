@@ -53,9 +53,9 @@ internal sealed record OrderStep(
 internal sealed record OrderChange(Order Order, params object[] Events);
 
 /// <summary>
-/// An order, and the state machine of its life. To add a property, add it here, to <see cref="OrderView"/> and to
-/// <see cref="Placing.PlaceOrderRequest"/>, and pass it on in <see cref="Placing.OrderPlacement"/>. If it is personal data, clear
-/// it in <see cref="OrderStore.EraseAsync"/>.
+/// An order, and the state machine that changes its status. To add a property, add it here, to <see cref="OrderView"/>
+/// and to <see cref="Placing.PlaceOrderRequest"/>, and pass it on in <see cref="Placing.OrderPlacement"/>. If it is
+/// personal data, clear it in <see cref="OrderStore.EraseAsync"/>.
 /// </summary>
 /// <param name="OrderId">The order id. It cannot be guessed, because anyone who knows it may read the order.</param>
 /// <param name="UserId">
@@ -109,7 +109,10 @@ internal sealed record Order(
         return new OrderChange(this);
     }
 
-    /// <summary>Returns the effect of a reminder that items are still reserved. An order that has ended repeats its outcome.</summary>
+    /// <summary>
+    /// Returns the effect of a reminder that items are still reserved. If the order has ended, its outcome is published
+    /// again.
+    /// </summary>
     public OrderChange OnReminder(string sku, DateTimeOffset now)
     {
         if (IsOpen)

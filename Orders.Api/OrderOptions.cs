@@ -6,7 +6,8 @@ namespace AspireRedis.Orders;
 internal sealed class OrderOptions
 {
     /// <summary>
-    /// Gets the time for which an order is kept if it was never paid. It is longer than a client may repeat its request, which is a day.
+    /// Gets the time for which an order is kept if it was never paid. It exceeds the 24 hours in which a client may
+    /// repeat its request.
     /// </summary>
     public static TimeSpan UnpaidRetentionPeriod { get; } = TimeSpan.FromHours(25);
 

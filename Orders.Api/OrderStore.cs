@@ -4,13 +4,15 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Orders;
 
-/// <summary>Stores orders. Each change is one transaction, together with its events and its timer.</summary>
+/// <summary>Stores orders. One transaction updates an order, publishes its events and sets its timer.</summary>
 internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> options, TimeProvider clock)
 {
-    /// <summary>The index of the orders that were paid, by the time of their last step.</summary>
+    /// <summary>The index of the orders that were paid, sorted by the time of their last step.</summary>
     public const string Paid = "paid";
 
-    /// <summary>The index of the orders that have ended without a payment, by the time of their last step.</summary>
+    /// <summary>
+    /// The index of the orders that have ended without a payment, sorted by the time of their last step.
+    /// </summary>
     public const string Unpaid = "unpaid";
 
     private const string OfCustomer = "of-customer";
@@ -18,7 +20,10 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     // The state machine tolerates duplicates, so Redis need not remember which events have been applied.
     private static readonly TransactionOptions s_repeatable = new() { IsRepeatable = true };
 
-    /// <summary>Declares the indexes. An order's id begins with its time, so a customer's list needs no other order.</summary>
+    /// <summary>
+    /// Declares the indexes. Order ids begin with a timestamp, so the customer index, which sorts by id, is already
+    /// chronological.
+    /// </summary>
     public static void DeclareIndexes(RecordBuilder<Order> record)
     {
         record.Index(OfCustomer, order => order.UserId);

@@ -12,14 +12,14 @@ internal static class Preconditions
         "The product does not match If-Match or If-None-Match. Get it again for its current ETag.",
         statusCode: StatusCodes.Status412PreconditionFailed);
 
-    // The tag covers the number of sales. Otherwise, a sale and a delivery could restore an old tag.
+    // The ETag includes LastSale. Otherwise, a sale followed by a delivery could produce an earlier ETag again.
     public static EntityTagHeaderValue TagOf(Product product)
     {
         var hash = SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(product));
         return new EntityTagHeaderValue($"\"{Convert.ToHexStringLower(hash, 0, 12)}\"");
     }
 
-    /// <summary>Returns whether a request may proceed. A change with a header that cannot be parsed may not.</summary>
+    /// <summary>Returns whether a request may proceed. A write request may not if a header cannot be parsed.</summary>
     public static bool Hold(HttpRequest request, Product? product)
     {
         return IfMatchHolds(request, product) && IfNoneMatchHolds(request, product);

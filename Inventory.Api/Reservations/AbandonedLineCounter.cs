@@ -4,10 +4,15 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Inventory.Reservations;
 
-/// <summary>The number of reserved lines that a holder has never paid. The id is <c>HOLDER/DATE</c>.</summary>
+/// <summary>
+/// The number of order lines that ended unpaid on one day, for one customer or network address (the holder). The id is
+/// <c>HOLDER/DATE</c>.
+/// </summary>
 internal sealed record AbandonedLines(long Count);
 
-/// <summary>Limits the orders that cost a caller nothing, so that a stranger cannot fill Redis with them.</summary>
+/// <summary>
+/// Limits each caller's unpaid orders. They cost nothing, so an attacker could otherwise fill Redis with them.
+/// </summary>
 internal sealed class AbandonedLineCounter(IRedisStore store, IOptions<ReservationOptions> options, TimeProvider clock)
 {
     public async Task<bool> HasReachedLimitAsync(string holder, CancellationToken cancellationToken)

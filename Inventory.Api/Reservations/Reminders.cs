@@ -4,7 +4,9 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Inventory.Reservations;
 
-/// <summary>Repeats a reminder until its reservation has ended. A lost answer from Orders.Api thus cannot block items for ever.</summary>
+/// <summary>
+/// Repeats a reminder until its reservation has ended. Items are thus freed even if an answer from Orders.Api is lost.
+/// </summary>
 internal sealed class Reminders(IRedisStore store, IOptions<ReservationOptions> options)
     : IEventHandler<ReservationOverdue>
 {

@@ -11,7 +11,9 @@ internal sealed record ReservedItems(
     public static string IdOf(string sku, string orderId) => $"{sku}/{orderId}";
 }
 
-/// <summary>The number of items of one product that a holder has reserved but not paid.</summary>
+/// <summary>
+/// The number of items of one product that one customer or network address has reserved but not paid.
+/// </summary>
 internal sealed record UnpaidItems(long Quantity)
 {
     public static string IdOf(string sku, string holder) => $"{sku}/{holder}";

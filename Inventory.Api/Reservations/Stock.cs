@@ -23,8 +23,8 @@ internal sealed record Offer(ReservationLine Line, decimal UnitPrice, Refusal? R
 }
 
 /// <summary>
-/// Reserves items for orders, until <see cref="Settlement"/> sells or returns them. Every change names the product's lock, so no buyer
-/// overtakes one that is waiting.
+/// Reserves items for orders, until <see cref="Settlement"/> sells or returns them. Every stock update runs under the
+/// product's lock, so no buyer overtakes one that is waiting.
 /// </summary>
 internal sealed class Stock(
     IRedisStore store,
@@ -40,14 +40,15 @@ internal sealed class Stock(
         CancellationToken cancellationToken)
     {
         var lines = request.Lines;
-        // A lock keeps its fencing token for a day, so a stranger must not make the service lock invented products.
+        // Redis keeps a lock's fencing token for a day. Reject unknown SKUs before locking, or an attacker could fill
+        // Redis by ordering products that do not exist.
         var unknown = lines.Count > 1 ? await FindUnknownAsync(lines, cancellationToken) : null;
         if (unknown is not null)
         {
             return [new Offer(unknown, UnitPrice: 0, Refusal.UnknownSku)];
         }
 
-        // This read is awaited later, so that it shares a round trip with the others.
+        // This task is awaited later, so that its query shares a round trip with the next Redis calls.
         var isBlocked = abandoned.HasReachedLimitAsync(request.Holder, cancellationToken);
         var buyer = new Buyer(orderId, request.Holder, isBlocked);
         var groups = lines
@@ -186,7 +187,7 @@ internal sealed class Stock(
 
     private sealed record Buyer(string OrderId, string Holder, Task<bool> IsBlocked);
 
-    /// <summary>A line, and the records that decide on it.</summary>
+    /// <summary>An order line, and the records needed to check whether it can be reserved.</summary>
     private sealed record LineState(
         ReservationLine Line,
         Product? Product,

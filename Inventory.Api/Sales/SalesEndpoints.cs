@@ -6,7 +6,9 @@ using Microsoft.AspNetCore.Http.HttpResults;
 
 namespace AspireRedis.Inventory.Sales;
 
-/// <summary>The number of items of a product that were sold. The epoch increases with each rebuild.</summary>
+/// <summary>
+/// The number of items of a product that were sold. <c>Epoch</c> increases each time the figures are rebuilt.
+/// </summary>
 internal sealed record SalesView(string Sku, long UnitsSold, long Epoch);
 
 /// <summary>Maps the endpoints for the sales figures.</summary>

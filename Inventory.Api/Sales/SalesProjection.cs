@@ -4,10 +4,10 @@ using AspireRedis.Coordination;
 namespace AspireRedis.Inventory.Sales;
 
 /// <summary>The sales figures of a product. The id is the SKU.</summary>
-/// <param name="Epoch">The number of rebuilds.</param>
+/// <param name="Epoch">How often the figures have been rebuilt.</param>
 /// <param name="UnitsSold">The number of sold items.</param>
-/// <param name="LastNumber">The highest number of an event that has been counted.</param>
-/// <param name="Missing">The lower numbers whose events have yet to arrive.</param>
+/// <param name="LastNumber">The highest <see cref="ItemsSold.Number"/> that has been counted.</param>
+/// <param name="Missing">The event numbers below <c>LastNumber</c> that have not arrived yet.</param>
 internal sealed record ProductSales(long Epoch, long UnitsSold, long LastNumber, IReadOnlyList<long> Missing)
 {
     public static ProductSales None(long epoch)
@@ -38,8 +38,8 @@ internal sealed record ProductSales(long Epoch, long UnitsSold, long LastNumber,
 }
 
 /// <summary>
-/// Counts the sold items of each product. The figures themselves show which events they contain. A rebuild of the whole history therefore
-/// needs no memory for each event, as final commits would.
+/// Counts the sold items of each product. It detects duplicates by the event numbers in <see cref="ProductSales"/>. A
+/// final commit would instead store an entry for each handled event, which takes much memory during a rebuild.
 /// </summary>
 internal sealed class SalesProjection(IRedisStore store) : IBatchHandler<ItemsSold>
 {

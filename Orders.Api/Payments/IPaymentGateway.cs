@@ -1,6 +1,9 @@
 namespace AspireRedis.Orders.Payments;
 
-/// <summary>Charges and refunds. Calls can be repeated, so a provider's client must use the order id as its idempotency key.</summary>
+/// <summary>
+/// Charges customers and refunds payments. Calls can be repeated, so a provider's client must use the order id as its
+/// idempotency key.
+/// </summary>
 internal interface IPaymentGateway
 {
     /// <summary>

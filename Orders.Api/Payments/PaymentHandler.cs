@@ -3,7 +3,9 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.Orders.Payments;
 
-/// <summary>Calls the payment gateway, and passes its answers to the order. <see cref="Order.On"/> decides what they mean.</summary>
+/// <summary>
+/// Calls the payment gateway, and passes its answers to the order. <see cref="Order.On"/> maps them to a status.
+/// </summary>
 internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway)
     : IEventHandler<OrderPlaced>, ITransactionalHandler<PaymentResult>, IEventHandler<RefundRequested>
 {

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Orders.Payments;
 
-/// <summary>A pending payment, and the time at which the simulated provider knows its result.</summary>
+/// <summary>A pending payment, and the time at which the simulated provider reports its result.</summary>
 internal sealed record SimulatedPayment(bool IsAuthorised, DateTimeOffset DueAt);
 
 /// <summary>Authorizes payments up to <see cref="OrderOptions.DeclineAbove"/>, after <see cref="OrderOptions.PaymentDelay"/>.</summary>

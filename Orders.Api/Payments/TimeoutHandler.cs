@@ -3,7 +3,10 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.Orders.Payments;
 
-/// <summary>Ends the orders that are not paid in time. It has its own group, so it also works while payments are paused.</summary>
+/// <summary>
+/// Ends the orders that are not paid in time. It has its own consumer group, so it also works while the group
+/// <c>payments</c> is paused.
+/// </summary>
 internal sealed class TimeoutHandler(OrderStore orders, IPaymentGateway gateway, ILogger<TimeoutHandler> logger)
     : IEventHandler<ReservationOverdue>, IEventHandler<PaymentOverdue>
 {

@@ -59,7 +59,7 @@ internal static class OrderPlacement
             await store.TransactAsync(tx => tx.GetAsync<Order>("any"), options);
         }
 
-        // 2. Inventory.Api reserves all items or none. If this request fails afterwards, a timer returns them.
+        // 2. Inventory.Api reserves all items or none. If this request fails afterwards, a timer returns them to stock.
         var orderId = request.Id;
         var lines = body.Lines
             .Select(line => new ReservationLine(line.Sku, line.Quantity!.Value, line.ExpectedPrice))
@@ -109,7 +109,7 @@ internal static class OrderPlacement
         }
         catch (JsonException)
         {
-            // The endpoint explains the error.
+            // The endpoint reports the invalid JSON to the client.
             return null;
         }
     }

@@ -10,12 +10,12 @@ const most = 12;
 const mostStreams = 2;
 // Orders that were placed longer ago than this are not followed.
 const newsMilliseconds = 10 * 60_000;
-// After this time without an update, the next waiting order uses the stream.
+// After this time without an update, the connection is used for the next order that needs one.
 const patienceMilliseconds = 10_000;
 
 const steps = ["placed", "paid", "mailed"];
 
-// The statuses in the order in which they can follow each other: the last step that is done, and the name of the payment step.
+// The statuses, from earliest to latest. Each has the last completed step, and the label of the payment step.
 const statuses = {
   placed: { step: 0, payment: "Paid" },
   awaitingPayment: { step: 0, payment: "Awaiting payment" },

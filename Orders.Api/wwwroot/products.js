@@ -15,7 +15,7 @@ export class Products {
   #order;
   #onChange;
 
-  /** The function order places an order for a product. onChange is called when a product or its stock has changed. */
+  /** The callback `order` is called to buy a product. onChange is called when a product or its stock has changed. */
   constructor({ order, onChange }) {
     this.#order = order;
     this.#onChange = onChange;
