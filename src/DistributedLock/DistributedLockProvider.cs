@@ -94,7 +94,8 @@ public sealed class DistributedLockProvider(
             }
             catch (LeaseNotAcquiredException e)
             {
-                // The interfaces of DistributedLock promise this exception.
+                // Callers of the DistributedLock interfaces expect a TimeoutException if the lock is not acquired in
+                // time.
                 throw new TimeoutException(e.Message, e);
             }
         }

@@ -54,7 +54,7 @@ public sealed class SqlSampleTests(RedisFixture redis, PostgresFixture postgres)
                 return await FenceAsync() > fence;
             }, "the process stores its next token");
             process.Freeze();
-            // On a busy machine, the process may already have written.
+            // On a busy machine, the process may have updated the stock before it was frozen. If so, try again.
             if (await StockAsync() == stock)
             {
                 return await FenceAsync();

@@ -5,7 +5,9 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.AspNetCore.Operations;
 
-/// <summary>Removes the hidden values from events, and searches what remains.</summary>
+/// <summary>
+/// Removes the values of <see cref="OperatorPageOptions.HiddenFields"/> from events, and searches what remains.
+/// </summary>
 internal sealed class FieldMask(ISet<string> names)
 {
     public const string Hidden = "[hidden]";

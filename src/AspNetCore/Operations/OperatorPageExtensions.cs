@@ -27,8 +27,8 @@ public static class OperatorPageExtensions
     /// A builder for conventions that apply to all endpoints of the page, such as <c>RequireHost</c>.
     /// </returns>
     /// <exception cref="InvalidOperationException">
-    /// The options have no policy outside development, or <c>AddRedisCoordination</c> was not called for their
-    /// connection name.
+    /// No authorization policy is set outside development, or <c>AddRedisCoordination</c> was not called for the
+    /// configured connection name.
     /// </exception>
     public static IEndpointConventionBuilder MapOperatorPage(
         this IEndpointRouteBuilder routes,
@@ -153,7 +153,7 @@ public static class OperatorPageExtensions
         }
     }
 
-    // The middleware signs the user in and sends challenges. The gate checks the policies again.
+    // The middleware signs the user in and sends challenges. PageGate checks the policies again.
     private static void ApplyPolicy(this IEndpointConventionBuilder endpoint, string? policy)
     {
         if (policy is null)

@@ -4,14 +4,14 @@ namespace AspireRedis.Coordination;
 public sealed class OperatorPageOptions
 {
     /// <summary>
-    /// Gets or sets the authorization policy for viewing the page. Users who act must meet it too. Null, the default,
-    /// means <see cref="ActionPolicy"/>.
+    /// Gets or sets the authorization policy for viewing the page. Actions require this policy too. If null (the
+    /// default), <see cref="ActionPolicy"/> is used.
     /// </summary>
     public string? ViewPolicy { get; set; }
 
     /// <summary>
     /// Gets or sets the authorization policy for actions, such as requeuing an event. If only <see cref="ViewPolicy"/>
-    /// is set, nobody may act. Default: null.
+    /// is set, the page is read-only. Default: null.
     /// </summary>
     public string? ActionPolicy { get; set; }
 
@@ -30,8 +30,8 @@ public sealed class OperatorPageOptions
     public ISet<string> HiddenFields { get; } = new HashSet<string>(StringComparer.OrdinalIgnoreCase);
 
     /// <summary>
-    /// Gets the names of the record types that the story of an id shows, such as <c>order</c>. They may belong to any
-    /// service. Default: none.
+    /// Gets the names of the record types that the page shows when an operator looks up an id, such as <c>order</c>.
+    /// They may belong to any service. Default: none.
     /// </summary>
     public ISet<string> Records { get; } = new SortedSet<string>(StringComparer.Ordinal);
 
@@ -42,7 +42,8 @@ public sealed class OperatorPageOptions
     public Uri? TraceUrl { get; set; }
 
     /// <summary>
-    /// Gets or sets the connection name of the deployment to show. Null, the default, means the first deployment.
+    /// Gets or sets the connection name of the deployment to show. If null (the default), the page shows the first
+    /// deployment that <c>AddRedisCoordination</c> has added.
     /// </summary>
     public string? ConnectionName { get; set; }
 }

@@ -11,7 +11,9 @@ internal sealed record RetryRequest(string Stream, string Group, string Id);
 /// <summary>Selects a timer. The event id tells it apart from a later timer with the same key.</summary>
 internal sealed record TimerRequest(string Stream, string Id, string EventId);
 
-/// <summary>Selects a job. With an occurrence, <c>cancel</c> affects only the run for that occurrence.</summary>
+/// <summary>
+/// Selects a job. If an occurrence is given, <c>cancel</c> affects only the run for that scheduled time.
+/// </summary>
 internal sealed record JobRequest(string Name, string? Argument = null, DateTimeOffset? Occurrence = null);
 
 internal sealed record ServiceRequest(string Name);
@@ -21,7 +23,9 @@ internal sealed record DeadLetterRequest(string Stream, string Id);
 /// <param name="Stream">The stream of the dead letter.</param>
 /// <param name="Id">The id of the dead letter.</param>
 /// <param name="Changes">New values for fields of the event.</param>
-/// <param name="IsConfirmed">true if the operator has accepted the warning about named writes.</param>
+/// <param name="IsConfirmed">
+/// true if the operator has accepted that writes which the handler has already made keep the old values.
+/// </param>
 internal sealed record RequeueRequest(
     string Stream,
     string Id,

@@ -162,7 +162,8 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
             return false;
         }
 
-        // Without this check, any site could reach the page by resolving its own name to this machine.
+        // Without this check, any site could reach the page by pointing its own host name at this machine (DNS
+        // rebinding).
         var host = context.Request.Host.Host;
         if (host == "localhost" || host.EndsWith(".localhost", StringComparison.Ordinal))
         {
@@ -238,7 +239,7 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
             request = edit with { Changes = redacted };
         }
 
-        // No value contains a line break, so a name cannot forge a log entry.
+        // Logs no line breaks, so that a crafted user name cannot forge a log entry.
         var user = GetUserName(context.User)?.ReplaceLineEndings(" ") ?? "A user without a name";
         _audit.LogInformation(
             "{User} from {Address} requested {Action} with {Request}. Outcome: {Outcome}.",

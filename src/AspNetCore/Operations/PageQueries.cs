@@ -8,7 +8,8 @@ namespace AspireRedis.AspNetCore.Operations;
 /// Reads what the page shows. Each request does little work, and returns the cursor <c>next</c> for the rest.
 /// </summary>
 /// <remarks>
-/// Names are query parameters, because ASP.NET Core cannot tell <c>%2F</c> from <c>%252F</c> in a path.
+/// Stream, group and job names are passed as query parameters, because ASP.NET Core cannot tell <c>%2F</c> from
+/// <c>%252F</c> in a path.
 /// </remarks>
 internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions options)
 {
@@ -81,7 +82,8 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
         var scope = await ReadScopeAsync(context).ConfigureAwait(false);
         var stream = scope.RequireStream(context.Request.Query["stream"]);
 
-        // Counting comes second, so that the action never affects more dead letters than the operator has confirmed.
+        // Reads 'until' before the count. In the reverse order, a dead letter that arrives in between would be requeued
+        // or deleted, although it is not in the count that the operator confirms.
         var until = await scope.DeadLetters.NewestAsync(stream, context.RequestAborted).ConfigureAwait(false);
         var sizes = await scope.Browser.DescribeAsync(stream, context.RequestAborted).ConfigureAwait(false);
         return new { Count = sizes.Dead, until };

@@ -67,7 +67,7 @@ internal sealed class PageScope
         }
         catch (Exception e) when (PageGate.IsRedisProblem(e))
         {
-            // The health checks of this instance explain the outage.
+            // The page can still show this instance's health checks, which describe the outage.
             return new PageScope(root, [own], e.Message);
         }
     }

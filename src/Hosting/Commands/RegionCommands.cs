@@ -82,7 +82,7 @@ internal static class RegionCommands
 
     private static bool HasStatus(CustomResourceSnapshot snapshot) => snapshot.Find(RegionProperty.Active) is not null;
 
-    // A promotion would be rejected while a region holds the lease.
+    // No region can be promoted while one still holds the lease that allows it to accept writes.
     private static bool CanPromote(CustomResourceSnapshot snapshot)
         => snapshot.Find(RegionProperty.Holder) is "none" && snapshot.Find(RegionProperty.Active) is not "none";
 

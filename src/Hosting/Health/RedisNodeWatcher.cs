@@ -163,7 +163,8 @@ internal sealed class RedisNodeWatcher(
     {
         if (report.IsPrimary)
         {
-            // A replica that was cut off can be promoted. It is then no longer cut off, even if it becomes a replica again later.
+            // A replica that the "Cut off" command disconnected from its primary can be promoted. Clear its flag, so
+            // that the dashboard does not show it as cut off if it becomes a replica again.
             _states.ClearCutOff(resource);
             yield return Highlighted("redis.replicas_in_sync", "Replicas in sync", report.ReplicasInSync);
             if (report.Slots is { } slots)
@@ -208,7 +209,7 @@ internal sealed class RedisNodeWatcher(
             var state = snapshot.State;
             if (state?.Text == KnownResourceStates.Running)
             {
-                // If the state has no style, the dashboard shows the result of the health check.
+                // A null style lets the dashboard choose the state's icon from the health check.
                 state = new(KnownResourceStates.Running, isDegraded ? KnownResourceStateStyles.Warn : null);
             }
 

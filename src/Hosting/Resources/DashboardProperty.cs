@@ -16,7 +16,7 @@ internal static class DashboardProperty
     public static ResourcePropertySnapshot Highlighted(string name, string display, object? value)
         => new(name, value) { DisplayName = display, IsHighlighted = true };
 
-    /// <summary>Creates the property with a replica's lag, as its primary measures it.</summary>
+    /// <summary>Creates the property that shows how far a replica lags behind, as reported by its primary.</summary>
     public static ResourcePropertySnapshot Lag(RedisNode? replica, IEnumerable<ReplicaInfo> measured)
     {
         var info = measured.FirstOrDefault(r => Equals(r.Node, replica?.Address.EndPoint));

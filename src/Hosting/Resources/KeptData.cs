@@ -38,7 +38,8 @@ internal sealed record KeptData(IReadOnlyList<string> Shell, string Directory)
             return;
         }
 
-        // Without configuration files, all nodes start with their first roles, so the first server needs the data.
+        // The command below deletes the configuration files, which makes redis-1 the primary again. It must therefore
+        // copy the newest data to redis-1 first.
         var copy = newest == "redis-1"
             ? ""
             : $"mkdir -p redis-1 && rm -rf redis-1/appendonlydir && cp -Rp {newest}/appendonlydir redis-1 && ";

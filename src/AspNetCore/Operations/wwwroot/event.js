@@ -23,7 +23,7 @@ export const facts = pairs =>
 /** Shows everything about an event. Calls remove after an action has moved it to another state. */
 export async function showEvent(row, overview, remove) {
   if (!row.isPartial) return openDrawer(row, overview, remove);
-  // A list does not load large values.
+  // The event list omits large values, so load the whole event.
   try {
     const { stream, group, state, cursor } = row;
     const { items: [whole] } = await get("events", { stream, group, state, cursor, single: true });

@@ -14,7 +14,7 @@ const states = new Map([
   ["done", ["Done", "A group has handled or skipped these events, or given up on them."]],
 ]);
 
-/** Returns the lists that contain the events in a state, optionally only for one stream or group. */
+/** Returns the streams and groups to query for the events in a state, optionally only for one stream or group. */
 export function sourcesOf(overview, state, { stream, group } = {}) {
   return overview.streams.filter(({ name, error }) => !error && (!stream || name === stream)).flatMap(({ name, groups, ...sizes }) => {
     if (state === "dead") return [{ state, stream: name, group, size: sizes.dead }];
@@ -68,7 +68,7 @@ export function events(root, parameters, leaving) {
   async function changeAll(action, verb, outcome, consequence, tone) {
     let streams;
     try {
-      // The action stops at the dead letters that are counted here, however many arrive while the operator decides.
+      // The action affects only the dead letters that are counted here, not those that arrive later.
       streams = await Promise.all(selectedSources("dead")
         .map(async ({ stream }) => ({ stream, ...await get("dead-letters", { stream }) })));
     } catch (error) {
@@ -147,7 +147,7 @@ export function events(root, parameters, leaving) {
     sources = (selected ? [selected] : [...states.keys()]).flatMap(selectedSources);
     total = sum(sources, source => source.size);
     read();
-    // The element survives a change of the address, and ignores its attributes once the user has changed it.
+    // The element survives a change of the URL, and ignores its attributes once the user has changed it.
     root.querySelector("select").value = stream ?? "";
   };
 }

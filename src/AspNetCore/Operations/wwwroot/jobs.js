@@ -9,7 +9,7 @@ const outcomes = {
   GivenUp: ["bad", "Given up"], Cancelled: ["neutral", "Cancelled"], Skipped: ["warn", "Skipped"],
 };
 
-/** Reads some pages of the jobs with each name. */
+/** Reads the first pages of jobs for each job name. */
 export async function readJobs(state, pages, signal) {
   const found = { items: [], hasMore: false };
   for (const name of new Set(state.instances.flatMap(instance => instance.jobs.map(job => job.name)))) {

@@ -12,7 +12,7 @@ const samples = new Map();
 
 const groupsOf = state => state.streams.flatMap(stream => stream.groups ?? []).map(group => {
   const known = instancesOf(state, group);
-  // Without the reports of the other instances, the number is unknown.
+  // The number of instances is unknown if their status reports cannot be read.
   const instances = state.instancesError ? null : known.filter(instance => instance.isRunning).length;
   return { ...group, instances, services: [...new Set(known.map(instance => instance.service))] };
 });
@@ -96,11 +96,11 @@ function rowOf(group, mayAct) {
       { subject: `${group.group} of ${group.stream}`, tone: group.isPaused ? "primary" : "plain" })] : []];
 }
 
-/** Returns the tone and name of a group's state. For a problem, adds a description and the state of the affected events. */
+/** Returns the style and label for a group's state. For a problem, adds a description and the state of the affected events. */
 function conditionOf(group) {
   const [waiting, age] = [`${group.lag === null ? "many events" : count(group.lag, "event")} waiting`, seconds(group.oldestPendingAge)];
   if (group.instances === 0) {
-    // The finding about a stopped service names its groups, so an idle group needs none of its own.
+    // The warning about a stopped service lists its groups, so an idle group needs no separate warning.
     const isCovered = group.services.length > 0 && group.lag === 0 && group.pending === 0;
     return ["bad", "No instance", !isCovered && `has no running instance, and ${waiting}`, "waiting"];
   }
@@ -116,7 +116,7 @@ function conditionOf(group) {
 async function lastErrors(state, signal) {
   const delayed = groupsOf(state).filter(group => conditionOf(group)[1] === "Delayed").slice(0, maxErrors);
   return new Map(await Promise.all(delayed.map(async ({ stream, group }) => {
-    // Without the error, the finding still links to the events.
+    // If this request fails, the overview still shows the warning and its link, but no error text.
     const page = await get("events", { stream, group, state: "pending", single: true }, signal).catch(() => null);
     return [keyOf({ stream, group }), page?.items[0]?.error?.slice(0, 200)];
   })));

@@ -9,7 +9,8 @@ import { services } from "./services.js";
 import { story } from "./story.js";
 
 const refreshMilliseconds = 2_000;
-// A view is a function of its element, its parameters, and a signal that ends it. It returns the function that refreshes it.
+// Each view is a function that takes its element, its parameters and an abort signal. It returns a function that
+// refreshes the view.
 const views = new Map(Object.entries({ overview, events, story, jobs, locks, services, servers }));
 const [problem, search] = [document.getElementById("problem"), document.querySelector("#search input")];
 let leaving, refreshView, timer, latest;

@@ -5,7 +5,7 @@ import { time } from "./format.js";
 
 const viewsOfChecks = new Map([["redis", "#servers"], ["redis-server", "#servers"], ["jobs", "#jobs"]]);
 
-/** Returns the instances that have a group, including the last one of a service that has stopped. */
+/** Returns the instances that run a consumer group, including the last one of a service that has stopped. */
 export const instancesOf = (state, { stream, group }) =>
   state.instances.filter(instance => instance.groups.some(own => own.stream === stream && own.group === group));
 
@@ -22,7 +22,7 @@ export function* serviceFindings(state) {
   const checks = state.instances.filter(instance => instance.isRunning)
     .flatMap(({ service, failedChecks }) => failedChecks.map(check => ({ ...check, service, text: newsIn(check) })))
     .filter(check => check.text);
-  // All instances report a problem of Redis, each with slightly different figures.
+  // All instances report the same Redis problem with slightly different numbers, so ignore digits when grouping.
   for (const same of Map.groupBy(checks, check => check.name + check.text.replace(/\d+/g, "")).values()) {
     const [{ name, text, isUnhealthy }] = same;
     const services = [...new Set(same.map(check => check.service))].sort().join(", ");
@@ -30,7 +30,7 @@ export function* serviceFindings(state) {
   }
 }
 
-/** Leaves out the dead letters and paused groups, for which the overview has findings with a link to their events. */
+/** Leaves out the dead letters and paused groups, for which the overview already shows its own warnings. */
 const newsIn = ({ name, description }) => name !== "consumers" || !description ? description || "A check fails."
   : description.split(/(?<=\.) /).filter(sentence => !/(dead letters|is paused)\.$/.test(sentence)).join(" ");
 

@@ -24,7 +24,7 @@ export function story(root, { id = "" }, leaving) {
   let examined = 0;
   let isRunning = false;
 
-  /** A stream that has the partitions of the id's record keeps the events of the id in one partition. */
+  /** If a stream is partitioned like the record with this id, only one partition has to be searched. */
   function partitionKeyIn(name) {
     const { partitions } = overview.instances.flatMap(instance => instance.streams).find(stream => stream.name === name) ?? {};
     const isShared = partitions && records.some(record => JSON.stringify(record.partitions) === JSON.stringify(partitions));
@@ -37,7 +37,7 @@ export function story(root, { id = "" }, leaving) {
       const page = await get("events", { ...source, id, partitionKey: partitionKeyIn(source.stream) }, leaving);
       for (const item of page.items) {
         const row = { ...item, state: source.state, stream: source.stream, group: item.group ?? source.group };
-        // An entry that moves on during the search is found twice. The later state replaces the earlier one.
+        // An entry that changes its state during the search is found twice. The later state replaces the earlier one.
         rows.set(JSON.stringify([row.state === "dead", row.stream, row.group, row.id]), row);
       }
       examined += page.examined;
@@ -117,7 +117,7 @@ export function story(root, { id = "" }, leaving) {
     overview = state;
     if (!id) return render(root, h("h1", "The story of an id"), h("p.card.empty", "Enter an id above, such as that of an order."));
     if (sources) return draw();
-    // In the order in which an event passes through them, so that an event that moves on is not missed.
+    // Reads the states in the order in which an event passes through them, so that none is missed in between.
     sources = ["scheduled", "waiting", "pending", "done", "dead"].flatMap(name => sourcesOf(overview, name));
     for (const { name, error } of overview.streams) if (error) failures.add(`The stream ${name} cannot be read: ${error}`);
     search();
