@@ -1,5 +1,4 @@
 using AspireRedis.Harness;
-using AspireRedis.LocalServers;
 
 namespace AspireRedis.Benchmarks.Orders;
 

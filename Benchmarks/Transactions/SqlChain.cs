@@ -1,7 +1,6 @@
 using System.Net.Http.Json;
 using AspireRedis.Benchmarks.Orders;
 using AspireRedis.Harness;
-using AspireRedis.LocalServers;
 
 namespace AspireRedis.Benchmarks.Transactions;
 

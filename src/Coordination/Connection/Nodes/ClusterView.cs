@@ -38,7 +38,7 @@ internal sealed record ClusterView(string ReporterId, IReadOnlyList<ClusterNodeS
             .Select(line => ClusterNodeState.Parse(line, reporter))
             .ToList();
         var self = nodes.Find(node => node.IsSelf)
-            ?? throw new FormatException("The reply does not contain the node that sent it.");
+            ?? throw new FormatException("The reply to CLUSTER NODES has no line with the flag 'myself'.");
         return new ClusterView(self.Id, nodes);
     }
 }
