@@ -68,7 +68,7 @@ public static class InboxExtensions
         {
             throw new InvalidOperationException(
                 $"The context already tracks a {entry.Metadata.DisplayName()}, whose changes a retry would lose. Load "
-                + "and change entities inside the function of CommitAsync. Before it, query with AsNoTracking.");
+                + "and change entities in the function passed to CommitAsync. Before it, use AsNoTracking.");
         }
     }
 
@@ -112,7 +112,6 @@ public static class InboxExtensions
         await using var disposal = transaction.ConfigureAwait(false);
         s_committing.Value = database;
         await function().ConfigureAwait(false);
-        s_committing.Value = null;
         delivery.Writes.ThrowIfWriteCameLate();
         if (facade.CurrentTransaction != transaction)
         {
@@ -133,6 +132,8 @@ public static class InboxExtensions
             facade.AutoSavepointsEnabled = usesSavepoints;
         }
 
+        // Until here, the application's interceptors could also publish events during SaveChanges.
+        s_committing.Value = null;
         await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
     }
 

@@ -14,7 +14,8 @@ namespace AspireRedis.EntityFrameworkCore;
 /// It intercepts commands, because no other hook runs inside every transaction that <c>SaveChanges</c> uses, including
 /// retries.
 /// </remarks>
-internal sealed class OutboxInterceptor(Outbox outbox) : DbCommandInterceptor, IDbTransactionInterceptor
+internal sealed class OutboxInterceptor(Outbox outbox)
+    : DbCommandInterceptor, IDbTransactionInterceptor, ISaveChangesInterceptor
 {
     private readonly ConditionalWeakTable<DbContext, PendingEvents> _events = [];
 
@@ -89,6 +90,25 @@ internal sealed class OutboxInterceptor(Outbox outbox) : DbCommandInterceptor, I
         DbTransaction transaction, TransactionEndEventData eventData, CancellationToken cancellationToken = default)
     {
         TransactionCommitted(transaction, eventData);
+        return Task.CompletedTask;
+    }
+
+    public void RolledBackToSavepoint(DbTransaction transaction, TransactionEventData eventData)
+        => Find(eventData.Context)?.OnRolledBackToSavepoint(eventData.TransactionId);
+
+    public Task RolledBackToSavepointAsync(
+        DbTransaction transaction, TransactionEventData eventData, CancellationToken cancellationToken = default)
+    {
+        RolledBackToSavepoint(transaction, eventData);
+        return Task.CompletedTask;
+    }
+
+    // EF Core does not raise SaveChangesFailed after a cancellation.
+    public void SaveChangesCanceled(DbContextEventData eventData) => Find(eventData.Context)?.OnSaveAborted();
+
+    public Task SaveChangesCanceledAsync(DbContextEventData eventData, CancellationToken cancellationToken = default)
+    {
+        SaveChangesCanceled(eventData);
         return Task.CompletedTask;
     }
 

@@ -23,6 +23,7 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
     private const long MaxRetryMilliseconds = 300_000;
 
     private readonly ConcurrentDictionary<(string Stream, Partitions? Partitions), PartitionLayout> _layouts = new();
+    private bool _hasLastBatchFailed;
 
     public Task HandleAsync(OutboxWake message, CancellationToken cancellationToken)
         => message.Name == outbox.Name ? WakeAsync() : Task.CompletedTask;
@@ -87,6 +88,7 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
         var publishing = Task.WhenAll(
             rows.GroupBy(row => row.Stream).Select(stream => PublishStreamAsync([.. stream], outcomes, stopping)));
         await publishing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        _hasLastBatchFailed = publishing.IsFaulted;
         await StoreOutcomesAsync(database, outcomes, stopping).ConfigureAwait(false);
         await publishing.ConfigureAwait(false);
         return rows.Count == MaxBatchRows || length >= MaxBatchLength;
@@ -96,6 +98,11 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
     private async Task PublishStreamAsync(
         OutboxEvent[] rows, ConcurrentDictionary<OutboxEvent, Exception?> outcomes, CancellationToken stopping)
     {
+        if (_hasLastBatchFailed)
+        {
+            await ThrowIfUnavailableAsync(rows[0].Stream, stopping).ConfigureAwait(false);
+        }
+
         if (await TryPublishAsync(rows, stopping).ConfigureAwait(false) is null)
         {
             Array.ForEach(rows, row => outcomes[row] = null);
@@ -115,6 +122,26 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
             {
                 blockedKeys.Add(row.KeyHash);
             }
+        }
+    }
+
+    /// <summary>Runs a transaction without changes in the partition of a stream, which also waits for the replicas.</summary>
+    /// <remarks>A primary without its replicas still stores the events, so each retry would add another copy of them.</remarks>
+    private async Task ThrowIfUnavailableAsync(string stream, CancellationToken stopping)
+    {
+        try
+        {
+            await outbox.Store.TransactAsync(tx => ReadFenceAsync((Transaction)tx), null, stopping).ConfigureAwait(false);
+        }
+        catch (Exception e) when (IsFaultOfRow(e))
+        {
+            // The attempt to publish the rows reports this.
+        }
+
+        Task ReadFenceAsync(Transaction transaction)
+        {
+            transaction.Use(stream);
+            return transaction.FenceAsync(lease);
         }
     }
 

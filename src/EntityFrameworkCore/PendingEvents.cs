@@ -139,6 +139,24 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
         }
     }
 
+    /// <summary>Notes that <c>SaveChanges</c> has failed or was cancelled.</summary>
+    public void OnSaveAborted()
+    {
+        _hasFailed = true;
+        _lockedIn = null;
+    }
+
+    /// <summary>Treats the unsaved events like those of a transaction that has ended.</summary>
+    public void OnRolledBackToSavepoint(Guid transaction)
+    {
+        // A failing SaveChanges returns to a savepoint of its own, and may be repeated.
+        var isSaving = _lockedIn == transaction;
+        if (!isSaving)
+        {
+            _addedIn = new object();
+        }
+    }
+
     private void GuardAmbientTransaction()
     {
         var ambient = AmbientTransaction;
@@ -168,11 +186,7 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
         }
     }
 
-    private void OnFailed(object? sender, SaveChangesFailedEventArgs e)
-    {
-        _hasFailed = true;
-        _lockedIn = null;
-    }
+    private void OnFailed(object? sender, SaveChangesFailedEventArgs e) => OnSaveAborted();
 
     private void OnSaved(object? sender, SavedChangesEventArgs e)
     {

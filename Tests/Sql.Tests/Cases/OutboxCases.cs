@@ -378,6 +378,55 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     [DatabaseFact]
+    public async Task Unsaved_event_is_rejected_after_a_rollback_to_a_savepoint()
+    {
+        var app = await StartAsync();
+        await using var ledger = app.Open();
+        await using var transaction = await ledger.Database.BeginTransactionAsync();
+        await transaction.CreateSavepointAsync("step");
+        ledger.Publish(new Numbered("a", 1));
+
+        await transaction.RollbackToSavepointAsync("step");
+
+        Assert.Throws<InvalidOperationException>(() => ledger.Publish(new Numbered("a", 2)));
+        await Assert.ThrowsAsync<DbUpdateException>(() => ledger.SaveChangesAsync());
+        ledger.ChangeTracker.Clear();
+        ledger.Publish(new Numbered("a", 3));
+        await ledger.SaveChangesAsync();
+        await transaction.CommitAsync();
+        await app.OutboxIsEmptyAsync();
+        Assert.Equal([3], app.Numbers);
+    }
+
+    [DatabaseFact]
+    public async Task Publishing_again_after_a_cancelled_save_is_rejected()
+    {
+        var app = await StartAsync();
+        await using var ledger = app.Open();
+        ledger.Publish(new Numbered("a", 1));
+
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => ledger.SaveChangesAsync(new CancellationToken(canceled: true)));
+
+        Assert.Throws<InvalidOperationException>(() => ledger.Publish(new Numbered("a", 1)));
+    }
+
+    [DatabaseFact]
+    public async Task Interceptor_of_the_application_can_publish_during_the_commit_of_a_handler()
+    {
+        var app = await StartAsync(new App
+        {
+            Configure = redis => redis.Services.ConfigureDbContext<Ledger>(options => options.AddInterceptors(new DomainEvents())),
+            Handle = (message, context, ledger) => message.Number == 1 ? App.NoteAsync(message, context, ledger) : Task.CompletedTask,
+        });
+
+        await app.Get<IEventPublisher>().PublishAsync(new Numbered("a", 1));
+        await app.Redis.WaitUntilIdleAsync();
+
+        Assert.Equal([1], await app.NotesAsync());
+        Assert.Equal([1, 7], app.Numbers);
+    }
+
+    [DatabaseFact]
     public async Task Commit_is_rejected_until_its_events_are_saved()
     {
         var app = await StartAsync();

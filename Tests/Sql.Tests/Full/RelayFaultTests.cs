@@ -100,6 +100,29 @@ public sealed class RelayFaultTests() : SqlTestBase(TestDatabase.Sqlite())
     }
 
     [Fact]
+    public async Task Relay_does_not_repeat_its_events_while_the_replica_is_missing()
+    {
+        await using var servers = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        using var admin = await ConnectionMultiplexer.ConnectAsync(servers.ConnectionString);
+        var app = await StartAsync(new App { RedisConnection = servers.ConnectionString });
+        var replica = servers.Redis[servers.Redis.Topology.Replicas[0]];
+
+        // The first event also stores the stream's partitions, which is another write.
+        await app.PublishAsync(1);
+        await app.OutboxIsEmptyAsync();
+        replica.Freeze();
+
+        await app.PublishAsync(2);
+        await Eventually.TrueAsync(
+            () => app.Log.Lines.Count(line => line.Text.Contains("It retries", StringComparison.Ordinal)) >= 3, "the relay fails three times");
+
+        Assert.Equal(2, await admin.GetDatabase().StreamLengthAsync($"{App.Stream}:{{default}}"));
+        replica.Thaw();
+        await app.OutboxIsEmptyAsync();
+        await StopAppsAsync();
+    }
+
+    [Fact]
     public async Task Restricted_user_relays_the_streams_that_its_rules_allow()
     {
         await using var servers = await OwnServers.StartAsync();
