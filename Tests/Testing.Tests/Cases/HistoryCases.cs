@@ -1,7 +1,5 @@
-using System.Reflection;
 using AspireRedis.Coordination;
 using AspireRedis.LocalServers;
-using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Testing.Tests.Cases;
 
@@ -91,10 +89,10 @@ public abstract class HistoryCases : TestHosts
     [Fact]
     public async Task Migration_finds_a_history_readable_while_an_append_is_on_its_way_to_Redis()
     {
-        var storage = (SlowAppendStorage)DispatchProxy.Create<IStorage, SlowAppendStorage>();
-        await StartAsync(redis => storage.Install(Declare(redis).Services));
+        var append = new SlowAppend();
+        await StartAsync(redis => Declare(redis).Services.InterceptCommits(append.CommitAsync));
         var appending = AppendAsync(1);
-        await storage.IsHoldingAppend.Task.WaitAsync(Harness.Eventually.DefaultBound);
+        await append.IsDelayed.Task.WaitAsync(Harness.Eventually.DefaultBound);
 
         var isRewritten = await Store.TransactAsync(
             tx => ((Transaction)tx).FoldAgainAsync(Get<DeploymentRoot>().Store.Records.Of<Account>(), "ann"));
@@ -209,46 +207,34 @@ public abstract class HistoryCases : TestHosts
     public sealed record CreditedWithFee(string AccountId, long Amount, long Fee = 0);
 
     /// <summary>Makes the first transaction run again under its lock, and delays that commit until the next one is sent.</summary>
-    public class SlowAppendStorage : DispatchProxy
+    private sealed class SlowAppend
     {
         private readonly TaskCompletionSource _nextCommitIsSent = new();
-        private IStorage _storage = null!;
-        private Task<CommitOutcome>? _append;
+        private readonly TaskCompletionSource _isApplied = new();
         private int _commits;
 
-        public TaskCompletionSource IsHoldingAppend { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        public TaskCompletionSource IsDelayed { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-        internal void Install(IServiceCollection services) => services.ChangeBackend(backend =>
+        public async Task<CommitOutcome> CommitAsync(Commit commit, IStorage storage)
         {
-            _storage = backend.Storage;
-            backend.Storage = (IStorage)this;
-        });
-
-        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args)
-        {
-            if (args is not [Commit commit])
+            var number = Interlocked.Increment(ref _commits);
+            if (number == 1)
             {
-                return targetMethod!.Invoke(_storage, args);
+                return new CommitOutcome([.. commit.Records]);
             }
 
-            switch (Interlocked.Increment(ref _commits))
+            if (number == 2)
             {
-                case 1:
-                    return Task.FromResult(new CommitOutcome([.. commit.Records]));
-                case 2:
-                    _append = CommitAfterAsync(_nextCommitIsSent.Task, commit);
-                    IsHoldingAppend.SetResult();
-                    return _append;
-                default:
-                    _nextCommitIsSent.TrySetResult();
-                    return CommitAfterAsync(_append!, commit);
+                IsDelayed.SetResult();
+                await _nextCommitIsSent.Task;
+                var outcome = await storage.CommitAsync(commit);
+                _isApplied.SetResult();
+                return outcome;
             }
-        }
 
-        private async Task<CommitOutcome> CommitAfterAsync(Task earlier, Commit commit)
-        {
-            await earlier;
-            return await _storage.CommitAsync(commit);
+            _nextCommitIsSent.TrySetResult();
+            await _isApplied.Task;
+            return await storage.CommitAsync(commit);
         }
     }
 }

@@ -22,6 +22,8 @@ internal sealed class IdempotentRequest(
     ILogger<IdempotentRequest> logger)
     : IIdempotentRequest
 {
+    private static readonly TimeSpan s_lockGracePeriod = TimeSpan.FromSeconds(1);
+
     public const string Header = "Idempotency-Key";
     public const int MaxKeyLength = 255;
 
@@ -224,8 +226,14 @@ internal sealed class IdempotentRequest(
     {
         var (context, endpoint, options, claimId, newClaim) = request;
         var aborted = context.RequestAborted;
+        aborted.ThrowIfCancellationRequested();
+
+        // A client that disconnects must not interrupt the writes of the lock and the claim. Nothing would clean up
+        // after them, so it could leave keys for a day without ever making a valid request.
+        using var waiting = new CancellationTokenSource();
+        using var registration = aborted.Register(() => waiting.CancelAfter(s_lockGracePeriod));
         var lease = await KeyClaim
-            .TryLockAsync(leases, PartitionOf(claimId), claimId, options.WaitTimeout, aborted)
+            .TryLockAsync(leases, PartitionOf(claimId), claimId, options.WaitTimeout, waiting.Token)
             .ConfigureAwait(false);
         if (lease is null)
         {
@@ -234,7 +242,7 @@ internal sealed class IdempotentRequest(
 
         await using var release = lease.ConfigureAwait(false);
         var claim = await KeyClaim
-            .TakeAsync(store, Claims, claimId, lease, newClaim, options.RetentionPeriod, aborted)
+            .TakeAsync(store, Claims, claimId, lease, newClaim, options.RetentionPeriod, CancellationToken.None)
             .ConfigureAwait(false);
         if (claim.Stored.Fingerprint != newClaim.Fingerprint)
         {
@@ -247,6 +255,12 @@ internal sealed class IdempotentRequest(
         if (await _attempt.FindEarlierResponseAsync().ConfigureAwait(false) is { } response)
         {
             return response;
+        }
+
+        if (work.MayHaveMarks)
+        {
+            // The records of earlier named writes must outlive the claim. Otherwise, these writes could happen again.
+            await work.Marks.ReleaseAsync(options.RetentionPeriod + TimeSpan.FromMinutes(1), aborted).ConfigureAwait(false);
         }
 
         await claim.RenewAsync(options.RetentionPeriod, aborted).ConfigureAwait(false);

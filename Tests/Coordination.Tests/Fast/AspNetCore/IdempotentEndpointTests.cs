@@ -1,5 +1,6 @@
 using System.Security.Claims;
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using Microsoft.AspNetCore.Antiforgery;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.DataProtection;
@@ -214,6 +215,61 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         await PostAsync();
 
         Assert.True(await connection.GetDatabase().KeyTimeToLiveAsync(claim) > TimeSpan.FromHours(23));
+    }
+
+    [Fact]
+    public async Task Retried_request_remembers_its_named_writes_for_as_long_as_its_key()
+    {
+        await StartAsync(app => app.MapPost("/", async (IIdempotentRequest request) =>
+        {
+            if (++_runs == 1)
+            {
+                await request.OnceAsync("credit", tx => tx.CreditAsync("a"));
+            }
+            return Results.StatusCode(503);
+        }).RequireIdempotencyKey());
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
+        var before = await KeysAsync();
+        await PostAsync();
+        var marks = (await KeysAsync()).Except(before).Single(key => key.Contains(":request:", StringComparison.Ordinal));
+        await connection.GetDatabase().KeyExpireAsync(marks, TimeSpan.FromHours(1));
+
+        await PostAsync();
+
+        Assert.True(await connection.GetDatabase().KeyTimeToLiveAsync(marks) > TimeSpan.FromHours(23));
+    }
+
+    [Fact]
+    public async Task Invalid_request_leaves_nothing_in_Redis_if_its_client_disconnects_early()
+    {
+        using var disconnection = new CancellationTokenSource();
+        var ended = new TaskCompletionSource();
+        await StartAsync(Map, configure: services => services.InterceptCommits(DisconnectAsync));
+        var before = await KeysAsync();
+
+        await Record.ExceptionAsync(() => PostAsync());
+        await ended.Task.WaitAsync(Eventually.DefaultBound);
+
+        Assert.True(disconnection.IsCancellationRequested);
+        Assert.Empty((await KeysAsync()).Except(before));
+
+        void Map(WebApplication app)
+        {
+            app.Use(async (context, next) =>
+            {
+                context.RequestAborted = disconnection.Token;
+                await Record.ExceptionAsync(() => next(context));
+                ended.SetResult();
+            });
+            app.MapPost("/", () => Results.BadRequest()).RequireIdempotencyKey();
+        }
+
+        async Task<CommitOutcome> DisconnectAsync(Commit commit, IStorage storage)
+        {
+            var outcome = await storage.CommitAsync(commit);
+            await disconnection.CancelAsync();
+            return outcome;
+        }
     }
 
     [Fact]
@@ -493,7 +549,8 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     /// <summary>Starts an application, and returns its address.</summary>
-    private async Task<string> StartAsync(Action<WebApplication> map, string application = "Shop")
+    private async Task<string> StartAsync(
+        Action<WebApplication> map, string application = "Shop", Action<IServiceCollection>? configure = null)
     {
         var builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders();
@@ -502,6 +559,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         builder.AddRedisCoordination().Named(_name);
         builder.Services.AddEndpointsApiExplorer().AddAntiforgery().AddDataProtection().UseEphemeralDataProtectionProvider();
         builder.Services.AddControllers().AddApplicationPart(typeof(AccountsController).Assembly);
+        configure?.Invoke(builder.Services);
         var app = builder.Build();
         _apps.Add(app);
         app.Services.GetRequiredService<IHostEnvironment>().ApplicationName = application;
