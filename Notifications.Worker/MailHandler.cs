@@ -4,6 +4,7 @@ using System.Text;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Options;
+using MimeKit;
 
 namespace AspireRedis.Notifications;
 
@@ -42,19 +43,10 @@ internal sealed class MailHandler(
             logger.LogInformation("The email about order {OrderId} was not sent, because its address has just had a similar one.", orderId);
             return;
         }
-        using (s_source.StartActivity("send mail", ActivityKind.Client)?.SetTag("mail.message_id", mail.MessageId))
-        {
-            if (!await transport.SendAsync(mail, cancellationToken))
-            {
-                // A dead letter would not help, because only the customer could correct the address.
-                logger.LogWarning("The email about order {OrderId} was not sent, because its recipient does not exist.", orderId);
-                return;
-            }
-        }
-        logger.LogInformation("Sent email {MessageId} about order {OrderId}.", mail.MessageId, orderId);
+        var isSent = await SendAsync(mail, orderId, cancellationToken);
         try
         {
-            await store.TransactAsync(tx => NoteMailedAsync(tx, message), s_repeatable, cancellationToken);
+            await store.TransactAsync(tx => NoteResultAsync(tx, message, isSent), s_repeatable, cancellationToken);
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested)
         {
@@ -72,7 +64,22 @@ internal sealed class MailHandler(
         return Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(mailbox)));
     }
 
-    private async Task NoteMailedAsync(IRedisTransaction tx, EmailRequested email)
+    /// <summary>Returns false if the recipient does not exist.</summary>
+    private async Task<bool> SendAsync(MimeMessage mail, string orderId, CancellationToken cancellationToken)
+    {
+        using var span = s_source.StartActivity("send mail", ActivityKind.Client);
+        span?.SetTag("mail.message_id", mail.MessageId);
+        if (!await transport.SendAsync(mail, cancellationToken))
+        {
+            // A dead letter would not help, because only the customer could correct the address.
+            logger.LogWarning("The email about order {OrderId} was not sent, because its recipient does not exist.", orderId);
+            return false;
+        }
+        logger.LogInformation("Sent email {MessageId} about order {OrderId}.", mail.MessageId, orderId);
+        return true;
+    }
+
+    private async Task NoteResultAsync(IRedisTransaction tx, EmailRequested email, bool isSent)
     {
         var recipient = await tx.GetAsync<Recipient>(email.OrderId);
         if (recipient is null)
@@ -81,7 +88,8 @@ internal sealed class MailHandler(
         }
         // An unpaid order may need another email, about a refund.
         TimeSpan? timeToLive = email.IsAboutUnpaidOrder ? null : s_addressRetentionPeriod;
-        tx.Set(email.OrderId, recipient with { MailedAt = clock.GetUtcNow() }, timeToLive);
+        var mailedAt = isSent ? clock.GetUtcNow() : recipient.MailedAt;
+        tx.Set(email.OrderId, recipient with { MailedAt = mailedAt }, timeToLive);
         tx.Send(new OrderChanged(email.OrderId));
     }
 

@@ -78,7 +78,15 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     /// <returns>The order afterwards.</returns>
     public Task<Order> ApplyAsync(IRedisTransaction tx, string orderId, OrderTrigger trigger)
     {
-        return ChangeAsync(tx, orderId, (order, now) => order.On(trigger, now));
+        return ChangeAsync(tx, orderId, (order, now) =>
+        {
+            if (trigger == OrderTrigger.PaymentAuthorised && order.IsMissingAndOlderThan(now - options.Value.RetentionPeriod))
+            {
+                throw new PermanentFailureException(
+                    $"Order {orderId} has been deleted, and may have been delivered. Check whether its payment needs a refund.");
+            }
+            return order.On(trigger, now);
+        });
     }
 
     /// <summary>Passes a reminder about reserved items to an order's state machine, and commits the result.</summary>

@@ -111,6 +111,22 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
     }
 
     [Fact]
+    public async Task Payment_for_an_order_beyond_its_retention_period_is_left_to_an_operator()
+    {
+        var placedAt = _shop.Memory.Clock.GetUtcNow() - TimeSpan.FromDays(401);
+        var orderId = Guid.CreateVersion7(placedAt).ToString("N");
+
+        await _shop.OrdersInstance.Get<IEventPublisher>().PublishAsync(new PaymentResult(orderId, IsAuthorised: true));
+        await _shop.Memory.WaitUntilIdleAsync();
+
+        Assert.DoesNotContain(orderId, _shop.Gateway.Refunds);
+        var deadLetters = _shop.OrdersInstance.Get<IDeadLetters>();
+        var letter = Assert.Single((await deadLetters.ListAsync(ShopSystem.Payments)).Items);
+        Assert.Contains(orderId, letter.Reason, StringComparison.Ordinal);
+        await deadLetters.DeleteAsync(ShopSystem.Payments, letter.Id);
+    }
+
+    [Fact]
     public async Task Order_is_either_sold_or_refunded_if_payment_and_cancellation_coincide()
     {
         const int Count = 40;

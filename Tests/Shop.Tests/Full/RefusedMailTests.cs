@@ -32,6 +32,10 @@ public sealed class RefusedMailTests : IAsyncLifetime
         Assert.Equal(1, smtp.AttemptsTo("gone@example.org"));
         Assert.DoesNotContain("gone@", worker.Running.Output, StringComparison.Ordinal);
         Assert.Empty(_redis.DeadLetters());
+        var store = worker.Get<IRedisStore>();
+        Assert.Null((await store.GetAsync<Recipient>(orderId))!.MailedAt);
+        await _redis.AdvanceAsync(TimeSpan.FromDays(1));
+        Assert.Null(await store.GetAsync<Recipient>(orderId));
     }
 
     [Theory]
