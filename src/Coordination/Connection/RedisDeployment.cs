@@ -129,7 +129,7 @@ public sealed class RedisDeployment : IAsyncDisposable
 
     /// <summary>
     /// Gets the shared connection. Do not send blocking commands through it. In a cluster, this is the connection to
-    /// one of the shards, which you can use for pub/sub but not for keys.
+    /// one of the shards. It closes if that shard loses its last slot, so do not keep it or subscribe on it.
     /// </summary>
     /// <exception cref="RedisConnectionException">The connection has not been established yet.</exception>
     public IConnectionMultiplexer Connection => (_cluster?.Any ?? _primary!).Connection;
@@ -231,8 +231,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// </summary>
     /// <remarks>
     /// In a cluster, get the database again for each command, because slots can move to another shard. A command can
-    /// fail while the slot of its key is moving. <see cref="RedisFailure.Of"/> then returns
-    /// <see cref="RedisFailureKind.NotApplied"/>, and you can retry the command.
+    /// fail while the slot of its key is moving. <c>RunAsync</c> retries such commands.
     /// </remarks>
     /// <param name="key">The key.</param>
     /// <inheritdoc cref="Connection" path="/exception"/>

@@ -49,8 +49,9 @@ internal sealed class ConcurrencyRateLimiter(
 
             return await acquiring.ConfigureAwait(false);
         }
-        catch (Exception e)
-            when (!cancellationToken.IsCancellationRequested && (e is OperationCanceledException || e.IsRedisError()))
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested
+            && e is not RegionNotActiveException
+            && (e is OperationCanceledException || e.IsRedisError()))
         {
             // The limiter was disposed, or Redis was unavailable the whole time.
             return refusal;

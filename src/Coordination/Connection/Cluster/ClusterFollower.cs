@@ -438,7 +438,8 @@ internal sealed class ClusterFollower : IAsyncDisposable
         var serving = _allShards.FindAll(shard => Array.IndexOf(after, shard) >= 0);
         foreach (var emptied in _shards.Except(serving))
         {
-            _ = Background.Run(() => CloseIfEmptyAsync(emptied));
+            var timesEmptied = ++emptied.TimesEmptied;
+            _ = Background.Run(() => CloseIfEmptyAsync(emptied, timesEmptied));
         }
 
         Volatile.Write(ref _shards, serving);
@@ -517,12 +518,13 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// Closes the connections to a shard that has lost its last slot, after its commands have had time to finish. If
     /// its nodes get slots later, they become a new shard.
     /// </summary>
-    private async Task CloseIfEmptyAsync(ClusterShard shard)
+    private async Task CloseIfEmptyAsync(ClusterShard shard, int timesEmptied)
     {
         await Task.Delay(s_staleTimeout, Clock).ConfigureAwait(false);
         lock (_lock)
         {
-            if (_isStopped || _shards.Contains(shard))
+            // If the shard was emptied again in the meantime, the later call closes it.
+            if (_isStopped || _shards.Contains(shard) || shard.TimesEmptied != timesEmptied)
             {
                 return;
             }

@@ -64,6 +64,9 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     /// <summary>Gets the zero-based index of the shard, in the order of discovery.</summary>
     public int Index { get; }
 
+    /// <summary>Gets or sets how often the shard has lost its last slot. The follower's lock protects it.</summary>
+    public int TimesEmptied { get; set; }
+
     /// <summary>
     /// Gets a task that completes when the shared connection can be used, even if no node answers yet.
     /// </summary>
