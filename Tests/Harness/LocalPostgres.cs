@@ -63,7 +63,7 @@ public sealed class LocalPostgres : IAsyncDisposable
         await _server.DisposeAsync();
         _server = Start(primaryPort: null);
 
-        // A new server exits as long as a dying process still uses the shared memory.
+        // A new server fails to start while a dying process still uses the shared memory.
         await Eventually.TrueAsync(
             async () =>
             {

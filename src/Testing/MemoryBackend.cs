@@ -6,7 +6,7 @@ namespace AspireRedis.Testing;
 
 /// <summary>Creates and owns the parts of a deployment that keep their data in memory.</summary>
 /// <param name="state">The data, which several hosts can share.</param>
-/// <param name="types">The types of the deployment.</param>
+/// <param name="types">The registered types of records, events and channel messages.</param>
 /// <param name="host">Returns the host. It is created after the backend, because it needs the jobs.</param>
 /// <param name="loggers">The logger factory.</param>
 internal sealed class MemoryBackend(

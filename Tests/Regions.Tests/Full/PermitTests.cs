@@ -77,7 +77,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
 
     /// <summary>A failback looks for the last replicated mark. If marks repeated, writes after that mark would be lost.</summary>
     [Fact]
-    public async Task Two_grants_of_region_write_permission_are_distinguishable_at_equal_expiry()
+    public async Task Each_write_permit_of_a_region_is_unique_even_if_two_expire_together()
     {
         var clock = new FakeTimeProvider();
         var time = await _link!.ExecuteAsync(default, "TIME");

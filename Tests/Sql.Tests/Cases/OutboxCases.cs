@@ -329,7 +329,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     [DatabaseFact]
-    public async Task Interceptor_of_the_application_can_publish_during_a_save()
+    public async Task Application_interceptor_can_publish_during_a_save()
     {
         var app = await StartAsync(new App
         {
@@ -411,7 +411,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     [DatabaseFact]
-    public async Task Interceptor_of_the_application_can_publish_during_the_commit_of_a_handler()
+    public async Task Application_interceptor_can_publish_while_a_handler_commits()
     {
         var app = await StartAsync(new App
         {

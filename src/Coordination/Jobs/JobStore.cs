@@ -370,7 +370,7 @@ internal sealed class JobStore(
     private sealed record ChangeResult(bool Existed, RecurringJobState? State, long? EndedOccurrence);
 }
 
-/// <summary>A job and its time in an index.</summary>
+/// <summary>A job, and the time by which an index sorts it.</summary>
 internal readonly record struct ScheduledJob(string Id, DateTimeOffset At);
 
 /// <summary>Lets a trimmed application store jobs.</summary>

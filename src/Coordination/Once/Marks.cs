@@ -31,7 +31,7 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
     public MarkKeys Keys => keys;
 
     /// <summary>
-    /// Records the unfinished work of a consumer group or a job as finished, and lets its marks expire. Skips work with
+    /// Abandons all unfinished work of a consumer group or a job, so that its records in Redis expire. Skips work with
     /// a higher <see cref="MarkKeys.Generation"/> than <paramref name="keys"/>.
     /// </summary>
     public static async Task AbandonAllAsync(IMarkStore store, MarkKeys keys, CancellationToken cancellationToken)

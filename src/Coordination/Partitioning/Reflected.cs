@@ -4,7 +4,7 @@ using System.Text.Json.Serialization;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Finds the base types and the state of an application's type.</summary>
+/// <summary>Finds the base types and the fields of an application's type.</summary>
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "A member that was trimmed holds no state.")]
 internal static class Reflected
 {

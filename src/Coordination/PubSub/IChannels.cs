@@ -58,7 +58,7 @@ public sealed class ChannelOptions
 
     /// <summary>
     /// Gets or sets the maximum number of messages that can wait for a handler. Default 1,000. When this number or a
-    /// total of 16 MB is reached, new messages are dropped, and the handler receives a gap.
+    /// total of 16 MB is reached, new messages are dropped, and the handler is notified of the gap.
     /// </summary>
     public int Capacity { get; set; } = 1_000;
 }

@@ -8,7 +8,7 @@
 --   the time when a process last took extra permits for later callers;
 --   the surplus: the debt of used permits above the limit, which were permitted while the limit was higher.
 -- ARGV for each request: permits, extra permits, limit, tokens per period, period in µs, and '1' if permits can be reserved.
--- To return permits, pass their negative number, and the ticket from the reply that granted them instead of '1'.
+-- To return permits, pass a negative count, and replace the '1' with the ticket from the reply that granted them.
 -- For each request, returns these doubles packed into a binary string: outcome, remaining permits, µs until the request can succeed,
 -- µs until all permits are available, extra permits taken, ticket. A string is faster than an array.
 -- The outcome is 0 (rejected), 1 (permitted) or 2 (reserved). If there is only one request, the outer array is omitted.

@@ -42,7 +42,7 @@ internal sealed record RecordIndex(string Name)
 
     public static bool IsUniqueList(string list) => list[0] == '=';
 
-    /// <summary>Returns whether a list contains the records that have one value of this index.</summary>
+    /// <summary>Returns whether a name, such as <c>by-status/open</c>, belongs to this index.</summary>
     public bool HasList(string list) => list.StartsWith($"{Prefix}/", StringComparison.Ordinal);
 
     /// <summary>Returns the name of the list for a value.</summary>

@@ -43,8 +43,8 @@ internal sealed class Commit
     public List<string> FreeLocks { get; } = [];
 
     /// <summary>
-    /// Gets, for some of the <see cref="FreeLocks"/>, a key that must not exist. One command checks both the lock and
-    /// this key.
+    /// Gets further keys that must not exist, by the name of a lock in <see cref="FreeLocks"/>. The command that checks
+    /// the lock also checks its key, which saves a command.
     /// </summary>
     public Dictionary<string, string> AbsentWithLock { get; } = new(StringComparer.Ordinal);
 

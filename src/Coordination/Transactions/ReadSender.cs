@@ -3,7 +3,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Combines concurrent reads into one <c>MGET</c>. A read that is alone is sent at once. Safe for concurrent use.</summary>
+/// <summary>Combines concurrent reads into one <c>MGET</c>. A single read is sent at once. Safe for concurrent use.</summary>
 internal sealed class ReadSender
 {
     private readonly RedisDeployment _deployment;

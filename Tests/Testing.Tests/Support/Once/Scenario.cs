@@ -17,7 +17,7 @@ internal sealed record Ledger(int[] Calls)
 internal enum CallKind { Named, Commit, Repeatable, Undeclared }
 
 /// <summary>One write that a generated program has tried. All times come from the scenario's counter.</summary>
-/// <param name="Number">The time at which the call started, which also identifies its effect.</param>
+/// <param name="Number">The value of the counter when the call started. It is unique, so the call also writes it as its id.</param>
 /// <param name="Attempt">The attempt that made the call.</param>
 /// <param name="Kind">The kind of write.</param>
 /// <param name="Name">The name of a named write; otherwise, the kind.</param>

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <summary>Distributes entries to a limited number of workers, and passes each result on.</summary>
 /// <remarks>
 /// If entries are ordered, only the first entry of each ordering key is handled or retried: it has the turn. The others
-/// are parked in <see cref="OrderingQueues"/>. Each batch handler has one more worker, whose batches also include
+/// are parked in <see cref="OrderingQueues"/>. Each batch handler has a worker of its own, whose batches also include
 /// parked entries.
 /// </remarks>
 internal sealed class Dispatcher(
@@ -27,7 +27,7 @@ internal sealed class Dispatcher(
         .Where(route => route.IsBatched)
         .ToDictionary(route => route.EventName, _ => new BatchQueue(group.Options.BatchSize));
 
-    /// <summary>Adds entries, and waits while the queue is full. After a cancellation, the rest stays in flight.</summary>
+    /// <summary>Adds entries, and waits while the queue is full. After a cancellation, the others remain unhandled.</summary>
     public async Task AddAsync(List<InFlightEntry> entries, CancellationToken cancellationToken)
     {
         foreach (var entry in entries)

@@ -207,7 +207,7 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
         await _claiming.WaitAsync(stopping).ConfigureAwait(false);
         try
         {
-            // A shutdown does not cancel this call. Redis could still assign entries, which nobody would release.
+            // A shutdown does not cancel this call. Redis could still deliver entries, and they would stay pending.
             reply = await group.EvaluateAsync(
                 script, group.Keys, [group.Name, group.Consumer, .. arguments()], CancellationToken.None)
                 .ConfigureAwait(false);
