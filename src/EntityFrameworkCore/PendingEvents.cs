@@ -21,6 +21,9 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
 
     // The transaction that was open when the last row was added; null if there was none.
     private object? _addedIn;
+
+    // A pooled context gets a new id for each use. Its next user must not mark the events of the previous one as saved.
+    private DbContextId _guardedUse;
     private UnsavedEventGuard? _guard;
     private bool _needsSave;
     private bool _hasFailed;
@@ -164,13 +167,14 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
         {
             _guard = null;
         }
-        else if (_guard?.Transaction == ambient)
+        else if (_guard?.Transaction == ambient && _guardedUse == database.ContextId)
         {
             _guard.IsSaved = false;
         }
         else
         {
             _guard = UnsavedEventGuard.EnlistIn(ambient);
+            _guardedUse = database.ContextId;
         }
     }
 
@@ -190,10 +194,11 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
 
     private void OnSaved(object? sender, SavedChangesEventArgs e)
     {
-        _needsSave = false;
+        // An interceptor of the application may have added an event after the save.
+        _needsSave = e.AcceptAllChangesOnSuccess && _rows.Exists(IsUnsaved);
         _hasFailed = false;
         _lockedIn = null;
-        _guard?.IsSaved = true;
+        _guard?.IsSaved = !_needsSave;
         if (_rows.Count == 0)
         {
             return;
@@ -202,8 +207,12 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
         if (e.AcceptAllChangesOnSuccess)
         {
             // After a rollback, a database can generate the same id again, and the tracker would refuse the new row.
-            _rows.ForEach(row => database.Entry(row).State = EntityState.Detached);
-            _rows.Clear();
+            foreach (var row in _rows.Where(row => !IsUnsaved(row)))
+            {
+                database.Entry(row).State = EntityState.Detached;
+            }
+
+            _rows.RemoveAll(row => !IsUnsaved(row));
         }
 
         if (database.Database.CurrentTransaction is not null)

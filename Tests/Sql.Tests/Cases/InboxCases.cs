@@ -260,11 +260,11 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
 
     [DatabaseFact]
     public Task Function_that_ends_its_transaction_is_rejected() => AssertRejectedAsync(
-        "must not end", (context, ledger) => context.CommitAsync(ledger, () => ledger.Database.RollbackTransactionAsync()));
+        "must not commit or roll back", (context, ledger) => context.CommitAsync(ledger, () => ledger.Database.RollbackTransactionAsync()));
 
     [DatabaseFact]
     public Task Function_that_commits_by_itself_changes_nothing() => AssertRejectedAsync(
-        "must not end",
+        "must not commit or roll back",
         (context, ledger) => context.CommitAsync(ledger, async () =>
         {
             ledger.Add(new Note());

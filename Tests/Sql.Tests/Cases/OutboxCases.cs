@@ -427,6 +427,26 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     [DatabaseFact]
+    public async Task Event_that_an_interceptor_adds_after_a_save_is_kept_for_the_next_save()
+    {
+        var app = await StartAsync(new App
+        {
+            Configure = redis => redis.Services.ConfigureDbContext<Ledger>(options => options.AddInterceptors(new LateEvent())),
+        });
+        await using var ledger = app.Open();
+        await using var transaction = await ledger.Database.BeginTransactionAsync();
+        ledger.Publish(new Numbered("a", 1));
+        await ledger.SaveChangesAsync();
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => transaction.CommitAsync());
+        await ledger.SaveChangesAsync();
+        await transaction.CommitAsync();
+
+        await app.OutboxIsEmptyAsync();
+        Assert.Equal([1, 2], app.Numbers);
+    }
+
+    [DatabaseFact]
     public async Task Commit_is_rejected_until_its_events_are_saved()
     {
         var app = await StartAsync();
@@ -475,6 +495,22 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         ledger.Publish(new Numbered("b", 3));
         await ledger.SaveChangesAsync();
         return content;
+    }
+
+    private sealed class LateEvent : SaveChangesInterceptor
+    {
+        private int _saves;
+
+        public override ValueTask<int> SavedChangesAsync(
+            SaveChangesCompletedEventData eventData, int result, CancellationToken cancellationToken = default)
+        {
+            if (++_saves == 1)
+            {
+                eventData.Context!.Publish(new Numbered("a", 2));
+            }
+
+            return new(result);
+        }
     }
 
     private sealed class DomainEvents : SaveChangesInterceptor

@@ -101,6 +101,8 @@ public sealed class ConcurrentWriterTests(PostgresFixture postgres)
                 ledger.Publish(new Numbered("a", 2));
             }
 
+            // The pool returns the same context.
+            await app.PublishAsync(3);
             scope.Complete();
         });
 

@@ -17,6 +17,7 @@ internal static class StoredJson
             // The keys of a dictionary are data, and reading would not undo the policy.
             DictionaryKeyPolicy = null,
             RespectRequiredConstructorParameters = true,
+            WriteIndented = false,
         };
         strict.Converters.Add(new ValidStringConverter());
         strict.MakeReadOnly();
