@@ -43,6 +43,7 @@ x-settings: &settings
   DOTNET_USE_POLLING_FILE_WATCHER: "true"
   OTEL_EXPORTER_OTLP_ENDPOINT: ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
   Metrics__Endpoint: "true"
+  Redis__Durability: ${REDIS_DURABILITY:-}
   services__inventory-api__http__0: http://inventory-1:8080
   services__inventory-api__http__1: http://inventory-2:8080
   services__orders-api__http__0: http://orders-1:8080

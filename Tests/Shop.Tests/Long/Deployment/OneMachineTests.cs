@@ -202,6 +202,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
             eventually own ping
             {{setup}}
             echo "REDIS_CONNECTION='$NAME-own:6379,password=secret'" >>.env
+            refuses ./shop update
             {{Readme("--force-recreate")}}
             """);
 

@@ -142,6 +142,7 @@ public sealed class ThreeHostsTests(ITestOutputHelper output) : IAsyncLifetime
         await _shop.StartHostsAsync();
         var old = await _shop.RunAsync("cat secrets/redis/default");
 
+        await _shop.RunAsync("refuses ./shop rotate");
         await _shop.FollowReadmeAsync("for step in");
 
         await _shop.RunAsync($$"""
