@@ -12,8 +12,8 @@ public sealed class TemplateTests(PackedPackages packages)
         var package = Path.Combine(packages.Feed, $"AspireRedis.Templates.{packages.Version}.nupkg");
 
         await DotNet.RunAsync(packages.Projects, ["new", "install", package, .. store]);
-        await DotNet.RunAsync(packages.Projects, ["new", "aspireredis", "-o", "Cinema", .. store]);
-        var output = await DotNet.RunAsync(packages.Projects, "test", "Cinema");
+        await DotNet.RunAsync(packages.Projects, ["new", "aspireredis", "-o", "my-cinema", .. store]);
+        var output = await DotNet.RunAsync(packages.Projects, "test", "my-cinema");
 
         Assert.Matches(@"Failed:\s+0, Passed:\s+1,", output);
     }
