@@ -17,6 +17,9 @@ internal sealed class RecordType
     // Permissions and the restore of a region recognize the records of jobs by this prefix, so no other type may use it.
     private const string JobPrefix = "recurring-job-";
 
+    // A transaction needs the name of a lock several times. Hashing it each time took a tenth of a busy process's time.
+    private static readonly RecentLock?[] s_recentLocks = new RecentLock?[1024];
+
     private readonly Dictionary<int, Schema> _earlier;
     private readonly string _shapeWithUnknown;
 
@@ -67,10 +70,19 @@ internal sealed class RecordType
             return $"lock:{key}:record";
         }
 
+        var slot = (uint)key.GetHashCode(StringComparison.Ordinal) % s_recentLocks.Length;
+        var recent = Volatile.Read(ref s_recentLocks[slot]);
+        if (recent?.Key == key)
+        {
+            return recent.Name;
+        }
+
         var idStart = key.IndexOf("}:", StringComparison.Ordinal) + 2;
         Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
         SHA256.HashData(MemoryMarshal.AsBytes(key.AsSpan(idStart)), hash);
-        return $"lock:{key.AsSpan(0, idStart)}{Convert.ToHexStringLower(hash[..12])}:record";
+        var name = $"lock:{key.AsSpan(0, idStart)}{Convert.ToHexStringLower(hash[..12])}:record";
+        Volatile.Write(ref s_recentLocks[slot], new RecentLock(key, name));
+        return name;
     }
 
     /// <summary>Returns the name of the type in a record's key.</summary>
@@ -352,4 +364,6 @@ internal sealed class RecordType
                 e);
         }
     }
+
+    private sealed record RecentLock(string Key, string Name);
 }

@@ -261,7 +261,13 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
 
             var earlier = await ReadEarlierAsync(key).ConfigureAwait(false);
             var memberships = await UpdateMembershipsAsync(key, write, earlier).ConfigureAwait(false);
-            Store(key, write, earlier, memberships);
+
+            // WriteRecord has already stored the value, but without unknown properties and memberships.
+            var hasOtherShape = earlier is not null && earlier.Shape != write.Type.Shape;
+            if (hasOtherShape || memberships.Length > 0)
+            {
+                Store(key, write, earlier, memberships);
+            }
         }
 
         await ClaimUniqueValuesAsync().ConfigureAwait(false);
