@@ -35,6 +35,7 @@ public static class Programs
             RequiredProgram.PostgreSql when !HasPostgres() => Missing("PostgreSQL", "--postgres"),
             RequiredProgram.Python when Find("python3") is null => Missing("Python", "--python"),
             RequiredProgram.Fuzzer when Find("afl-fuzz") is null => Missing("AFL++", "--fuzzer"),
+            RequiredProgram.Spin when Find("spin") is null || Find("gcc") is null => Missing("Spin and gcc", "--spin"),
             _ => null,
         };
     }

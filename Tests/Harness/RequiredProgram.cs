@@ -7,4 +7,5 @@ public enum RequiredProgram
     PostgreSql,
     Python,
     Fuzzer,
+    Spin,
 }

@@ -1,0 +1,2 @@
+// A search can need several gigabytes of memory.
+[assembly: CollectionBehavior(DisableTestParallelization = true)]
