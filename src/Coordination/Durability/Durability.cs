@@ -80,4 +80,10 @@ public sealed class NotDurableException : CoordinationException
 
     /// <summary>Gets the result of the write on the primary.</summary>
     public RedisResult Result { get; }
+
+    /// <summary>
+    /// Gets or sets a value indicating whether <see cref="Result"/> comes from a retry after a lost reply. A failover
+    /// can then bring back the earlier attempt, which may have had another result.
+    /// </summary>
+    internal bool FollowsLostReply { get; set; }
 }

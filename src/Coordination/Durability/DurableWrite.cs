@@ -21,9 +21,11 @@ internal sealed class DurableWrite(
     // Callers continue on the thread pool, so that they cannot delay the thread that sends the writes.
     private readonly TaskCompletionSource<RedisResult> _completion
         = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private bool _mayBeApplied;
 
     public Durability Durability => durability;
+
+    /// <summary>Gets a value indicating whether an attempt has failed after which the write may be applied.</summary>
+    public bool MayBeApplied { get; private set; }
 
     /// <summary>Gets the key that determines the shard.</summary>
     public RedisKey Key => keys[0];
@@ -100,9 +102,13 @@ internal sealed class DurableWrite(
     public void Fail(Exception exception)
     {
         exception = PermissionDenied.Explain(exception, script.Name, script.Text, keys[0]) ?? exception;
+        if (exception is NotDurableException notDurable)
+        {
+            notDurable.FollowsLostReply = MayBeApplied;
+        }
 
         // A write that a new primary has inherited was applied by the old one.
-        var isUnknown = (_mayBeApplied || Inherited is not null) && RedisFailure.ImpliesNotApplied(exception);
+        var isUnknown = (MayBeApplied || Inherited is not null) && RedisFailure.ImpliesNotApplied(exception);
         _completion.TrySetException(isUnknown ? new RedisOutcomeUnknownException(exception) : exception);
     }
 
@@ -120,7 +126,7 @@ internal sealed class DurableWrite(
         }
 
         route?.Observer.OnCommandFailed(_start);
-        _mayBeApplied |= kind == RedisFailureKind.Unknown;
+        MayBeApplied |= kind == RedisFailureKind.Unknown;
         WasRefused |= exception is RedisServerException || RedisFailure.IsOnOtherNode(exception);
         if ((kind == RedisFailureKind.NotApplied || script.Repeatable) && Age < retryFor)
         {

@@ -169,7 +169,10 @@ internal sealed class DurableWriter : IAsyncDisposable
 
             if (standby is not null && !await standby.WaitAsync(cancellationToken).ConfigureAwait(false))
             {
-                throw new NotDurableException(1, 0, _options.AcknowledgeTimeout, result);
+                throw new NotDurableException(1, 0, _options.AcknowledgeTimeout, result)
+                {
+                    FollowsLostReply = write.MayBeApplied,
+                };
             }
 
             if (guard is not null)

@@ -50,13 +50,19 @@ internal sealed class CommitSender
         {
             var line = lines[i];
             var result = calls[i].Result;
-            if (line.StartsWith('-'))
-            {
-                result.SetException(RedisFailure.OfReply(line[1..]));
-            }
-            else if (line.Length == 0 && notDurable is not null)
+            if (line.Length == 0 && notDurable is not null)
             {
                 result.SetException(notDurable);
+            }
+            else if (notDurable is { FollowsLostReply: true } && calls[i].Commit.HasChanges)
+            {
+                // A failover can replace this refusal with an earlier attempt that was applied. Another run of the
+                // function would then apply its changes twice.
+                result.SetException(new RedisOutcomeUnknownException(notDurable));
+            }
+            else if (line.StartsWith('-'))
+            {
+                result.SetException(RedisFailure.OfReply(line[1..]));
             }
             else
             {

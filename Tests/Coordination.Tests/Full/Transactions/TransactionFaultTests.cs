@@ -25,6 +25,56 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         Assert.Equal(2, await other.Database.StreamLengthAsync($"events:{_name}:{{default}}"));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Outcome_is_unknown_if_no_replica_acknowledges_the_refusal_of_a_retry(bool isUnderLease)
+    {
+        await using var first = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        await using var second = await OwnServers.StartAsync();
+        using var proxy = new FaultyProxy(first.ConnectionString);
+        await using var host = await TestHost.StartAsync(proxy.ConnectionString, app => app.Named(_name)
+            .Services.Configure<DurableWriterOptions>(options => options.AcknowledgeTimeout = TimeSpan.FromSeconds(2)));
+        await using var observer = await StartAsync(first.ConnectionString);
+        await observer.Store.TransactAsync(tx => CreditAsync(tx, "a"));
+        await using var lease = await host.Leases.AcquireAsync(_name, new LeaseOptions { Ttl = TimeSpan.FromMinutes(5) });
+        var options = new TransactionOptions { Durability = Durability.Replica, Leases = isUnderLease ? [lease] : [] };
+
+        // The retry reaches a server that has neither the record nor the lease. A second failover could return to the
+        // replica that has the first attempt.
+        _ = proxy.LoseReplyTo("schema_version", () =>
+        {
+            proxy.Redirect(second.ConnectionString);
+            return Task.CompletedTask;
+        });
+        var thrown = await Assert.ThrowsAsync<RedisOutcomeUnknownException>(
+            () => host.Store.TransactAsync(tx => CreditAsync(tx, "a"), options));
+
+        Assert.IsType<NotDurableException>(thrown.InnerException);
+        Assert.Equal(2, await observer.Store.BalanceAsync("a"));
+    }
+
+    [Fact]
+    public async Task Function_runs_again_if_a_replica_acknowledges_the_refusal_of_a_retry()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        using var proxy = new FaultyProxy(own.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(own.ConnectionString);
+        var options = new TransactionOptions { Durability = Durability.Replica, Timeout = Eventually.DefaultBound };
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "a"), options);
+        var network = new TaskCompletionSource();
+        var sent = proxy.Delay("schema_version", network.Task);
+        var call = host.Store.TransactAsync(tx => CreditAsync(tx, "a"), options);
+        await sent.WaitAsync(Eventually.DefaultBound);
+        await other.Store.TransactAsync(tx => tx.CreditAsync("a", 10));
+
+        proxy.DisconnectClients();
+
+        Assert.Equal(12, await call);
+        network.SetResult();
+    }
+
     [Fact]
     public async Task Commit_attempt_delayed_by_the_network_has_no_effect_after_its_retry()
     {
