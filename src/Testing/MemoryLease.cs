@@ -20,7 +20,7 @@ internal sealed class MemoryLease(
     string resource,
     LeaseKind kind,
     LeaseOptions options)
-    : ILease
+    : ILeaseHandle
 {
     private readonly CancellationTokenSource _lost = new();
     private readonly TaskCompletionSource<ILease?> _result = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -35,6 +35,10 @@ internal sealed class MemoryLease(
     public string Key { get; } = LeaseKeys.Of(resource, options).Lease!;
 
     public LeaseKind Kind => kind;
+
+    public string Family => kind.Family;
+
+    Lease? ILeaseHandle.Lease => null;
 
     public string Holder { get; } = Guid.NewGuid().ToString("N");
 

@@ -27,12 +27,34 @@ internal sealed class MemoryLeaseProvider(MemoryState state, LeaseKind kind, obj
                 nameof(options));
         }
 
+        var deadline = state.Clock.GetUtcNow() + options.Wait;
+        var timeLeft = options.Wait;
+        do
+        {
+            var request = options with { WaitTimeout = timeLeft };
+            var lease = await WaitAsync(resource, request, cancellationToken).ConfigureAwait(false);
+            if (lease is null || lease.IsHeld)
+            {
+                return lease;
+            }
+
+            // As with Redis, a lease that is lost before the caller gets it counts as not acquired.
+            await lease.DisposeAsync().ConfigureAwait(false);
+            timeLeft = deadline - state.Clock.GetUtcNow();
+        }
+        while (timeLeft > TimeSpan.Zero);
+
+        return null;
+    }
+
+    private async Task<ILease?> WaitAsync(string resource, LeaseOptions options, CancellationToken cancellationToken)
+    {
         cancellationToken.ThrowIfCancellationRequested();
 
         // The caller is in the queue before this method returns its task, so a test controls the order of the waiters.
         var request = state.Change(() =>
         {
-            var lease = new MemoryLease(state, owner ?? this, resource, kind, options with { });
+            var lease = new MemoryLease(state, owner ?? this, resource, kind, options);
             return state.Leases.Add(lease);
         });
 

@@ -279,6 +279,59 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
+    public async Task Set_acquires_a_lease_again_that_expired_while_it_waited_for_another()
+    {
+        await StartAsync();
+        var busy = await Leases.AcquireAsync("b");
+        var options = new LeaseOptions { Ttl = 20 * s_brief, AutoRenew = false, WaitTimeout = s_patience };
+        var acquiring = Leases.AcquireAsync(["a", "b"], options);
+        await Eventually.TrueAsync(async () => (await Get<ILeaseInspector>().DescribeAsync("b")).Waiting == 1, "the set waits");
+        var taking = Leases.AcquireAsync("a", s_patience);
+        await SoonAsync(() => taking.WaitAsync(Eventually.DefaultBound));
+        var taken = await taking;
+
+        await busy.DisposeAsync();
+        await taken.DisposeAsync();
+
+        await using var set = await acquiring;
+        Assert.True(set["a"].FencingToken > taken.FencingToken);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Former_holder_commits_nothing_after_the_next_holder_has_read(bool readerThrows)
+    {
+        await StartAsync();
+        var (former, next) = (new ExternalLease("door", 1), new ExternalLease("door", 2));
+        await CreditAsync(options: new() { Leases = [former] });
+
+        var thrown = await Record.ExceptionAsync(() => Store.TransactAsync(ReadAsync, new() { Leases = [next] }));
+
+        Assert.Equal(readerThrows, thrown is not null);
+        await Assert.ThrowsAsync<LeaseLostException>(() => CreditAsync(options: new() { Leases = [former] }));
+        Assert.Equal(1, await BalanceAsync());
+
+        async Task<Account?> ReadAsync(IRedisTransaction tx)
+        {
+            var account = await tx.GetAsync<Account>("ann");
+            return readerThrows ? throw new IOException() : account;
+        }
+    }
+
+    [Fact]
+    public async Task Leases_of_different_kinds_with_the_same_name_do_not_fence_each_other()
+    {
+        await StartAsync();
+        await using var writer = await Get<ISharedLeaseProvider>().Exclusive.AcquireAsync("door");
+        await CreditAsync(options: new() { Leases = [new ExternalLease("door", long.MaxValue)] });
+
+        await CreditAsync(options: new() { Leases = [writer] });
+
+        Assert.Equal(2, await BalanceAsync());
+    }
+
+    [Fact]
     public async Task Transaction_waits_for_its_lock()
     {
         await StartAsync();
@@ -366,4 +419,14 @@ public abstract class ConformanceCases : TestHosts
         assertions();
         return Task.CompletedTask;
     });
+
+    /// <summary>A lease of another system, whose holder never notices a loss.</summary>
+    private sealed record ExternalLease(string Resource, long FencingToken) : ILease
+    {
+        public CancellationToken LostToken => CancellationToken.None;
+
+        public TimeSpan Remaining => s_long;
+
+        public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+    }
 }

@@ -151,6 +151,8 @@ internal sealed class ScopedLease : ILeaseHandle
 
     Lease? ILeaseHandle.Lease => (Lease as ILeaseHandle)?.Lease;
 
+    public string Family => ILeaseHandle.FamilyOf(Lease);
+
     public ILease Lease
         => _lease ?? throw new InvalidOperationException("Only leader services and recurring jobs run under a lease.");
 

@@ -13,6 +13,7 @@ public interface ILeaseProvider
     /// Tries to acquire a lease. If another client holds it, the call waits for up to
     /// <see cref="LeaseOptions.WaitTimeout"/>, and then returns null. By default, the call does not wait.
     /// </summary>
+    /// <remarks>A lease that is lost before the call can return it counts as not acquired.</remarks>
     /// <param name="resource">
     /// The name of the lease, 1 to 1024 bytes long. <see cref="LeaseName"/> converts any text to a valid name.
     /// </param>
@@ -140,6 +141,8 @@ public sealed class LeaseNotAcquiredException(string resource, TimeSpan waited, 
         FailureCause.Timeout,
         $"The lease '{resource}' did not become free within {waited.TotalSeconds:0.###} s. {obstacle}".TrimEnd())
 {
+    internal const string LostOnArrival = "It was granted, but lost before the call could return it. Try a longer Ttl.";
+
     /// <summary>Gets the name of the lease.</summary>
     public string Resource { get; } = resource;
 }

@@ -26,7 +26,8 @@ internal abstract class Lease : IAsyncDisposable
     private volatile State _state;
     private volatile bool _isAbandoned;
 
-    // validUntil is a timestamp in the units of clock.GetTimestamp().
+    // validUntil is a timestamp in the units of clock.GetTimestamp(). The timer starts with Start or RenewNow, because a
+    // renewal that is already due must not run before the caller has stored the lease.
     protected Lease(
         string resource,
         string owner,
@@ -48,7 +49,7 @@ internal abstract class Lease : IAsyncDisposable
         _timer = Background.Start(() => clock.CreateTimer(
             static lease => ((Lease)lease!).OnTimer(),
             this,
-            RoundUp(UntilNextRenewal()),
+            Timeout.InfiniteTimeSpan,
             Timeout.InfiniteTimeSpan));
     }
 
@@ -102,6 +103,9 @@ internal abstract class Lease : IAsyncDisposable
     /// <summary>Gets the id that identifies the holder in Redis.</summary>
     public string Owner { get; }
 
+    /// <inheritdoc cref="ILeaseHandle.Family"/>
+    public abstract string Family { get; }
+
     protected LeaseOptions Options { get; }
 
     protected TimeProvider Clock { get; }
@@ -144,6 +148,9 @@ internal abstract class Lease : IAsyncDisposable
         Telemetry.Held(Clock.GetElapsedTime(_acquiredAt));
         return new ValueTask(ReleaseAsync());
     }
+
+    /// <summary>Starts the timer for the next renewal or, if there is none, for the expiry.</summary>
+    public void Start() => ExtendTo(validUntil: 0);
 
     /// <summary>
     /// Starts to renew the lease, and retries until a renewal succeeds, even if <see cref="LeaseOptions.AutoRenew"/> is
@@ -242,8 +249,8 @@ internal abstract class Lease : IAsyncDisposable
         }
         else
         {
-            // The timer fired too early, or the lease is no longer renewed. This call only restarts the timer.
-            ExtendTo(0);
+            // The timer fired too early, or the lease is no longer renewed.
+            Start();
         }
     }
 
@@ -303,7 +310,16 @@ internal abstract class Lease : IAsyncDisposable
     }
 
     private TimeSpan UntilNextRenewal()
-        => _mustRenew && !_isRenewing ? Min(Options.RenewalInterval, Remaining) : Remaining;
+    {
+        if (!_mustRenew || _isRenewing)
+        {
+            return Remaining;
+        }
+
+        // A slow reply uses up a part of the TTL. After the full interval, the lease could already have expired.
+        var untilHalfIsLeft = Remaining - (Options.Ttl / 2);
+        return Min(Options.RenewalInterval, untilHalfIsLeft);
+    }
 
     private void SetTimer(TimeSpan time) => _timer.Change(RoundUp(time), Timeout.InfiniteTimeSpan);
 
@@ -317,8 +333,17 @@ internal abstract class Lease : IAsyncDisposable
 /// <summary>An <see cref="ILease"/> that may stand for one of the library's own leases.</summary>
 internal interface ILeaseHandle : ILease
 {
-    /// <summary>Gets the lease; null if the application has implemented it.</summary>
+    /// <summary>Gets the lease; null if it is kept in memory, or if the application has implemented it.</summary>
     Lease? Lease { get; }
+
+    /// <summary>
+    /// Gets the name of the kind of lease. Leases of different families have unrelated fencing tokens, even if they have
+    /// the same name. Readers and writers are one family.
+    /// </summary>
+    string Family { get; }
+
+    /// <summary>Returns the <see cref="Family"/> of any lease. The application's own leases are one family.</summary>
+    static string FamilyOf(ILease lease) => lease is ILeaseHandle handle ? handle.Family : "custom";
 }
 
 /// <summary>
@@ -342,6 +367,8 @@ internal sealed class LeaseHandle(Lease lease) : ILeaseHandle
     public TimeSpan Remaining => lease.Remaining;
 
     public Lease Lease => lease;
+
+    public string Family => lease.Family;
 
     public LeaseLostException ReportFenceRejection() => lease.ReportFenceRejection();
 

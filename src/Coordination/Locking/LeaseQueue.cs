@@ -197,7 +197,10 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                 await ReplicateAsync(waiter, cancellationToken).ConfigureAwait(false);
             }
 
-            return new LeaseHandle(waiter.Lease!);
+            if (waiter.Lease!.IsHeld)
+            {
+                return new LeaseHandle(waiter.Lease);
+            }
         }
         catch
         {
@@ -212,6 +215,18 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
 
             throw;
         }
+
+        // The lease was lost before the caller got it, so try again in the time that is left.
+        _ = waiter.Lease.DisposeAsync().AsTask();
+        var timeLeft = options.Wait - _clock.GetElapsedTime(start);
+        if (timeLeft <= TimeSpan.Zero)
+        {
+            obstacle?.Value = LeaseNotAcquiredException.LostOnArrival;
+            return null;
+        }
+
+        var again = options with { WaitTimeout = timeLeft };
+        return await AcquireAsync(resource, again, obstacle, activity, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Waits in the queue until the waiter gets its lease.</summary>
@@ -387,6 +402,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         // The waiter can only have been closed by DisposeAsync, which then also releases the lease.
         ObjectDisposedException.ThrowIf(!waiter.TryAccept(lease), typeof(ILeaseProvider));
         OnConfirmed(waiter, reply.Next);
+        lease.Start();
         if (reply.WasHandedOff)
         {
             _telemetry.HandedOff(isLocal: false);
@@ -493,7 +509,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     /// </summary>
     /// <remarks>
     /// Redis still regards the old owner as the holder until the new owner has confirmed the lease. The new owner must
-    /// therefore not rely on the lease for longer than the old owner could.
+    /// therefore not rely on the lease for longer than the old owner could. The old owner also stays registered until
+    /// then. Otherwise, a late message for it would make this provider release the lease that the new owner uses.
     /// </remarks>
     private bool TryHandOffLocally(LeaseWaiter waiter, QueuedLease lease)
     {
@@ -514,7 +531,6 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
             return false;
         }
 
-        _waiters.TryRemove(waiter.Owner, out _);
         _telemetry.HandedOff(isLocal: true);
         successor.Lease!.RenewNow();
         return true;
@@ -544,8 +560,17 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     private void OnConfirmed(LeaseWaiter waiter, string? next)
     {
         waiter.Successor = Find(next);
+        UnregisterPredecessor(waiter);
         waiter.Predecessor = null;
         waiter.IsConfirmed = true;
+    }
+
+    private void UnregisterPredecessor(LeaseWaiter waiter)
+    {
+        if (waiter.Predecessor is { } predecessor)
+        {
+            _waiters.TryRemove(predecessor, out _);
+        }
     }
 
     /// <summary>
@@ -556,6 +581,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     {
         var isReleased = await TryReleaseAsync(waiter).ConfigureAwait(false);
         _waiters.TryRemove(waiter.Owner, out _);
+        UnregisterPredecessor(waiter);
         if (isReleased)
         {
             return;
@@ -791,6 +817,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         internal LeaseWaiter Waiter => waiter;
 
         public string Key => waiter.Keys[0]!;
+
+        public override string Family => queue._script.Family;
 
         public bool HasUnansweredWrites => Interlocked.CompareExchange(ref _unansweredWrites, 0, 0) > 0;
 

@@ -61,6 +61,9 @@ internal sealed class LeaseScript
     /// <summary>Gets a value indicating whether the script is <c>lease.lua</c>.</summary>
     public bool IsExclusive => _kind is null;
 
+    /// <inheritdoc cref="ILeaseHandle.Family"/>
+    public string Family => _kind ?? "lease";
+
     /// <summary>Returns the keys of a lease in the order that the script expects.</summary>
     public RedisKey[] KeysOf(string resource, LeaseOptions options)
     {

@@ -47,23 +47,42 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
         options = options with { WaitTimeout = options.WaitTimeout ?? LeaseOptions.DefaultOfAcquire.WaitTimeout };
         options.Validate();
         var start = TimeProvider.System.GetTimestamp();
+
+        // All callers use the same order, so no two of them can wait for each other.
+        string[] names = [.. resources.Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal)];
+        while (true)
+        {
+            var set = await AcquireEachAsync(provider, names, options, start, cancellationToken).ConfigureAwait(false);
+
+            // A lease can be lost while the call waits for a later one.
+            if (set._leases.Find(static lease => !lease.IsHeld) is not { } lost)
+            {
+                return set;
+            }
+
+            await set.DisposeAsync().ConfigureAwait(false);
+            if (TimeLeft(options, start) == TimeSpan.Zero)
+            {
+                var obstacle = LeaseNotAcquiredException.LostOnArrival;
+                throw new LeaseNotAcquiredException(lost.Resource, options.Wait, obstacle);
+            }
+        }
+    }
+
+    private static async Task<LeaseSet> AcquireEachAsync(
+        ILeaseProvider provider,
+        string[] names,
+        LeaseOptions options,
+        long start,
+        CancellationToken cancellationToken)
+    {
         var set = new LeaseSet();
         try
         {
-            // All callers use the same order, so no two of them can wait for each other.
-            foreach (var resource in resources.Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal))
+            foreach (var name in names)
             {
-                var timeout = options.WaitTimeout;
-                if (set.Count > 0 && timeout != Timeout.InfiniteTimeSpan)
-                {
-                    var remaining = options.Wait - TimeProvider.System.GetElapsedTime(start);
-                    timeout = remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero;
-                }
-
-                var lease = await provider.AcquireAsync(
-                    resource,
-                    options with { WaitTimeout = timeout },
-                    cancellationToken).ConfigureAwait(false);
+                var own = options with { WaitTimeout = TimeLeft(options, start) };
+                var lease = await provider.AcquireAsync(name, own, cancellationToken).ConfigureAwait(false);
                 set._leases.Add(lease);
             }
 
@@ -74,5 +93,16 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
             await set.DisposeAsync().ConfigureAwait(false);
             throw;
         }
+    }
+
+    private static TimeSpan TimeLeft(LeaseOptions options, long start)
+    {
+        if (options.WaitTimeout == Timeout.InfiniteTimeSpan)
+        {
+            return Timeout.InfiniteTimeSpan;
+        }
+
+        var left = options.Wait - TimeProvider.System.GetElapsedTime(start);
+        return left > TimeSpan.Zero ? left : TimeSpan.Zero;
     }
 }

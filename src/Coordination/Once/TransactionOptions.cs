@@ -21,7 +21,8 @@ public sealed class TransactionOptions
     /// </summary>
     /// <remarks>
     /// Redis checks an exclusive lease of the same deployment in the commit. For other leases, such as those of Redlock, the commit fails
-    /// if the holder has noticed the loss, or if a later holder has already committed in this partition.
+    /// if the holder has noticed the loss, or if a later holder has passed its lease to a transaction in this partition. That transaction
+    /// stores its fencing token, even if it only reads.
     /// </remarks>
     public IReadOnlyList<ILease> Leases { get; set; } = [];
 

@@ -10,9 +10,9 @@ internal sealed class Commit
     public Durability? Durability { get; init; }
 
     /// <summary>
-    /// Gets a value indicating whether a full Redis accepts the changes, because their work frees memory.
+    /// Gets or sets a value indicating whether a full Redis accepts the changes, because their work frees memory.
     /// </summary>
-    public bool MayExceedMemory { get; init; }
+    public bool MayExceedMemory { get; set; }
 
     /// <summary>Gets a value indicating whether this is the first run of the function.</summary>
     /// <remarks>The in-memory storage can reject such a commit, so that a test sees each function run twice.</remarks>

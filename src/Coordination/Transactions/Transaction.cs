@@ -204,13 +204,20 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
     }
 
     /// <summary>
-    /// Throws if a lease is lost, or if a later holder has committed in this partition. Used for leases that the commit
-    /// script cannot check.
+    /// Throws if a lease is lost, or if a later holder has run a transaction in this partition. Used for leases that
+    /// the commit script cannot check.
     /// </summary>
+    /// <remarks>
+    /// A transaction that only reads also raises the fence. Otherwise, a delayed commit of the former holder could
+    /// change the records after the new holder has read them.
+    /// </remarks>
     /// <exception cref="LeaseLostException">The lease is lost.</exception>
     public async Task FenceAsync(ILease lease)
     {
-        var key = string.Create(CultureInfo.InvariantCulture, $"fence:{Partition}:{lease.Permit}:{lease.Resource}");
+        var family = ILeaseHandle.FamilyOf(lease);
+        var key = string.Create(
+            CultureInfo.InvariantCulture,
+            $"fence:{Partition}:{family}:{lease.Permit}:{lease.Resource}");
         var stored = await ReadAsync(key).ConfigureAwait(false);
         var seen = stored is { } text ? long.Parse(text.Span, CultureInfo.InvariantCulture) : 0;
         if (seen > lease.FencingToken || !lease.IsHeld)
@@ -219,12 +226,17 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         }
 
         // Writing the same token again would make the concurrent transactions of one holder conflict.
-        if (HasChanges && seen < lease.FencingToken)
+        if (seen == lease.FencingToken)
         {
-            // Lease names can contain ids, so these keys must expire. No holder is paused for a month.
-            var token = lease.FencingToken.ToString(CultureInfo.InvariantCulture);
-            Write(key, Encoding.UTF8.GetBytes(token), TimeSpan.FromDays(30));
+            return;
         }
+
+        // The fence must not make a full Redis reject a transaction that only reads or deletes.
+        commit.MayExceedMemory = commit.EvenIfFull;
+
+        // Lease names can contain ids, so these keys must expire. No holder is paused for a month.
+        var token = lease.FencingToken.ToString(CultureInfo.InvariantCulture);
+        Write(key, Encoding.UTF8.GetBytes(token), TimeSpan.FromDays(30));
     }
 
     /// <summary>Combines each written record with the stored one. Call this after the function has returned.</summary>

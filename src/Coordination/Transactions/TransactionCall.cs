@@ -393,6 +393,7 @@ internal sealed class TransactionCall<T>(
             try
             {
                 _result = await function(transaction).ConfigureAwait(false);
+                await FinishAsync(transaction).ConfigureAwait(false);
             }
             catch (Exception e) when (!RedisFailure.IsOutage(e))
             {
@@ -400,7 +401,8 @@ internal sealed class TransactionCall<T>(
                 transaction.DiscardChanges();
             }
 
-            await FinishAsync(transaction).ConfigureAwait(false);
+            // An exception also reveals what the function has read, so it needs the fences too.
+            await FenceAsync(transaction).ConfigureAwait(false);
         }
         catch (Exception e) when (!RedisFailure.IsOutage(e))
         {
@@ -445,18 +447,22 @@ internal sealed class TransactionCall<T>(
             Join(Work, commit);
         }
 
-        foreach (var lease in options.Leases)
-        {
-            if (!commit.Leases.Contains(lease))
-            {
-                transaction.Use(commit.Partition);
-                await transaction.FenceAsync(lease).ConfigureAwait(false);
-            }
-        }
-
         foreach (var layout in transaction.Layouts)
         {
             await store.Storage.EnsureAsync(layout, store: true, CancellationToken.None).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Checks and raises the fences of the caller's leases that the commit script cannot check.</summary>
+    private async Task FenceAsync(Transaction transaction)
+    {
+        foreach (var lease in options.Leases)
+        {
+            if (!transaction.Commit.Leases.Contains(lease))
+            {
+                transaction.Use(transaction.Commit.Partition);
+                await transaction.FenceAsync(lease).ConfigureAwait(false);
+            }
         }
     }
 

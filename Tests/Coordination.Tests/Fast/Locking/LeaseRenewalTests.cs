@@ -125,6 +125,8 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
     {
         public int Renewals { get; private set; }
 
+        public override string Family => "test";
+
         protected override Task<bool> RenewAsync()
         {
             Renewals++;

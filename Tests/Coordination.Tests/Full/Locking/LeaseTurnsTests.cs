@@ -1,4 +1,6 @@
 using AspireRedis.Harness;
+using Microsoft.Extensions.Time.Testing;
+using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Full.Locking;
 
@@ -57,6 +59,35 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
         await Eventually.TrueAsync(() => next.LostToken.IsCancellationRequested, "the holder is notified that the lease is lost");
         await next.DisposeAsync();
         Assert.Equal("somebody", await client.Database.StringGetAsync("local-stolen:{default}"));
+    }
+
+    [Fact]
+    public async Task Late_message_for_the_former_holder_does_not_release_a_lease_passed_in_memory()
+    {
+        await using var server = await OwnServers.StartAsync();
+        // The stopped clock keeps the new holder from repeating its confirmation.
+        var clock = new FakeTimeProvider();
+        await using var client = await TestClient.ConnectAsync(server.ConnectionString, clock);
+        var held = await client.Leases.AcquireAsync("late", s_long);
+        var waiting = client.Leases.AcquireAsync("late", s_long);
+        await Eventually.TrueAsync(() => held.HasSuccessor, "the holder knows the next waiter");
+        await client.Database.ExecuteAsync("ACL", "SETUSER", "default", "-evalsha");
+        await held.DisposeAsync();
+        await using var next = await waiting.WaitAsync(s_bound);
+        await Eventually.TrueAsync(
+            async () => (await client.Database.ExecuteAsync("ACL", "LOG")).Length > 0, "Redis refuses the confirmation");
+        await client.Database.ExecuteAsync("ACL", "SETUSER", "default", "+evalsha");
+        var provider = held.Owner[..32];
+        var channel = RedisChannel.Literal($"lease-wake:{provider}");
+        await client.Database.StringSetAsync("cancelled:{default}", $"{provider}.ffff:1");
+
+        await client.Database.PublishAsync(channel, $"{held.Owner} {held.FencingToken} 1000 late:{{default}}");
+
+        // The provider releases the lease of an unknown owner, which shows that it has received the earlier message.
+        await client.Database.PublishAsync(channel, $"{provider}.ffff 1 1000 cancelled:{{default}}");
+        await Eventually.TrueAsync(
+            async () => !await client.Database.KeyExistsAsync("cancelled:{default}"), "the other lease is released");
+        Assert.True(await client.Database.KeyTimeToLiveAsync("late:{default}") > s_long.Ttl / 2);
     }
 
     [Fact]

@@ -269,6 +269,7 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
                 {
                     isDone = true;
                     var lease = new RedlockLease(this, resource, owner, token, until, options);
+                    lease.Start();
                     return (new LeaseHandle(lease), outcome);
                 }
 
@@ -338,6 +339,8 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
         LeaseOptions options)
         : Lease(resource, owner, fencingToken, validUntil, options, provider._clock, provider._telemetry)
     {
+        public override string Family => "redlock";
+
         protected override async Task<bool> RenewAsync()
         {
             var round = provider.NodeSet.Ask(Resource, Owner, Options.Ttl, FencingToken);
