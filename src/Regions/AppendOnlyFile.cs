@@ -15,9 +15,11 @@ internal static class AppendOnlyFile
     /// <param name="name">The server's <c>appendfilename</c> setting.</param>
     /// <param name="isMarker">Returns true if a command is a marker.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <returns>The commands, and whether a marker was found. If not, all commands are returned.</returns>
+    /// <returns>
+    /// The commands. If no marker was found, all commands and the path of the snapshot that precedes them, if any.
+    /// </returns>
     /// <exception cref="IOException">A file cannot be read.</exception>
-    public static async Task<(IReadOnlyList<string[]> Commands, bool IsExact)> ReadAsync(
+    public static async Task<(IReadOnlyList<string[]> Commands, string? Snapshot)> ReadAsync(
         string directory,
         string name,
         Func<string[], bool> isMarker,
@@ -26,8 +28,8 @@ internal static class AppendOnlyFile
         var manifest = Path.Combine(directory, $"{name}.manifest");
         var lines = await File.ReadAllLinesAsync(manifest, cancellationToken).ConfigureAwait(false);
         var commands = new List<string[]>();
-        var isExact = false;
-        foreach (var part in IncrementalFiles(manifest, lines))
+        var snapshot = FilesOf(manifest, lines, "b").Select(part => Path.Combine(directory, part)).LastOrDefault();
+        foreach (var part in FilesOf(manifest, lines, "i"))
         {
             var stream = new FileStream(
                 Path.Combine(directory, part),
@@ -43,7 +45,7 @@ internal static class AppendOnlyFile
                 if (isMarker(command))
                 {
                     commands.Clear();
-                    isExact = true;
+                    snapshot = null;
                 }
                 else
                 {
@@ -52,17 +54,17 @@ internal static class AppendOnlyFile
             }
         }
 
-        return (commands, isExact);
+        return (commands, snapshot);
     }
 
-    /// <summary>Returns the names of the files with the writes since the snapshot, oldest first.</summary>
-    private static IEnumerable<string> IncrementalFiles(string manifest, string[] lines)
+    /// <summary>Returns the names of the snapshot (type <c>b</c>) or of the later writes (<c>i</c>), oldest first.</summary>
+    private static IEnumerable<string> FilesOf(string manifest, string[] lines, string type)
     {
         var files = new List<(long Sequence, string Name)>();
         foreach (var line in lines)
         {
             // Example: file appendonly.aof.1.incr.aof seq 1 type i
-            if (line.Split(' ') is not ["file", var name, "seq", var number, "type", "i", ..])
+            if (line.Split(' ') is not ["file", var name, "seq", var number, "type", var kind, ..] || kind != type)
             {
                 continue;
             }

@@ -19,8 +19,8 @@ namespace AspireRedis.Regions;
 /// before the write permit expires. Agents store no state: a new agent reads the current state from the witnesses, servers and Sentinels.
 /// </para>
 /// <para>
-/// An agent changes only the servers and Sentinels of its own region, with one exception. If a failover in the active region loses writes
-/// that the standby still has, the standby's agent replays them in the active region.
+/// An agent changes only the servers and Sentinels of its own region. The standby's agent also creates a user for replication on the
+/// active region's primary.
 /// </para>
 /// </remarks>
 internal sealed class RegionAgent : IHostedService, IAsyncDisposable
@@ -28,15 +28,14 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     private readonly RegionOptions _options;
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
-    private readonly PermitWriter _permits;
     private readonly RegionOperator _operator;
     private readonly RegionStandby _standby;
     private readonly ReplicationLag _lag = new();
     private readonly BackgroundWork _running;
     private RegionLease? _lease;
 
-    // The primary for which the agent has checked the Sentinels and replicas.
-    private NodeLink? _configuredPrimary;
+    // The epoch whose switch or promotion is unfinished, and the time at which the agent noticed this.
+    private (long Epoch, long Since)? _unfinished;
 
     // The server whose settings the agent has restored after an interrupted switch.
     private NodeLink? _restoredServer;
@@ -59,7 +58,6 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         _logger = logger ?? NullLogger<RegionAgent>.Instance;
         _operator = new RegionOperator(options, _clock, _logger);
         _options = options;
-        _permits = new PermitWriter(_clock);
         _running = new(this, RunAsync);
         _standby = _operator.StandbyOf(options.Name);
         _lastSeen = _clock.GetTimestamp();
@@ -77,7 +75,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     /// Gets a problem that an operator must solve; null if there is none. For example, a lost region may have returned with writes that the
     /// active region does not have.
     /// </summary>
-    public string? Attention => _standby.Attention;
+    public string? Attention { get; private set; }
 
     /// <summary>Gets the standby's last measured replication lag in bytes; null if the region is not a standby.</summary>
     public long? LagBytes { get; private set; }
@@ -116,12 +114,31 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     }
 
     private Task RunAsync(CancellationToken stopping)
-        => Loop.KeepRunningAsync(
+    {
+        var managing = Loop.KeepRunningAsync(
             _options.Interval,
             _clock,
             () => TryManageAsync(stopping),
             e => Report($"cannot manage the region: {e.Message}"),
             stopping);
+
+        // This loop waits for all witnesses, so a slow one would delay the renewals of the other loop.
+        var admitting = Loop.KeepRunningAsync(
+            _options.LeaseTtl / 4,
+            _clock,
+            () => AdmitWitnessesAsync(stopping),
+            e => _logger.LogDebug(e, "Could not admit the empty witnesses."),
+            stopping);
+        return Task.WhenAll(managing, admitting);
+    }
+
+    private async Task AdmitWitnessesAsync(CancellationToken stopping)
+    {
+        foreach (var witness in await Witnesses.AdmitAsync(stopping).ConfigureAwait(false))
+        {
+            _logger.LogWarning("The witness {Witness} was empty. It now has the record of the others, and votes.", witness);
+        }
+    }
 
     private async Task TryManageAsync(CancellationToken stopping)
     {
@@ -141,7 +158,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     {
         _logger.LogInformation("This agent now manages region {Region}.", _options.Name);
         IsWorking = true;
-        _configuredPrimary = null;
+        _unfinished = null;
         _restoredServer = null;
         _lastSeen = _clock.GetTimestamp();
         try
@@ -151,7 +168,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
             {
                 try
                 {
-                    await ReconcileAsync(stopping).ConfigureAwait(false);
+                    await ReconcileAsync(agentLease, stopping).ConfigureAwait(false);
                     Report(null);
                 }
                 catch (Exception e) when (!stopping.IsCancellationRequested)
@@ -169,54 +186,52 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
     }
 
-    private async Task ReconcileAsync(CancellationToken cancellationToken)
+    private async Task ReconcileAsync(ILease agentLease, CancellationToken cancellationToken)
     {
-        var (last, holder) = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
-        if (last is null)
+        var record = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
+        if (record.Last is not { } last)
         {
-            await AcquireFirstLeaseAsync(cancellationToken).ConfigureAwait(false);
+            await InitializeWitnessesAsync(cancellationToken).ConfigureAwait(false);
         }
-        else if (last.Value.Region == _options.Name)
+        else if (last.Region == _options.Name)
         {
             LagBytes = null;
-            await ReconcileActiveAsync(last.Value, cancellationToken).ConfigureAwait(false);
+            await ReconcileActiveAsync(record, last, agentLease, cancellationToken).ConfigureAwait(false);
         }
         else
         {
             _lease = null;
-            _configuredPrimary = null;
-            await ReconcileStandbyAsync(last.Value, holder, cancellationToken).ConfigureAwait(false);
+            await ReconcileStandbyAsync(record, last, cancellationToken).ConfigureAwait(false);
         }
     }
 
     /// <summary>
-    /// Acquires the region's first lease if the witnesses do not know an active region. Normally, only the initial region does this. If the
-    /// witnesses have lost their data, the servers show which region was last active, and only that region acquires the lease.
+    /// Records the initial region at the first start. If all witnesses have lost their data, the servers show which region was last active.
     /// </summary>
-    private async Task AcquireFirstLeaseAsync(CancellationToken cancellationToken)
+    private async Task InitializeWitnessesAsync(CancellationToken cancellationToken)
     {
-        if (await Own.FindPrimaryAsync(cancellationToken).ConfigureAwait(false) is not { } primary)
-        {
-            return;
-        }
-
         var ownServers = await Own.ReadServersAsync(cancellationToken).ConfigureAwait(false);
         var otherServers = await Other.ReadServersAsync(cancellationToken).ConfigureAwait(false);
-        var newest = ownServers.Concat(otherServers).Select(s => s.Last).MaxBy(permit => permit?.Epoch ?? 0);
-
-        var isFirstStart = newest is null && _options.Initial == _options.Name;
-        var wasLastActive = newest == primary.Last && newest?.Region == _options.Name;
-        if (isFirstStart || wasLastActive)
+        var servers = ownServers.Concat(otherServers).ToList();
+        if (servers.Count < Own.Servers.Count + Other.Servers.Count)
         {
-            await AcquireAsync(newest?.Epoch ?? 0, cancellationToken).ConfigureAwait(false);
+            throw new RegionException(
+                "the witnesses are empty, so all servers of both regions must respond to show which region was last active");
         }
+
+        var newest = servers.Select(s => s.Stamp).MaxBy(stamp => (stamp.Epoch, stamp.Time))!;
+        var permit = newest.Epoch == 0 ? new RegionPermit(_options.Initial, 0) : newest.Permit;
+        await Witnesses.InitializeAsync(permit, newest, TimeSpan.Zero, cancellationToken).ConfigureAwait(false);
     }
 
-    private async Task ReconcileActiveAsync(RegionPermit last, CancellationToken cancellationToken)
+    private async Task ReconcileActiveAsync(
+        WitnessRecord record,
+        RegionPermit last,
+        ILease agentLease,
+        CancellationToken cancellationToken)
     {
-        var readingSentinels = Own.ReadSentinelsAsync(cancellationToken);
-        var servers = await Own.ReadServersAsync(cancellationToken).ConfigureAwait(false);
-        if (servers.Count > 0)
+        var nodes = await Own.ReadAsync(cancellationToken).ConfigureAwait(false);
+        if (nodes.Servers.Count > 0)
         {
             _lastSeen = _clock.GetTimestamp();
         }
@@ -228,33 +243,79 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
             throw new RegionException("no server in the region responds, so its lease is not renewed");
         }
 
-        if (await RenewAsync(last, cancellationToken).ConfigureAwait(false) is not { } lease)
+        // Without Sentinels, no failover would ever start, so the agent chooses the primary.
+        var server = nodes.IsUnmonitored ? Own.HeadOf(nodes.Servers) : nodes.Primary;
+        if (server is not null && server.IsPrimaryOf(record))
         {
-            return;
+            _unfinished = null;
+            Attention = null;
+            await KeepPermittedAsync(record, server, nodes, cancellationToken).ConfigureAwait(false);
+        }
+        else if (server is null || MayOperationBeRunning(server, last))
+        {
+            await RenewAsync(record, record.Stamp, cancellationToken).ConfigureAwait(false);
+        }
+        else
+        {
+            await ActivateAsync(record, server, agentLease, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>
+    /// Returns true while the agent leaves time for an operator's switch or promotion to finish. To overtake it would be
+    /// safe, but would make it fail.
+    /// </summary>
+    private bool MayOperationBeRunning(ServerState server, RegionPermit last)
+    {
+        if (server.IsPrimary && !server.Stamp.IsClosed && server.Epoch == last.Epoch)
+        {
+            return false;
         }
 
-        var sentinels = await readingSentinels.ConfigureAwait(false);
-        if (RegionServers.PrimaryOf(servers, sentinels) is not { } primary)
+        if (_unfinished?.Epoch != last.Epoch)
         {
-            _configuredPrimary = null;
-            if (sentinels.Count(s => s.IsIdle) > sentinels.Length / 2 && servers.Count > 0)
-            {
-                // An earlier promotion stopped before its Sentinels monitored the primary. This call completes the promotion, because the
-                // Sentinels would never start a failover otherwise.
-                await Promotion.RunAsync(lease, cancellationToken).ConfigureAwait(false);
-            }
-
-            return;
+            _unfinished = (last.Epoch, _clock.GetTimestamp());
         }
 
-        var newer = await _permits.GrantAsync(primary.Link, lease.Permit, lease.ValidUntil, cancellationToken)
-            .ConfigureAwait(false);
-        if (newer is not null)
+        return _clock.GetElapsedTime(_unfinished.Value.Since) < _options.MaxPause;
+    }
+
+    /// <summary>Checks the data of a new primary, and grants its first permit under a new epoch.</summary>
+    private async Task ActivateAsync(
+        WitnessRecord record,
+        ServerState server,
+        ILease agentLease,
+        CancellationToken cancellationToken)
+    {
+        try
         {
-            throw new RegionException(
-                $"{primary.Link.Name} already has the write permit '{newer}', newer than epoch {lease.Epoch}");
+            await Promotion.RequireDataAsync(server, record.Stamp, cancellationToken).ConfigureAwait(false);
+        }
+        catch (RegionException e)
+        {
+            // Lets the lease expire, so that either region can be promoted. A quick restart may have kept the old permit.
+            _lease = null;
+            Attention = e.Message;
+            await server.Link.TryAsync(cancellationToken, ["DEL", RegionPermit.Key]).ConfigureAwait(false);
+            throw;
         }
 
+        var lease = await AcquireAsync(record, server.Stamp, cancellationToken).ConfigureAwait(false);
+        var operation = new RegionOperation(agentLease, activity: null, _operator.StepDone);
+        await Promotion.PromoteAsync(server, lease, operation, cancellationToken).ConfigureAwait(false);
+        await Promotion.FinishAsync(server.Link, lease, operation, cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task KeepPermittedAsync(
+        WitnessRecord record,
+        ServerState primary,
+        RegionNodes nodes,
+        CancellationToken cancellationToken)
+    {
+        // A promotion that was abandoned may have ended the epoch.
+        var lease = await RenewAsync(record, primary.Stamp, cancellationToken).ConfigureAwait(false)
+            ?? await AcquireAsync(record, primary.Stamp, cancellationToken).ConfigureAwait(false);
+        await _operator.Permits.GrantAsync(primary, lease, cancellationToken).ConfigureAwait(false);
         if (primary.HandOver?.Epoch == lease.Epoch)
         {
             // During a planned switch, the Sentinels must not monitor the primary.
@@ -263,33 +324,12 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
 
         await RestoreSettingsAsync(primary.Link, cancellationToken).ConfigureAwait(false);
-        await ConfigureFailoverAsync(primary.Link, servers, sentinels, cancellationToken).ConfigureAwait(false);
-    }
-
-    /// <summary>Makes sure that the Sentinels monitor the primary, and can promote the other servers.</summary>
-    private async Task ConfigureFailoverAsync(
-        NodeLink primary,
-        IReadOnlyList<ServerState> servers,
-        SentinelState[] sentinels,
-        CancellationToken cancellationToken)
-    {
-        var hasIdleSentinel = sentinels.Any(s => s.IsIdle);
-        if (primary == _configuredPrimary && !hasIdleSentinel)
+        if (nodes.Sentinels.Any(s => s.IsIdle))
         {
-            return;
+            await Promotion.MonitorAsync(primary.Link, cancellationToken).ConfigureAwait(false);
         }
 
-        if (_configuredPrimary is not null && sentinels.Any(s => s.Primary is not null))
-        {
-            await Promotion.MonitorAsync(primary, cancellationToken).ConfigureAwait(false);
-        }
-        else if (!await CanFailOverAsync(primary, servers, cancellationToken).ConfigureAwait(false) || hasIdleSentinel)
-        {
-            // At its first check, the agent completes a promotion that an earlier agent has left unfinished.
-            await Promotion.FinishAsync(primary, activity: null, cancellationToken).ConfigureAwait(false);
-        }
-
-        _configuredPrimary = primary;
+        await Promotion.JoinAsync(primary.Link, primary.Epoch, nodes, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Cleans up after an interrupted switch, once for each server.</summary>
@@ -302,82 +342,46 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
     }
 
-    /// <summary>Returns true if all replicas replicate from the primary, and all servers may be promoted.</summary>
-    private static async Task<bool> CanFailOverAsync(
-        NodeLink primary,
-        IReadOnlyList<ServerState> servers,
-        CancellationToken cancellationToken)
+    private async Task<RegionLease?> RenewAsync(WitnessRecord record, RegionStamp stamp, CancellationToken cancellationToken)
     {
-        var queries = servers.Select(s => s.Link.TryAsync(cancellationToken, ["CONFIG", "GET", "replica-priority"]));
-        var priorities = await Task.WhenAll(queries).ConfigureAwait(false);
-        return priorities.All(reply => reply is [object?[] and [_, string and not "0"]])
-            && servers.All(s => s.IsPrimary || primary.Node.Equals(s.Primary));
-    }
-
-    private async Task<RegionLease?> RenewAsync(RegionPermit last, CancellationToken cancellationToken)
-    {
+        var permit = record.Last!.Value;
         if (_lease is { } held
-            && held.Epoch == last.Epoch
+            && held.Permit == permit
+            && record.Stamp.Epoch == stamp.Epoch
             && _clock.GetElapsedTime(_clock.GetTimestamp(), held.ValidUntil) > _options.LeaseTtl * 0.8)
         {
             return held;
         }
 
-        try
-        {
-            var renewed = await Witnesses.RenewAsync(last.Region, last.Epoch, cancellationToken).ConfigureAwait(false);
-            _lease = renewed ?? await AcquireAsync(last.Epoch, cancellationToken).ConfigureAwait(false);
-            return _lease;
-        }
-        catch (NoQuorumException e)
-        {
-            // The region may use its current lease until it expires.
-            Report(e.Message);
-            return IsActive ? _lease : null;
-        }
+        _lease = await Witnesses.LeaseAsync(permit, stamp, cancellationToken).ConfigureAwait(false);
+        return _lease;
     }
 
-    /// <summary>
-    /// Acquires a new lease after the last one has expired. Returns null if the other region holds the lease or was promoted.
-    /// </summary>
-    private async Task<RegionLease?> AcquireAsync(long above, CancellationToken cancellationToken)
+    private async Task<RegionLease> AcquireAsync(WitnessRecord record, RegionStamp stamp, CancellationToken cancellationToken)
     {
-        if (await Witnesses.AcquireAsync(_options.Name, above, cancellationToken).ConfigureAwait(false) is not { } lease)
-        {
-            return null;
-        }
-
-        // The other region may have been promoted and lost its lease again since the last check, so ask the witnesses once more.
-        var (last, _) = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
-        if (last is { } permit && permit.Region != _options.Name)
-        {
-            await Witnesses.ReleaseAsync(lease).ConfigureAwait(false);
-            return null;
-        }
-
-        await Witnesses.WriteAsync(lease.Permit, cancellationToken).ConfigureAwait(false);
-        _logger.LogInformation("Region {Region} has acquired the lease, epoch {Epoch}.", lease.Region, lease.Epoch);
-        _lease = lease;
-        return lease;
+        _lease = await Witnesses.AcquireAsync(_options.Name, record, stamp, cancellationToken).ConfigureAwait(false)
+            ?? throw new RegionException("the witnesses did not grant a new epoch");
+        _logger.LogInformation("Region {Region} has acquired the lease, epoch {Epoch}.", _lease.Region, _lease.Epoch);
+        return _lease;
     }
 
-    private async Task ReconcileStandbyAsync(RegionPermit active, string? holder, CancellationToken cancellationToken)
+    private async Task ReconcileStandbyAsync(WitnessRecord record, RegionPermit active, CancellationToken cancellationToken)
     {
         var started = _clock.GetTimestamp();
         var measuredAt = Stopwatch.GetTimestamp();
-        var primary = await Other.FindPrimaryAsync(cancellationToken).ConfigureAwait(false);
+        var found = await Other.FindPrimaryAsync(cancellationToken).ConfigureAwait(false);
+
+        // A primary whose data has not been checked counts as unavailable.
+        var primary = found?.IsPrimaryOf(record) == true ? found : null;
         if (primary is not null)
         {
             _lastSeen = started;
         }
 
-        var head = await _standby.ReconcileAsync(primary, active.Epoch, IsStillStandbyAsync, cancellationToken)
+        var servers = await _standby.ReconcileAsync(primary, active.Epoch, IsStillStandbyAsync, cancellationToken)
             .ConfigureAwait(false);
-        if (head is null)
-        {
-            throw new RegionException("no server in the region responds");
-        }
-
+        Attention = _standby.Attention;
+        var head = Own.HeadOf(servers) ?? throw new RegionException("no server in the region responds");
         await RestoreSettingsAsync(head.Link, cancellationToken).ConfigureAwait(false);
         if (head is { IsPrimary: true, IsEmpty: false } && head.Epoch < active.Epoch)
         {
@@ -385,9 +389,9 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
 
         RecordLag(measuredAt, primary, head);
-        if (_options.PromoteAutomatically && primary is null && holder is null)
+        if (_options.PromoteAutomatically && primary is null && record.Holder is null)
         {
-            await PromoteIfLostAsync(head, active, cancellationToken).ConfigureAwait(false);
+            await PromoteIfLostAsync(servers, record, cancellationToken).ConfigureAwait(false);
         }
 
         async Task<bool> IsStillStandbyAsync()
@@ -435,10 +439,13 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     }
 
     /// <summary>
-    /// Promotes the standby if the active region has not responded for long enough. If the standby was disconnected for too long
-    /// before that, an operator must decide whether to accept the lost writes.
+    /// Promotes the standby if the active region has not responded for long enough. If the standby is not in sync, an
+    /// operator must decide whether to accept the lost writes.
     /// </summary>
-    private async Task PromoteIfLostAsync(ServerState head, RegionPermit active, CancellationToken cancellationToken)
+    private async Task PromoteIfLostAsync(
+        IReadOnlyList<ServerState> servers,
+        WitnessRecord record,
+        CancellationToken cancellationToken)
     {
         var unavailableFor = _clock.GetElapsedTime(_lastSeen);
         if (unavailableFor < _options.PromoteAfter)
@@ -446,18 +453,15 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
             return;
         }
 
-        var maxSilence = _options.MaxSilence + _options.LeaseTtl + _options.PromoteAfter;
-        var wasInSync = head.HasDataOf(active) && head.Info.SilentFor <= maxSilence;
-        if (!wasInSync)
+        if (_standby.FindSyncProblem(servers, record) is { } problem)
         {
-            Report($"the active region is lost, but {head.Link.Name} was not in sync with it. "
-                + "An operator must promote this region");
-            return;
+            Attention = $"The active region is lost, but this region is not in sync: {problem}. An operator must promote it.";
+            throw new RegionException(Attention);
         }
 
         _logger.LogWarning(
             "Region {Active} is lost: its lease has expired, and it did not respond for {Elapsed:0.0} s.",
-            active.Region,
+            record.Last?.Region,
             unavailableFor.TotalSeconds);
         var result = await _operator.PromoteAsync(_options.Name, acceptLoss: false, cancellationToken)
             .ConfigureAwait(false);

@@ -46,7 +46,7 @@ public sealed class RegionDefinition
     public string EndpointMap { get; set; } = "";
 
     /// <summary>
-    /// Gets or sets the user for replication from this region to the other one. Null, the default, means the user in
+    /// Gets or sets the user for replication within this region. Null, the default, means the user in
     /// <see cref="ConnectionString"/>, if any.
     /// </summary>
     public string? ReplicationUser { get; set; }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using System.Text;
 using System.Text.Json;
@@ -16,40 +15,28 @@ internal delegate Task<string> AppendOnlyFileLocator(EndPoint server, string pat
 
 /// <summary>
 /// Turns a lost region into the standby. Before that, saves the writes that the active region does not have to a file. The writes come from
-/// the lost primary's replication backlog or, if it has restarted, from its append-only file.
+/// the lost primary's replication backlog or, if that does not have them all, from its append-only file.
 /// </summary>
-internal sealed class RegionFailback(RegionServers lost, RegionServers active, RegionOperator regions, ILogger logger)
+internal sealed class RegionFailback(RegionServers lost, RegionServers active, RegionStandby standby, ILogger logger)
 {
     // No primary has this many replicas. If min-replicas-to-write has this value, the server rejects all writes but still allows reads.
     private const string NoWrites = "100";
     private const string MinReplicas = "min-replicas-to-write";
 
     public async Task<RegionFailbackResult> RunAsync(
-        RegionPermit permit,
         string file,
         AppendOnlyFileLocator locateFiles,
-        Activity? activity,
+        RegionOperation operation,
         CancellationToken cancellationToken)
     {
-        var standby = regions.StandbyOf(lost.Name);
-        var primary = await active.FindPrimaryAsync(cancellationToken).ConfigureAwait(false)
-            ?? throw new RegionException($"The primary of region '{active.Name}' cannot be reached.");
-        var servers = await lost.ReadServersAsync(cancellationToken).ConfigureAwait(false);
-        var head = standby.HeadOf(servers)
-            ?? throw new RegionException($"No server in region '{lost.Name}' responds.");
-
-        var primaryAddress = active.AddressForOther(primary.Link);
-        var isStandby = primaryAddress.Equals(head.Primary);
-        var former = head.Link;
-        if (isStandby)
+        var primary = await active.FindPrimaryAsync(cancellationToken).ConfigureAwait(false);
+        if (primary is null || primary.Stamp.Region != active.Name)
         {
-            // The former primary may have returned later than the other servers. In that case, only the former primary needs the failback.
-            former = servers.FirstOrDefault(s => s is { IsPrimary: true, IsEmpty: false })?.Link
-                ?? throw new RegionException(
-                    $"Region '{lost.Name}' is already a standby: "
-                    + $"{head.Link.Name} replicates from {primary.Link.Name}.");
+            throw new RegionException($"Region '{active.Name}' has no primary with a write permit that can be reached.");
         }
 
+        var servers = await lost.ReadServersAsync(cancellationToken).ConfigureAwait(false);
+        var former = ChooseServer(servers);
         if (File.Exists(file))
         {
             throw new RegionException($"The file {file} already exists. Use another name.");
@@ -57,45 +44,67 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
 
         await standby.StopMonitoringAsync(cancellationToken).ConfigureAwait(false);
         var allowWrites = await StopWritesAsync(former, cancellationToken).ConfigureAwait(false);
-        regions.RecordStep("closed", activity);
         try
         {
+            operation.Step("closed");
             var state = await RegionServers.ReadServerAsync(former, cancellationToken).ConfigureAwait(false)
                 ?? throw new RegionException($"{former.Name} no longer responds.");
-            var (writes, isExact) = await ReadLostWritesAsync(state, primary, locateFiles, cancellationToken)
-                .ConfigureAwait(false);
-            regions.RecordStep("read", activity);
-
-            await SaveAsync(file, state, writes, cancellationToken).ConfigureAwait(false);
-            regions.RecordStep("kept", activity);
-
-            if (isStandby)
+            var writes = await standby.GetDivergedWritesAsync(state, primary, cancellationToken).ConfigureAwait(false);
+            string? snapshot = null;
+            if (writes is null)
             {
-                await lost.FollowAsync(former, head.Link, isPromotable: false, cancellationToken).ConfigureAwait(false);
-            }
-            else
-            {
-                // Both changes are in one transaction. If this process died between them, the region would reject all writes after its next
-                // promotion.
-                await lost
-                    .FollowOtherAsync(former, primaryAddress, active.Region, permit.Epoch, cancellationToken, allowWrites)
+                (writes, snapshot) = await ReadFileAsync(former, primary.Former, locateFiles, cancellationToken)
                     .ConfigureAwait(false);
             }
 
-            regions.RecordStep("following", activity);
+            operation.Step("read");
+            var missing = lost.Servers.Except(servers.Select(s => s.Link))
+                .Select(server => $"{server.Name} did not respond. If it has further writes, its agent asks for another failback.")
+                .ToList();
+            if (snapshot is not null)
+            {
+                var copy = Path.GetFullPath(file + Path.GetExtension(snapshot));
+                await CopyAsync(snapshot, copy, cancellationToken).ConfigureAwait(false);
+                missing.Add($"{former.Name} has rewritten its append-only file. Earlier writes are only in the snapshot {copy}.");
+            }
+
+            await SaveAsync(file, state, writes, cancellationToken).ConfigureAwait(false);
+            operation.Step("kept");
+
+            // Both changes are in one transaction. If this process died between them, the region would reject all writes after its next
+            // promotion.
+            object[][] commands = [allowWrites, .. standby.FollowActive(primary.Link)];
+            await RegionServers.ReconfigureAsync(former, state.Epoch, commands, cancellationToken).ConfigureAwait(false);
+            operation.Step("following");
             logger.LogInformation(
                 "Region {Region} is a standby again. {Count} writes that region {Active} does not have are in {File}.",
                 lost.Name,
                 writes.Count,
                 active.Name,
                 file);
-            return new RegionFailbackResult(lost.Name, writes.Count, isExact, Path.GetFullPath(file));
+            return new RegionFailbackResult(lost.Name, writes.Count, snapshot is null, Path.GetFullPath(file), missing);
         }
         finally
         {
             // Also saves the restored setting, because the configuration file was written while the server rejected writes.
             await former.TryAsync(CancellationToken.None, allowWrites, ["CONFIG", "REWRITE"]).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Returns the server with the most recent data, among those that the active region may not overwrite yet.</summary>
+    private NodeLink ChooseServer(IReadOnlyList<ServerState> servers)
+    {
+        if (servers.Count == 0)
+        {
+            throw new RegionException($"No server in region '{lost.Name}' responds.");
+        }
+
+        var released = servers.Where(lost.ReplicatesFromOtherRegion).Select(s => s.Link.Node).ToList();
+        var remaining = servers
+            .Where(s => !s.IsEmpty && s.Stamp.Region != active.Name)
+            .Where(s => !released.Contains(s.Link.Node) && !released.Exists(node => node.Equals(s.Primary)));
+        return lost.HeadOf([.. remaining])?.Link
+            ?? throw new RegionException($"Region '{lost.Name}' is already a standby, and needs no failback.");
     }
 
     /// <summary>Makes a server reject writes, and returns the command that undoes this.</summary>
@@ -112,24 +121,13 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
         return ["CONFIG", "SET", MinReplicas, original];
     }
 
-    private static async Task<(IReadOnlyList<string[]> Writes, bool IsExact)> ReadLostWritesAsync(
-        ServerState server,
-        ServerState primary,
+    /// <summary>Reads the writes that follow the last replicated stamp from a server's append-only file.</summary>
+    private static async Task<(IReadOnlyList<string[]> Writes, string? Snapshot)> ReadFileAsync(
+        NodeLink link,
+        RegionStamp lastReplicated,
         AppendOnlyFileLocator locateFiles,
         CancellationToken cancellationToken)
     {
-        var diverged = await RegionStandby.GetDivergedWritesAsync(server, primary, cancellationToken)
-            .ConfigureAwait(false);
-        if (diverged is not null)
-        {
-            return (diverged, true);
-        }
-
-        // The server has restarted, so only its append-only file has the earlier writes. The missing writes start after the last write
-        // permit that was replicated.
-        var lastReplicated = await primary.Link.ReadTextAsync(cancellationToken, "GET", RegionPermit.FormerKey)
-            .ConfigureAwait(false);
-        var link = server.Link;
         var root = await link.ReadSettingAsync("dir", cancellationToken).ConfigureAwait(false);
         var folder = await link.ReadSettingAsync("appenddirname", cancellationToken).ConfigureAwait(false);
         var name = await link.ReadSettingAsync("appendfilename", cancellationToken).ConfigureAwait(false);
@@ -137,21 +135,43 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
             .ConfigureAwait(false);
         try
         {
-            var (commands, isExact) = await AppendOnlyFile.ReadAsync(directory, name, IsMarker, cancellationToken)
+            var (commands, snapshot) = await AppendOnlyFile.ReadAsync(directory, name, IsMarker, cancellationToken)
                 .ConfigureAwait(false);
-            return (ReplicationTail.Writes(commands), isExact);
+            return (ReplicationTail.Writes(commands), snapshot);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             throw new RegionException(
-                $"{link.Name} has restarted, and this process cannot read its append-only file in '{directory}': "
-                + e.Message,
+                $"Only the append-only file of {link.Name} has its lost writes. Copy the folder to this machine, and "
+                + $"pass it as --aof. '{directory}' cannot be read: {e.Message}",
                 isChanged: false,
                 e);
         }
 
         bool IsMarker(string[] command)
-            => command is [_, RegionPermit.LastKey, var permit, ..] && permit == lastReplicated;
+            => command is [_, RegionPermit.LastKey, var stamp, ..] && !lastReplicated.IsBefore(RegionStamp.Parse(stamp));
+    }
+
+    /// <summary>Creates a file that only its owner can read, because it contains the application's data.</summary>
+    private static FileStream CreatePrivate(string file)
+    {
+        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
+        if (!OperatingSystem.IsWindows())
+        {
+            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+        }
+
+        return new FileStream(file, options);
+    }
+
+    private static async Task CopyAsync(string from, string to, CancellationToken cancellationToken)
+    {
+        var source = File.OpenRead(from);
+        await using var sourceScope = source.ConfigureAwait(false);
+        var target = CreatePrivate(to);
+        await using var targetScope = target.ConfigureAwait(false);
+        await source.CopyToAsync(target, cancellationToken).ConfigureAwait(false);
+        target.Flush(flushToDisk: true);
     }
 
     /// <summary>Saves the writes and flushes the file to disk, before any data is overwritten.</summary>
@@ -161,7 +181,7 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
         IReadOnlyList<string[]> writes,
         CancellationToken cancellationToken)
     {
-        var stream = new FileStream(file, FileMode.CreateNew, FileAccess.Write, FileShare.Read);
+        var stream = CreatePrivate(file);
         await using var streamScope = stream.ConfigureAwait(false);
         foreach (var write in writes)
         {

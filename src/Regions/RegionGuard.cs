@@ -99,9 +99,10 @@ internal sealed class RegionGuard : IWriteGuard
     public Task WaitUntilActiveAsync(CancellationToken cancellationToken)
         => _monitor.WaitUntilActiveAsync(cancellationToken);
 
+    // A new epoch, as after a failover, does not affect the write unless the other region was active in between.
     private bool IsConfirmed(long epoch)
         => _monitor.Current is { IsActive: true } state
-            && state.Epoch == epoch
+            && (state.Epoch == epoch || state.FormerEpoch < epoch)
             && Stopwatch.GetTimestamp() < state.ActiveUntil;
 
     private async Task RefreshAndConfirmAsync(long epoch, CancellationToken cancellationToken)

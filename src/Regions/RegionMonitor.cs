@@ -206,8 +206,9 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
             ["PTTL", RegionPermit.Key],
             ["GET", RegionPermit.LastKey],
             ["ROLE"],
-            ["GET", RegionPermit.ActiveKey]).ConfigureAwait(false);
-        if (replies is not [var current, var ttl, var last, var role, var announced])
+            ["GET", RegionPermit.ActiveKey],
+            ["GET", RegionPermit.FormerKey]).ConfigureAwait(false);
+        if (replies is not [var current, var ttl, var last, var role, var announced, var former])
         {
             return null;
         }
@@ -218,7 +219,8 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
             IsPrimary: role is object?[] and ["master", ..],
             Current: RegionPermit.Parse(current as string),
             TtlMilliseconds: ttl as long? ?? 0,
-            Newest: permits.MaxBy(permit => permit?.Epoch));
+            Newest: permits.MaxBy(permit => permit?.Epoch),
+            FormerEpoch: RegionPermit.Parse(former as string)?.Epoch ?? 0);
     }
 
     private RegionState StateOf(List<ServerPermits> servers, long queriedAt)
@@ -242,6 +244,7 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
             ActiveUntil = isActive ? queriedAt + (source!.TtlMilliseconds * Stopwatch.Frequency / 1000) : 0,
             QueriedAt = queriedAt,
             Primary = primary,
+            FormerEpoch = servers.Max(s => s.FormerEpoch),
         };
     }
 
@@ -253,6 +256,7 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
         return new RegionState(Region, isActive, former?.ActiveRegion, former?.Epoch ?? 0, IsReached: false)
         {
             ActiveUntil = former?.ActiveUntil ?? 0,
+            FormerEpoch = former?.FormerEpoch ?? 0,
             QueriedAt = queriedAt,
         };
     }
@@ -300,12 +304,14 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     /// <param name="Current">The current permit; null if there is none.</param>
     /// <param name="TtlMilliseconds">The remaining time of <paramref name="Current"/>.</param>
     /// <param name="Newest">The permit with the highest epoch, even if it has expired.</param>
+    /// <param name="FormerEpoch">The last epoch of the previously active region; 0 if there is none.</param>
     private sealed record ServerPermits(
         EndPoint Node,
         bool IsPrimary,
         RegionPermit? Current,
         long TtlMilliseconds,
-        RegionPermit? Newest);
+        RegionPermit? Newest,
+        long FormerEpoch);
 }
 
 /// <summary>Describes which region is active, as reported by the servers in one region. Immutable.</summary>
@@ -318,6 +324,9 @@ public sealed record RegionState(string Region, bool IsActive, string? ActiveReg
 {
     /// <summary>Gets the earliest time at which the write permit can expire, as a <see cref="Stopwatch"/> timestamp.</summary>
     internal long ActiveUntil { get; init; }
+
+    /// <summary>Gets the last epoch of the previously active region; 0 if there is none.</summary>
+    internal long FormerEpoch { get; init; }
 
     /// <summary>Gets the primary that has the write permit; null if it is unknown, or if two servers claim to be the primary.</summary>
     internal EndPoint? Primary { get; init; }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
@@ -22,7 +21,6 @@ public sealed class RegionOperator : IAsyncDisposable
     private readonly RegionOptions _options;
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
-    private readonly PermitWriter _permits;
     private readonly Dictionary<string, RegionServers> _regions;
 
     /// <summary>Initializes a new instance of the <see cref="RegionOperator"/> class, and starts connecting to the witnesses.</summary>
@@ -45,7 +43,7 @@ public sealed class RegionOperator : IAsyncDisposable
         _options = options;
         _clock = clock;
         _logger = logger;
-        _permits = new PermitWriter(_clock);
+        Permits = new PermitWriter(_clock);
         Witnesses = new RegionWitnesses(options, _clock);
         _regions = options.Regions.ToDictionary(
             region => region.Name,
@@ -53,6 +51,8 @@ public sealed class RegionOperator : IAsyncDisposable
     }
 
     internal RegionWitnesses Witnesses { get; }
+
+    internal PermitWriter Permits { get; }
 
     /// <summary>
     /// Gets or sets a callback for tests. The callback runs after each step of an operation, and receives the step's name in the trace.
@@ -63,35 +63,28 @@ public sealed class RegionOperator : IAsyncDisposable
 
     internal RegionServers Other(string region) => _regions[_options.Regions.First(r => r.Name != region).Name];
 
-    internal RegionPromotion Promotion(string region)
-        => new(Servers(region), this, _options, _permits, _logger);
-
-    /// <summary>Adds a completed step to the trace.</summary>
-    internal void RecordStep(string step, Activity? activity)
-    {
-        activity?.AddEvent(new ActivityEvent(step));
-        StepDone?.Invoke(step);
-    }
+    internal RegionPromotion Promotion(string region) => new(Servers(region), Other(region), _options, Permits, _logger);
 
     /// <summary>Returns the state of both regions, without changing anything.</summary>
     /// <exception cref="RegionException">Too few witnesses are available.</exception>
     /// <exception cref="OperationCanceledException">The operation was cancelled.</exception>
     public async Task<RegionStatus> StatusAsync(CancellationToken cancellationToken = default)
     {
-        var (last, holder) = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
+        var record = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
+        var (last, holder) = record;
         var regions = await Task.WhenAll(_regions.Values.Select(r => r.ReadAsync(cancellationToken)))
             .ConfigureAwait(false);
         var primary = regions.FirstOrDefault(r => r.Name == last?.Region)?.Primary;
-        var reports = regions.Select(region => ReportOf(region, last, primary)).ToList();
+        var reports = regions.Select(region => ReportOf(region, record, primary)).ToList();
         return new RegionStatus(last?.Region, last?.Epoch ?? 0, holder, Witnesses.Ready, Witnesses.Count, reports);
     }
 
     /// <summary>
     /// Promotes the standby after the active region was lost. Writes that the lost region acknowledged but did not replicate are missing,
-    /// unless a later failback recovers them. <see cref="StatusAsync"/> shows when the standby last received data.
+    /// unless a later failback recovers them. <see cref="StatusAsync"/> shows how far the standby is behind.
     /// </summary>
-    /// <param name="region">The standby.</param>
-    /// <param name="acceptLoss">Whether to promote the standby even if it was not in sync with the lost region.</param>
+    /// <param name="region">The standby, or the active region if its primary gets no write permit because it may lack data.</param>
+    /// <param name="acceptLoss">Whether to promote the region even if it is not in sync, or may lack data.</param>
     /// <param name="cancellationToken">
     /// The token to monitor for cancellation requests. Cancellation has no effect once the standby has acquired the lease.
     /// </param>
@@ -108,7 +101,7 @@ public sealed class RegionOperator : IAsyncDisposable
         => OperateAsync(
             "redis region promotion",
             region,
-            activity => PromoteOnceAsync(region, acceptLoss, activity, cancellationToken),
+            operation => PromoteOnceAsync(region, acceptLoss, operation, cancellationToken),
             cancellationToken);
 
     /// <summary>
@@ -131,7 +124,7 @@ public sealed class RegionOperator : IAsyncDisposable
         => OperateAsync(
             "redis region switch",
             region,
-            activity => SwitchOnceAsync(region, activity, cancellationToken),
+            operation => SwitchOnceAsync(region, operation, cancellationToken),
             cancellationToken);
 
     /// <summary>
@@ -143,7 +136,7 @@ public sealed class RegionOperator : IAsyncDisposable
     /// <param name="file">The path of the file to create. The file must not exist.</param>
     /// <param name="appendOnlyDirectory">
     /// The directory where this process finds the server's append-only file; null for the path that the server reports. Used only if the
-    /// server has restarted since the region was lost.
+    /// server's replication backlog no longer has the writes, for example after a restart.
     /// </param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="ArgumentException">The region does not exist.</exception>
@@ -177,7 +170,7 @@ public sealed class RegionOperator : IAsyncDisposable
             throw new RegionException($"A Redis node failed during the operation: {e.Message}", isChanged: false, e);
         }
 
-        async Task<RegionFailbackResult> RunAsync(Activity? activity)
+        async Task<RegionFailbackResult> RunAsync(RegionOperation operation)
         {
             var (last, _) = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
             if (last is not { } active || active.Region == region)
@@ -185,9 +178,8 @@ public sealed class RegionOperator : IAsyncDisposable
                 throw new RegionException($"Region '{region}' is active and needs no failback.");
             }
 
-            var failback = new RegionFailback(Servers(region), Other(region), this, _logger);
-            return await failback.RunAsync(active, file, locateFiles, activity, cancellationToken)
-                .ConfigureAwait(false);
+            var failback = new RegionFailback(Servers(region), Other(region), StandbyOf(region), _logger);
+            return await failback.RunAsync(file, locateFiles, operation, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -265,63 +257,65 @@ public sealed class RegionOperator : IAsyncDisposable
         await Witnesses.DisposeAsync().ConfigureAwait(false);
     }
 
-    internal RegionStandby StandbyOf(string region) => new(Servers(region), Other(region), _logger);
+    internal RegionStandby StandbyOf(string region) => new(Servers(region), Other(region), _options, _logger);
 
     private static void CountPromotion(string region, bool isPlanned)
         => RegionMetrics.Promotions.Add(1, RegionMetrics.Of(region), new(PlannedTag, isPlanned));
 
-    private RegionReport ReportOf(RegionNodes region, RegionPermit? active, ServerState? primary)
+    private RegionReport ReportOf(RegionNodes region, WitnessRecord record, ServerState? primary)
     {
         var report = new RegionReport(
             region.Name,
-            IsActive: region.Name == active?.Region,
+            IsActive: region.Name == record.Last?.Region,
             Head: primary?.Link.Name,
             Servers: _options[region.Name].ServerNodes.Count,
             ServersReached: region.Servers.Count,
             SentinelsMonitoring: region.Sentinels.Count(s => s.Primary is not null),
             IsInSync: false,
             LagBytes: null,
-            SilentFor: null);
+            Lag: null);
         if (report.IsActive)
         {
             return report;
         }
 
-        if (StandbyOf(region.Name).HeadOf(region.Servers) is not { } head)
+        if (Servers(region.Name).HeadOf(region.Servers) is not { } head)
         {
             return report with { Head = null };
         }
 
+        var standby = StandbyOf(region.Name);
         return report with
         {
             Head = head.Link.Name,
-            IsInSync = Servers(region.Name).IsInSync(head, active),
+            IsInSync = standby.FindSyncProblem(region.Servers, record) is null,
             LagBytes = head.Info.Id == primary?.Info.Id ? Math.Max(0, primary.Info.Offset - head.Info.Offset) : null,
-            SilentFor = head.Info.SilentFor,
+            Lag = standby.LagOf(head, record),
         };
     }
 
     private async Task<RegionPromotionResult> SwitchOnceAsync(
         string region,
-        Activity? activity,
+        RegionOperation operation,
         CancellationToken cancellationToken)
     {
-        activity?.SetTag(PlannedTag, true);
-        var (active, holder) = await ReadActiveAsync(cancellationToken).ConfigureAwait(false);
+        operation.Activity?.SetTag(PlannedTag, true);
+        var record = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
+        var active = record.Last ?? throw NoActiveRegion();
         if (active.Region == region)
         {
             throw new RegionException($"Region '{region}' is already active, epoch {active.Epoch}.");
         }
 
-        if (holder != active.Region)
+        if (record.Holder != active.Region)
         {
             throw new RegionException(
                 $"Region '{active.Region}' no longer holds the lease, epoch {active.Epoch}. "
                 + "Promote the standby instead of switching.");
         }
 
-        var plannedSwitch = new RegionSwitch(Servers(active.Region), Servers(region), this, _options, _logger);
-        var result = await plannedSwitch.RunAsync(active, activity, cancellationToken).ConfigureAwait(false);
+        var plannedSwitch = new RegionSwitch(Servers(active.Region), Servers(region), this, _options, operation, _logger);
+        var result = await plannedSwitch.RunAsync(record, cancellationToken).ConfigureAwait(false);
         CountPromotion(region, isPlanned: true);
         return result;
     }
@@ -329,83 +323,96 @@ public sealed class RegionOperator : IAsyncDisposable
     private async Task<RegionPromotionResult> PromoteOnceAsync(
         string region,
         bool acceptLoss,
-        Activity? activity,
+        RegionOperation operation,
         CancellationToken cancellationToken)
     {
-        activity?.SetTag(PlannedTag, false);
+        operation.Activity?.SetTag(PlannedTag, false);
         var started = _clock.GetTimestamp();
-        var (active, holder) = await ReadActiveAsync(cancellationToken).ConfigureAwait(false);
-        if (holder == region && active.Region == region)
+        var record = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
+        if (record is { Holder: { } holder, Last: { } active })
         {
-            throw new RegionException($"Region '{region}' is already active, epoch {active.Epoch}.");
+            throw new RegionException(holder == region
+                ? $"Region '{region}' is already active, epoch {active.Epoch}."
+                : $"Region '{holder}' is active and holds the lease, epoch {active.Epoch}. "
+                    + "Use a planned switch, or wait until the lease expires.");
         }
 
-        // If the region holds the lease but is not active, an earlier promotion was interrupted. This one continues it.
-        if (holder is not null && holder != region)
+        var head = await ChooseServerAsync(region, record, acceptLoss, cancellationToken).ConfigureAwait(false);
+        if (record.Last is null)
         {
-            throw new RegionException(
-                $"Region '{holder}' is active and holds the lease, epoch {active.Epoch}. "
-                + "Use a planned switch, or wait until the lease expires.");
-        }
-
-        var promotion = Promotion(region);
-        var head = await promotion.ChooseServerAsync(cancellationToken).ConfigureAwait(false);
-        if (head is null)
-        {
-            var names = Servers(region).Servers.Select(s => s.Name);
-            throw new RegionException($"No server in region '{region}' responds: {string.Join(", ", names)}.");
-        }
-
-        // If the witnesses already name this region, an earlier promotion has passed this check.
-        if (!acceptLoss && active.Region != region && !head.HasDataOf(active))
-        {
-            throw new RegionException(
-                $"Region '{region}' is not in sync: {head.Link.Name} has the data of "
-                + $"{head.Last?.ToString() ?? "no region"}, and '{active}' was last active.");
+            // The other region may have a write permit from before the witnesses lost their data.
+            record = await Witnesses
+                .InitializeAsync(new RegionPermit(region, head.Epoch), head.Stamp, _options.LeaseTtl, cancellationToken)
+                .ConfigureAwait(false);
         }
 
         cancellationToken.ThrowIfCancellationRequested();
-        var lease = await AcquireLeaseAsync(region, active.Epoch).ConfigureAwait(false);
-        RecordStep(PromotionStep.Leased, activity);
-        await Witnesses.WriteAsync(lease.Permit, CancellationToken.None).ConfigureAwait(false);
-        RecordStep(PromotionStep.Recorded, activity);
+        var none = CancellationToken.None;
+        var permit = await Witnesses.StartEpochAsync(region, record, none).ConfigureAwait(false)
+            ?? throw new RegionException(
+                $"Region '{region}' could not acquire the lease, because it was renewed in the meantime.");
+        operation.Step(PromotionStep.Leased);
         try
         {
-            await promotion.RunAsync(head.Link, lease, activity, CancellationToken.None).ConfigureAwait(false);
+            var lease = await Witnesses.LeaseAsync(permit, head.Stamp, none).ConfigureAwait(false)
+                ?? throw new RegionException("The witnesses did not grant the lease.");
+            operation.Step(PromotionStep.Recorded);
+            await Promotion(region).PromoteAsync(head, lease, operation, none).ConfigureAwait(false);
+            await Promotion(region).FinishAsync(head.Link, lease, operation, none).ConfigureAwait(false);
         }
-        catch (Exception e) when (e.IsNodeFailure(CancellationToken.None))
+        catch (Exception e) when (e is RegionException || e.IsNodeFailure(none))
         {
             throw new RegionException(
-                $"The promotion of region '{region}' is not complete, but its agent continues it. "
-                + $"{head.Link.Name} failed: {e.Message}",
+                $"The promotion of region '{region}' is not complete. If a witness has recorded it, the region's "
+                + $"agent continues it. {e.Message}",
                 isChanged: true,
                 e);
         }
 
         var duration = _clock.GetElapsedTime(started);
         CountPromotion(region, isPlanned: false);
-        return new RegionPromotionResult(region, lease.Epoch, head.Link.Node, duration, duration);
+        return new RegionPromotionResult(region, permit.Epoch, head.Link.Node, duration, duration);
     }
 
-    private async Task<RegionLease> AcquireLeaseAsync(string region, long lastEpoch)
+    /// <summary>Returns the server to promote. Unless the caller accepts a loss, that server must have the data.</summary>
+    private async Task<ServerState> ChooseServerAsync(
+        string region,
+        WitnessRecord record,
+        bool acceptLoss,
+        CancellationToken cancellationToken)
     {
-        try
+        var own = Servers(region);
+        var servers = await own.ReadServersAsync(cancellationToken).ConfigureAwait(false);
+        var head = own.HeadOf(servers) ?? throw new RegionException(
+            $"No server in region '{region}' responds: {string.Join(", ", own.Servers.Select(s => s.Name))}.");
+        if (record.Last?.Region == region)
         {
-            return await Witnesses.AcquireAsync(region, lastEpoch, CancellationToken.None).ConfigureAwait(false)
-                ?? throw new RegionException(
-                    $"Region '{region}' could not acquire the lease, because the other region holds it again.");
+            head = await own.FindPrimaryAsync(cancellationToken).ConfigureAwait(false) ?? head;
         }
-        catch (NoQuorumException e)
+
+        if (acceptLoss)
         {
-            throw new RegionException(e.Message, isChanged: false, e);
+            return head;
         }
+
+        var active = record.Last ?? throw NoActiveRegion();
+        if (active.Region == region)
+        {
+            await Promotion(region).RequireDataAsync(head, record.Stamp, cancellationToken).ConfigureAwait(false);
+        }
+        else if (StandbyOf(region).FindSyncProblem(servers, record) is { } problem)
+        {
+            throw new RegionException($"Region '{region}' is not in sync: {problem}. To promote it anyway, pass --accept-loss.");
+        }
+
+        return head;
     }
 
     /// <summary>Runs an operation, unless another one is already running in any process.</summary>
     private async Task<T> OperateAsync<T>(
         string name,
         string region,
-        Func<Activity?, Task<T>> operation,
+        Func<RegionOperation, Task<T>> operation,
         CancellationToken cancellationToken)
     {
         _ = _options[region];
@@ -414,7 +421,7 @@ public sealed class RegionOperator : IAsyncDisposable
         {
             var operationLock = await LockOperationsAsync(cancellationToken).ConfigureAwait(false);
             await using var lockScope = operationLock.ConfigureAwait(false);
-            return await operation(activity).ConfigureAwait(false);
+            return await operation(new RegionOperation(operationLock, activity, StepDone)).ConfigureAwait(false);
         }
         catch (Exception e)
         {
@@ -438,15 +445,6 @@ public sealed class RegionOperator : IAsyncDisposable
         }
     }
 
-    private async Task<(RegionPermit Active, string? Holder)> ReadActiveAsync(CancellationToken cancellationToken)
-    {
-        var (last, holder) = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
-        if (last is null)
-        {
-            throw new RegionException(
-                "No region has been active yet. Start the agents in the initial region to activate it.");
-        }
-
-        return (last.Value, holder);
-    }
+    private static RegionException NoActiveRegion()
+        => new("The witnesses know no active region. Start the agents and all servers of both regions.");
 }

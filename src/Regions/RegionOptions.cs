@@ -54,10 +54,10 @@ public sealed class RegionOptions
     public TimeSpan PromoteAfter { get; set; } = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// Gets or sets the maximum age of the standby's last received data for an automatic promotion. If the data is older, too many writes
-    /// may be missing, and an operator must decide. Default 15 s. Even an idle primary sends a ping every 10 s.
+    /// Gets or sets the maximum time by which the data of a standby that is in sync can be behind the active region. If
+    /// the standby lacks more, only an operator who accepts the loss can promote it. Default 5 s.
     /// </summary>
-    public TimeSpan MaxSilence { get; set; } = TimeSpan.FromSeconds(15);
+    public TimeSpan MaxLag { get; set; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
     /// Gets or sets the region that becomes active at the first start. Null, the default, means the first of <see cref="Regions"/>.
@@ -66,7 +66,8 @@ public sealed class RegionOptions
 
     /// <summary>
     /// Gets or sets the maximum time for which a planned switch pauses writes. If the standby has not caught up after half of this time,
-    /// the switch is undone. Default 5 s; <see cref="LeaseTtl"/> to 1 min.
+    /// the switch is undone. Agents wait this long before they complete or undo an interrupted operation. Default 5 s;
+    /// <see cref="LeaseTtl"/> to 1 min.
     /// </summary>
     public TimeSpan MaxPause { get; set; } = TimeSpan.FromSeconds(5);
 
@@ -159,12 +160,12 @@ public sealed class RegionOptions
         Require(LeaseTtl.TotalSeconds is >= 1 and <= 60, nameof(LeaseTtl), "must be between 1 s and a minute");
         Require(Interval <= LeaseTtl / 4, nameof(Interval), $"must be at most a quarter of {nameof(LeaseTtl)}");
         OptionRange.CheckTime(PromoteAfter, TimeSpan.Zero);
-        OptionRange.CheckTime(MaxSilence, TimeSpan.Zero);
+        OptionRange.CheckTime(MaxLag, TimeSpan.Zero);
         Require(
             MaxPause >= LeaseTtl && MaxPause <= TimeSpan.FromMinutes(1),
             nameof(MaxPause),
             $"must be between {nameof(LeaseTtl)} and a minute, "
-            + "because a switch may have to hold back writes until the lease expires");
+            + "because an agent waits this long for the write permit of a lost primary to expire");
         OptionRange.CheckTime(DownAfter, TimeSpan.FromMilliseconds(1500));
         OptionRange.CheckTime(FailoverTimeout, DownAfter);
     }

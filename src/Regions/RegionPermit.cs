@@ -1,6 +1,5 @@
 using System.Globalization;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Regions;
 
@@ -12,13 +11,10 @@ internal readonly record struct RegionPermit(string Region, long Epoch)
     /// <summary>The key of the current permit. The key needs no hash tag, because a Sentinel deployment has no hash slots.</summary>
     public const string Key = "redis:region";
 
-    /// <summary>
-    /// The key of the latest permit, its expiry time in ms and the time of its grant in µs, such as
-    /// <c>eu 1764406800000000 1764406805000 1764406800000123</c>. This key does not expire.
-    /// </summary>
+    /// <summary>The key of the latest <see cref="RegionStamp"/>, which starts with its permit. This key does not expire.</summary>
     public const string LastKey = "redis:region:last";
 
-    /// <summary>The key of the previously active region's last permit that was replicated to this region.</summary>
+    /// <summary>The key of the previously active region's last stamp that was replicated to this region.</summary>
     public const string FormerKey = "redis:region:former";
 
     /// <summary>
@@ -37,9 +33,6 @@ internal readonly record struct RegionPermit(string Region, long Epoch)
     /// agent reads the name from the witnesses and stores it here.
     /// </summary>
     public const string ActiveKey = "redis:region:active";
-
-    /// <summary>The key that records which diverged writes were replayed, so that they are not applied twice.</summary>
-    public const string ReplayedKey = "redis:region:replayed";
 
     /// <summary>Parses a permit. Returns null if the text has another format.</summary>
     public static RegionPermit? Parse(string? text)
@@ -66,40 +59,53 @@ internal sealed class PermitWriter(TimeProvider clock)
 {
     private static readonly string s_grant = RedisScript.Read(typeof(PermitWriter), "grant-permit");
 
-    /// <summary>Grants the permit.</summary>
-    /// <param name="primary">The primary.</param>
-    /// <param name="permit">The region and its epoch.</param>
-    /// <param name="validUntil">The time at which the lease expires, as a timestamp of this class's clock.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <returns>Null if the permit was granted; otherwise, the permit with a higher epoch that the server already has.</returns>
-    public async Task<RegionPermit?> GrantAsync(
-        NodeLink primary,
-        RegionPermit permit,
-        long validUntil,
-        CancellationToken cancellationToken)
+    /// <summary>Grants the permit, unless the server has restarted since the caller read its state.</summary>
+    /// <exception cref="RegionException">The server already has a permit with a higher epoch.</exception>
+    public async Task GrantAsync(ServerState primary, RegionLease lease, CancellationToken cancellationToken)
     {
-        var time = await primary.ExecuteAsync(cancellationToken, "TIME").ConfigureAwait(false);
-        return await GrantAsync(primary, permit, validUntil, time, cancellationToken).ConfigureAwait(false);
+        var time = await primary.Link.ReadArrayAsync(cancellationToken, "TIME").ConfigureAwait(false);
+        // The server's reply is slightly old, so the permit may expire too early, but never too late.
+        var remaining = clock.GetElapsedTime(clock.GetTimestamp(), lease.ValidUntil);
+        var serverNow = (ParseNumber(time[0]) * 1000) + (ParseNumber(time[1]) / 1000);
+        var grant = Command(primary, lease.Permit, "until", serverNow + (long)remaining.TotalMilliseconds);
+
+        // In one pipeline, the grant runs before the writes that an undone switch has paused.
+        object[][] commands = primary.Stamp.IsClosed ? [["CLIENT", "UNPAUSE"], grant] : [grant];
+        var replies = await primary.Link.PipelineAsync(cancellationToken, commands).ConfigureAwait(false);
+        RequireCurrent(primary, lease.Permit, RegionStamp.Parse(replies[^1] as string));
     }
 
-    /// <summary>Grants the permit if the caller already has the server's reply to <c>TIME</c>.</summary>
-    public async Task<RegionPermit?> GrantAsync(
-        NodeLink primary,
-        RegionPermit permit,
-        long validUntil,
-        object? timeReply,
+    /// <summary>Ends the writes of the primary's epoch for good, pauses its clients, and returns the last stamp.</summary>
+    /// <exception cref="RegionException">The server already has a permit with a higher epoch.</exception>
+    public static async Task<RegionStamp> CloseAsync(
+        ServerState primary,
+        RegionPermit successor,
+        TimeSpan pause,
         CancellationToken cancellationToken)
     {
-        var time = (object?[])timeReply!;
-        // The server's reply is slightly old, so the permit may expire too early, but never too late.
-        var remaining = clock.GetElapsedTime(clock.GetTimestamp(), validUntil);
-        var serverNow = (ParseNumber(time[0]) * 1000) + (ParseNumber(time[1]) / 1000);
-        var expiresAt = serverNow + (long)remaining.TotalMilliseconds;
+        var replies = await primary.Link.PipelineAsync(
+            cancellationToken,
+            Command(primary, primary.Stamp.Permit, "close", successor),
+            ["CLIENT", "PAUSE", (long)pause.TotalMilliseconds, "WRITE"]).ConfigureAwait(false);
+        var closed = RegionStamp.Parse(replies[0] as string);
+        RequireCurrent(primary, primary.Stamp.Permit, closed);
+        return closed;
+    }
 
+    private static object[] Command(ServerState primary, RegionPermit permit, string action, object argument)
+    {
         string[] keys = [RegionPermit.Key, RegionPermit.LastKey, RegionPermit.FormerKey, RegionPermit.HandOverKey];
-        object[] command = ["EVAL", s_grant, keys.Length, .. keys, permit, permit.Epoch, expiresAt];
-        var newer = await primary.ReadTextAsync(cancellationToken, command).ConfigureAwait(false);
-        return RegionPermit.Parse(newer);
+        return ["EVAL", s_grant, keys.Length, .. keys, permit, primary.RunId, action, argument];
+    }
+
+    private static void RequireCurrent(ServerState primary, RegionPermit permit, RegionStamp stamp)
+    {
+        if (stamp.Epoch > permit.Epoch)
+        {
+            throw new RegionException(
+                $"{primary.Link.Name} already has the write permit '{stamp.Permit}', which is newer than '{permit}'.",
+                isChanged: true);
+        }
     }
 
     private static long ParseNumber(object? text) => long.Parse((string)text!, CultureInfo.InvariantCulture);

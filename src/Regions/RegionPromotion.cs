@@ -11,97 +11,115 @@ namespace AspireRedis.Regions;
 /// </summary>
 internal sealed class RegionPromotion(
     RegionServers own,
-    RegionOperator regions,
+    RegionServers other,
     RegionOptions options,
     PermitWriter permits,
     ILogger logger)
 {
-    /// <summary>Performs the remaining steps of an interrupted promotion.</summary>
-    /// <exception cref="RegionException">No server in the region responds.</exception>
-    public async Task RunAsync(RegionLease lease, CancellationToken cancellationToken)
+    /// <summary>
+    /// Checks a server of the active region before its first permit, for example after a failover or a restart.
+    /// </summary>
+    /// <param name="server">The server.</param>
+    /// <param name="required">The stamp that the witnesses have recorded.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="RegionException">The server may lack data.</exception>
+    public async Task RequireDataAsync(ServerState server, RegionStamp required, CancellationToken cancellationToken)
     {
-        var head = await ChooseServerAsync(cancellationToken).ConfigureAwait(false)
-            ?? throw new RegionException($"No server in region '{own.Name}' responds.", isChanged: true);
-        await RunAsync(head.Link, lease, activity: null, cancellationToken).ConfigureAwait(false);
-    }
-
-    /// <summary>Performs the remaining steps of the promotion with the given main replica.</summary>
-    public async Task RunAsync(
-        NodeLink head,
-        RegionLease lease,
-        Activity? activity,
-        CancellationToken cancellationToken)
-    {
-        await PromoteAsync(head, lease, activity, cancellationToken).ConfigureAwait(false);
-        await FinishAsync(head, activity, cancellationToken).ConfigureAwait(false);
+        if (await FindMissingDataAsync(server, required, cancellationToken).ConfigureAwait(false) is { } reason)
+        {
+            throw new RegionException(
+                $"{server.Link.Name} gets no write permit, because {reason}. To continue with the standby's data, run "
+                + $"'region promote {other.Name}'. To continue with this data and overwrite the standby, run "
+                + $"'region promote {own.Name} --accept-loss'.");
+        }
     }
 
     /// <summary>Performs the steps that must precede the first write.</summary>
     public async Task PromoteAsync(
-        NodeLink head,
+        ServerState head,
         RegionLease lease,
-        Activity? activity,
+        RegionOperation operation,
         CancellationToken cancellationToken)
     {
         var started = Stopwatch.GetTimestamp();
-        // REPLICAOF has no effect if the server is already a primary. This command cannot share a transaction with the permit, because a
-        // replica rejects such a transaction. Until the permit is granted, the server only has the other region's permit, and rejects
-        // writes.
-        var replies = await head.PipelineAsync(cancellationToken, ["REPLICAOF", "NO", "ONE"], ["TIME"])
-            .ConfigureAwait(false);
-        regions.RecordStep(PromotionStep.Promoted, activity);
-
-        var newer = await permits.GrantAsync(head, lease.Permit, lease.ValidUntil, replies[1], cancellationToken)
-            .ConfigureAwait(false);
-        if (newer is not null)
+        if (!head.IsPrimary || head.Settings["masteruser"] == RegionStandby.User)
         {
-            throw new RegionException(
-                $"{head.Name} already has the write permit '{newer}', which is newer than epoch {lease.Epoch}.",
-                isChanged: true);
+            // The permit cannot be part of this transaction, because a replica rejects transactions with writes.
+            object[][] commands =
+                [["REPLICAOF", "NO", "ONE"], own.OwnCredentials(), RegionServers.Priority(isPromotable: true)];
+            await RegionServers.ReconfigureAsync(head.Link, lease.Epoch, commands, cancellationToken)
+                .ConfigureAwait(false);
         }
 
-        regions.RecordStep(PromotionStep.Permitted, activity);
+        operation.Step(PromotionStep.Promoted);
+        await permits.GrantAsync(head, lease, cancellationToken).ConfigureAwait(false);
+        operation.Step(PromotionStep.Permitted);
         logger.LogInformation(
             "{Head} accepts writes for region {Region}, epoch {Epoch}, {Elapsed:0} ms after the promotion command.",
-            head.Name,
+            head.Link.Name,
             lease.Region,
             lease.Epoch,
             Stopwatch.GetElapsedTime(started).TotalMilliseconds);
     }
 
     /// <summary>Performs the steps that can follow the first write.</summary>
-    public async Task FinishAsync(NodeLink head, Activity? activity, CancellationToken cancellationToken)
+    public async Task FinishAsync(
+        NodeLink head,
+        RegionLease lease,
+        RegionOperation operation,
+        CancellationToken cancellationToken)
     {
-        // With these settings, the server can take part in later failovers within its region.
-        await head.PipelineAsync(cancellationToken, RegionServers.ReplicaSettings(own.Region, isPromotable: true))
-            .ConfigureAwait(false);
+        // Configures the Sentinels first, because services need them to find the primary.
+        await MonitorAsync(head, cancellationToken).ConfigureAwait(false);
+        operation.Step(PromotionStep.Monitored);
 
-        // Configures the Sentinels first, because services need them to find the primary, and saving the configuration may wait for the
-        // disk. If the configuration were not saved, a restarted primary would replicate from the other region again and lose its new
-        // writes.
-        var monitoring = MonitorAsync(head, cancellationToken);
-        await RegionServers.SaveConfigurationAsync(head, cancellationToken).ConfigureAwait(false);
-        regions.RecordStep(PromotionStep.Kept, activity);
-        await monitoring.ConfigureAwait(false);
-        regions.RecordStep(PromotionStep.Monitored, activity);
-        foreach (var server in own.Servers.Except([head]))
+        var nodes = await own.ReadAsync(cancellationToken).ConfigureAwait(false);
+        await JoinAsync(head, lease.Epoch, nodes, cancellationToken).ConfigureAwait(false);
+        operation.Step(PromotionStep.Followed);
+    }
+
+    /// <summary>
+    /// Makes servers replicate from the primary if they have missed its promotion, and makes them promotable once they
+    /// are in sync. Leaves alone every server that the Sentinels may be promoting.
+    /// </summary>
+    public async Task JoinAsync(NodeLink primary, long epoch, RegionNodes nodes, CancellationToken cancellationToken)
+    {
+        if (nodes.Sentinels.Any(s => s.IsFailingOver))
         {
-            try
+            return;
+        }
+
+        foreach (var server in nodes.Servers.Where(s => s.Link != primary))
+        {
+            var isFollowing = primary.Node.Equals(server.Primary) && server.Settings["masteruser"] != RegionStandby.User;
+            var isStandbyReplica = !server.IsPrimary && !server.IsPromotable;
+            if (!isFollowing && (server.Epoch < epoch || isStandbyReplica))
             {
-                await own.FollowAsync(server, head, isPromotable: true, cancellationToken).ConfigureAwait(false);
+                await TryReconfigureAsync(server, server.Epoch, own.Follow(primary)).ConfigureAwait(false);
             }
-            catch (Exception e) when (e.IsNodeFailure(cancellationToken))
+            else if (isStandbyReplica && server.Info.IsLinked)
             {
-                // When this server is available again, the Sentinels make it a replica, and an agent restores its priority.
-                logger.LogWarning(
-                    "{Server} does not replicate from {Head} yet: {Reason}",
-                    server.Name,
-                    head.Name,
-                    e.Message);
+                await TryReconfigureAsync(server, epoch, [RegionServers.Priority(isPromotable: true)])
+                    .ConfigureAwait(false);
             }
         }
 
-        regions.RecordStep(PromotionStep.Followed, activity);
+        async Task TryReconfigureAsync(ServerState server, long maxEpoch, object[][] commands)
+        {
+            try
+            {
+                await RegionServers.ReconfigureAsync(server.Link, maxEpoch, commands, cancellationToken)
+                    .ConfigureAwait(false);
+            }
+            catch (Exception e) when (e is RegionException || e.IsNodeFailure(cancellationToken))
+            {
+                logger.LogWarning(
+                    "{Server} is not a promotable replica of {Primary} yet. The agent will try again: {Reason}",
+                    server.Link.Name,
+                    primary.Name,
+                    e.Message);
+            }
+        }
     }
 
     /// <summary>Makes the region's Sentinels monitor the new primary. Skips Sentinels that already monitor the region.</summary>
@@ -129,18 +147,40 @@ internal sealed class RegionPromotion(
         }
     }
 
-    /// <summary>
-    /// Returns the server to promote: the one that an interrupted promotion has chosen, or else the one with the most data.
-    /// </summary>
-    public async Task<ServerState?> ChooseServerAsync(CancellationToken cancellationToken)
+    private async Task<string?> FindMissingDataAsync(
+        ServerState server,
+        RegionStamp required,
+        CancellationToken cancellationToken)
     {
-        var servers = await own.ReadServersAsync(cancellationToken).ConfigureAwait(false);
-        return servers
-            .OrderByDescending(s => s.Epoch)
-            .ThenByDescending(s => s.IsPrimary)
-            .ThenByDescending(s => s.Info.Offset)
-            .ThenByDescending(own.ReplicatesFromOtherRegion)
-            .FirstOrDefault();
+        // A server that loads an append-only file starts a new replication history. One that loads a snapshot does not.
+        var stamp = server.Stamp;
+        var hasHistory = stamp.ReplicationId == server.Info.Id || stamp.ReplicationId == server.Info.SecondId;
+        var hasAppendOnlyFile = server.Settings["appendonly"] == "yes";
+        if (hasHistory && hasAppendOnlyFile && stamp.Region == own.Name && stamp.Epoch >= required.Epoch)
+        {
+            // After a failover, only writes below level Replica can be missing.
+            return null;
+        }
+
+        if (stamp.IsBefore(required))
+        {
+            return "it lacks data that the region has had";
+        }
+
+        var standby = await other.ReadServersAsync(cancellationToken).ConfigureAwait(false);
+        if (standby.FirstOrDefault(s => s.Stamp.Region == own.Name && stamp.IsBefore(s.Stamp)) is { } ahead)
+        {
+            return $"it lacks data that {ahead.Link.Name} in the standby has";
+        }
+
+        // The stamps cannot show whether a restarted server has the writes after the last one.
+        var hasRestarted = stamp.Epoch > 0 && !hasHistory && stamp.RunId != server.RunId;
+        var flushesEveryWrite = hasAppendOnlyFile
+            && server.Settings["appendfsync"] == "always"
+            && server.Settings["no-appendfsync-on-rewrite"] == "no";
+        return hasRestarted && !flushesEveryWrite
+            ? "it has restarted without 'appendfsync always', and may lack its last writes"
+            : null;
     }
 
     private IEnumerable<object[]> MonitorCommands(NodeLink primary)
@@ -172,20 +212,17 @@ internal sealed class RegionPromotion(
 /// <summary>The steps of a promotion, in order. If a process dies after a step, the next agent or operator continues from there.</summary>
 internal static class PromotionStep
 {
-    /// <summary>The region has acquired the lease, which also gives it an epoch.</summary>
+    /// <summary>The witnesses have promised the region a new epoch.</summary>
     public const string Leased = "leased";
 
     /// <summary>The witnesses have recorded the region as active. After this step, the promotion is always completed.</summary>
     public const string Recorded = "recorded";
 
-    /// <summary>The main replica has become the primary of the region.</summary>
+    /// <summary>The main replica has become the primary of the region, and stays one after a restart.</summary>
     public const string Promoted = "promoted";
 
     /// <summary>The new primary accepts writes.</summary>
     public const string Permitted = "permitted";
-
-    /// <summary>The configuration is saved, so the new primary stays a primary after a restart.</summary>
-    public const string Kept = "kept";
 
     /// <summary>The region's Sentinels monitor the new primary.</summary>
     public const string Monitored = "monitored";

@@ -53,9 +53,12 @@ public sealed record RegionStatus(
 /// <param name="SentinelsMonitoring">
 /// The number of Sentinels that monitor the region. All Sentinels should monitor the active region, and none should monitor a standby.
 /// </param>
-/// <param name="IsInSync">Whether the standby's main replica is connected to the active primary and has its data.</param>
+/// <param name="IsInSync">Whether the standby may be promoted without accepting a loss; see <see cref="RegionOptions.MaxLag"/>.</param>
 /// <param name="LagBytes">The number of bytes that the standby has not received yet; null if unknown.</param>
-/// <param name="SilentFor">The time since the standby last received data from the active region; null if unknown.</param>
+/// <param name="Lag">
+/// The time by which the standby's data is behind the last renewal of the active region's lease; null if the standby has
+/// no current data of that region.
+/// </param>
 public sealed record RegionReport(
     string Name,
     bool IsActive,
@@ -65,7 +68,7 @@ public sealed record RegionReport(
     int SentinelsMonitoring,
     bool IsInSync,
     long? LagBytes,
-    TimeSpan? SilentFor);
+    TimeSpan? Lag);
 
 /// <summary>Describes a completed switch or promotion. Immutable.</summary>
 /// <param name="Region">The new active region.</param>
@@ -89,7 +92,13 @@ public sealed record RegionPromotionResult(
 /// append-only file.
 /// </param>
 /// <param name="File">The path of the file.</param>
-public sealed record RegionFailbackResult(string Region, int Writes, bool IsExact, string File);
+/// <param name="Missing">A sentence for each kind of writes that the file may lack; empty if the file is complete.</param>
+public sealed record RegionFailbackResult(
+    string Region,
+    int Writes,
+    bool IsExact,
+    string File,
+    IReadOnlyList<string> Missing);
 
 /// <summary>Describes a completed restore. Immutable.</summary>
 /// <param name="Region">The active region.</param>

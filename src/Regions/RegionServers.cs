@@ -8,6 +8,8 @@ namespace AspireRedis.Regions;
 /// <summary>Connects to a region's servers and Sentinels. Safe for concurrent use.</summary>
 internal sealed class RegionServers : IAsyncDisposable
 {
+    private const int MaxAttempts = 100;
+
     /// <param name="region">The region.</param>
     /// <param name="fromOutside">Whether this process runs in the other region.</param>
     /// <param name="timeout">The maximum time to wait for a response.</param>
@@ -39,20 +41,24 @@ internal sealed class RegionServers : IAsyncDisposable
     {
         var replies = await server.TryAsync(
             cancellationToken,
-            ["INFO", "replication"],
-            ["MGET", RegionPermit.LastKey, RegionPermit.HandOverKey],
+            ["INFO", "server", "replication"],
+            ["CONFIG", "GET", "*append*", "replica-priority", "masteruser", "masterauth"],
+            ["ROLE"],
+            ["MGET", RegionPermit.LastKey, RegionPermit.FormerKey, RegionPermit.HandOverKey],
             ["DBSIZE"]).ConfigureAwait(false);
-        if (replies is not [string info, object?[] and [var last, var handOver], long size])
+        if (replies is not [string info, var settings, object?[] role, object?[] keys, long size])
         {
             return null;
         }
 
-        return new ServerState(
-            server,
-            ReplicationInfo.Parse(info),
-            RegionPermit.Parse(last as string),
-            RegionPermit.Parse(handOver as string),
-            IsEmpty: size == 0);
+        return new ServerState(server, NodeFields.OfInfo(info), NodeFields.OfReply(settings))
+        {
+            LinkState = role is ["slave", _, _, string state, ..] ? state : null,
+            Stamp = RegionStamp.Parse(keys[0] as string),
+            Former = RegionStamp.Parse(keys[1] as string),
+            HandOver = RegionPermit.Parse(keys[2] as string),
+            IsEmpty = size == 0,
+        };
     }
 
     public Task<SentinelState[]> ReadSentinelsAsync(CancellationToken cancellationToken)
@@ -91,83 +97,37 @@ internal sealed class RegionServers : IAsyncDisposable
     public bool ReplicatesFromOtherRegion(ServerState server)
         => server.Primary is not null && !Region.HasServer(server.Primary);
 
-    /// <summary>Returns true if a standby's main replica is connected to the active region and has its data.</summary>
-    public bool IsInSync(ServerState head, RegionPermit? active)
-        => active is not null && head.HasDataOf(active.Value) && head.Info.IsLinked && ReplicatesFromOtherRegion(head);
+    /// <summary>
+    /// Returns the server with the most recent data; null if none responds. In a standby, this is the main replica.
+    /// </summary>
+    /// <remarks>
+    /// The servers respond at different times, so a replica can seem to be ahead of its source. A source that still
+    /// receives or writes stamps therefore comes first.
+    /// </remarks>
+    public ServerState? HeadOf(IReadOnlyList<ServerState> servers)
+        => servers
+            .OrderByDescending(s => ReplicatesFromOtherRegion(s) && s.Info.IsLinked)
+            .ThenByDescending(s => s.Epoch)
+            .ThenByDescending(s => s.IsPrimary && s.Stamp.RunId == s.RunId)
+            .ThenByDescending(s => s.Stamp.Time)
+            .ThenByDescending(ReplicatesFromOtherRegion)
+            .ThenByDescending(s => s.IsPrimary)
+            .ThenByDescending(s => s.Info.Offset)
+            .FirstOrDefault();
 
     /// <summary>Returns the address at which the other region reaches a server in this region.</summary>
     public EndPoint AddressForOther(NodeLink server) => Region.FromOutside(server.Node);
 
-    /// <summary>Makes a server replicate from another one in this region, and saves this in its configuration file.</summary>
-    /// <param name="server">The server.</param>
-    /// <param name="primary">The other server.</param>
-    /// <param name="isPromotable">Whether Sentinels may promote the server.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    public async Task FollowAsync(
-        NodeLink server,
-        NodeLink primary,
-        bool isPromotable,
-        CancellationToken cancellationToken)
-    {
-        object[][] commands = [.. ReplicaSettings(Region, isPromotable), ReplicaOf(primary.Node)];
-        await server.PipelineAsync(cancellationToken, commands).ConfigureAwait(false);
-        await SaveConfigurationAsync(server, cancellationToken).ConfigureAwait(false);
-    }
+    /// <summary>Returns the commands that make a server replicate from another one in this region, as not promotable.</summary>
+    public object[][] Follow(NodeLink primary) => [OwnCredentials(), Priority(isPromotable: false), ReplicaOf(primary.Node)];
 
-    /// <summary>
-    /// Makes a standby's main replica replicate from the active region. The same transaction checks that the server was not promoted in the
-    /// meantime. Otherwise, the server would lose the writes that it has accepted since its promotion.
-    /// </summary>
-    /// <exception cref="RegionException">The server was promoted.</exception>
-    /// <param name="head">The main replica.</param>
-    /// <param name="primary">The address at which the main replica reaches the active region's primary.</param>
-    /// <param name="active">The active region.</param>
-    /// <param name="activeEpoch">The epoch of the active region. If the server has a higher epoch from its own region, it was promoted.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <param name="otherCommands">Additional commands for the transaction.</param>
-    public async Task FollowOtherAsync(
-        NodeLink head,
-        EndPoint primary,
-        RegionDefinition active,
-        long activeEpoch,
-        CancellationToken cancellationToken,
-        params object[][] otherCommands)
-    {
-        await head.PipelineAsync(cancellationToken, ReplicaSettings(active, isPromotable: false)).ConfigureAwait(false);
-        object[][] transaction = [["MULTI"], .. otherCommands, ReplicaOf(primary), ["EXEC"]];
+    /// <summary>Returns the command that sets the credentials for replication within this region.</summary>
+    public object[] OwnCredentials() => Credentials(Region.AuthUser ?? "", Region.AuthPassword ?? "");
 
-        // Whenever the active region renews its permit, the watched key changes, and the transaction must be repeated.
-        for (var attempt = 0; attempt < 100; attempt++)
-        {
-            var watched = await head.PipelineAsync(
-                cancellationToken,
-                ["WATCH", RegionPermit.LastKey],
-                ["GET", RegionPermit.LastKey]).ConfigureAwait(false);
-            var last = RegionPermit.Parse(watched[1] as string);
-            if (last?.Region == Name && last?.Epoch > activeEpoch)
-            {
-                await head.ExecuteAsync(cancellationToken, "UNWATCH").ConfigureAwait(false);
-                throw new RegionException($"{head.Name} has become the primary of '{last}' in the meantime");
-            }
+    public static object[] Credentials(string user, string password)
+        => ["CONFIG", "SET", "masteruser", user, "masterauth", password];
 
-            var replies = await head.PipelineAsync(cancellationToken, transaction).ConfigureAwait(false);
-            if (replies[^1] is object?[])
-            {
-                await SaveConfigurationAsync(head, cancellationToken).ConfigureAwait(false);
-                return;
-            }
-        }
-
-        throw new RegionException($"{head.Name} could not be made a replica of {EndPointCollection.ToString(primary)}");
-    }
-
-    /// <summary>Returns the commands that set the credentials for replication from a region, and the priority.</summary>
-    public static object[][] ReplicaSettings(RegionDefinition source, bool isPromotable) =>
-    [
-        ["CONFIG", "SET", "masteruser", source.AuthUser ?? ""],
-        ["CONFIG", "SET", "masterauth", source.AuthPassword ?? ""],
-        ["CONFIG", "SET", "replica-priority", isPromotable ? 100 : 0],
-    ];
+    public static object[] Priority(bool isPromotable) => ["CONFIG", "SET", "replica-priority", isPromotable ? 100 : 0];
 
     public static object[] ReplicaOf(EndPoint primary)
     {
@@ -175,17 +135,55 @@ internal sealed class RegionServers : IAsyncDisposable
         return ["REPLICAOF", host, port];
     }
 
-    /// <summary>Saves a server's configuration, so that the server keeps its role after a restart.</summary>
-    public static async Task SaveConfigurationAsync(NodeLink server, CancellationToken cancellationToken)
+    /// <summary>
+    /// Changes a server's role or settings and saves them, in one transaction. Each new primary gets a new epoch, so
+    /// the check of the epoch keeps a delayed caller from demoting it.
+    /// </summary>
+    /// <param name="server">The server.</param>
+    /// <param name="maxEpoch">The highest epoch that the server's data may have.</param>
+    /// <param name="commands">The commands.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <param name="unsaved">Further commands, whose settings must not survive a restart.</param>
+    /// <exception cref="RegionException">The server has data of a higher epoch.</exception>
+    public static async Task ReconfigureAsync(
+        NodeLink server,
+        long maxEpoch,
+        object[][] commands,
+        CancellationToken cancellationToken,
+        params object[][] unsaved)
     {
-        try
+        object[][] transaction = [["MULTI"], .. commands, ["CONFIG", "REWRITE"], .. unsaved, ["EXEC"]];
+
+        // Whenever the active region renews its permit, the watched key changes, and the transaction must be repeated.
+        for (var attempt = 0; attempt < MaxAttempts; attempt++)
         {
-            await server.ExecuteAsync(cancellationToken, "CONFIG", "REWRITE").ConfigureAwait(false);
+            var watched = await server.PipelineAsync(
+                cancellationToken,
+                ["UNWATCH"],
+                ["WATCH", RegionPermit.LastKey],
+                ["GET", RegionPermit.LastKey]).ConfigureAwait(false);
+            var stamp = RegionStamp.Parse(watched[^1] as string);
+            if (stamp.Epoch > maxEpoch)
+            {
+                throw new RegionException($"{server.Name} has received data of '{stamp.Permit}' in the meantime.");
+            }
+
+            try
+            {
+                var replies = await server.PipelineAsync(cancellationToken, transaction).ConfigureAwait(false);
+                if (replies[^1] is not null)
+                {
+                    return;
+                }
+            }
+            catch (RedisServerException e) when (e.Message.Contains("without a config file", StringComparison.Ordinal))
+            {
+                // The other commands have run. The command line determines the server's role after a restart.
+                return;
+            }
         }
-        catch (RedisServerException e) when (e.Message.Contains("without a config file", StringComparison.Ordinal))
-        {
-            // Without a configuration file, the command line determines the server's role after a restart.
-        }
+
+        throw new RegionException($"{server.Name} could not be reconfigured, because its data changes too often.");
     }
 
     public async ValueTask DisposeAsync()
@@ -203,7 +201,10 @@ internal sealed class RegionServers : IAsyncDisposable
             var reply = await sentinel.ExecuteAsync(cancellationToken, "SENTINEL", "MASTER", Region.Service)
                 .ConfigureAwait(false);
             var fields = NodeFields.OfReply(reply);
-            return new SentinelState(sentinel, true, fields.Address, fields.Number("config-epoch"));
+            return new SentinelState(sentinel, true, fields.Address, fields.Number("config-epoch"))
+            {
+                IsFailingOver = fields["flags"].Contains("failover_in_progress", StringComparison.Ordinal),
+            };
         }
         catch (RedisServerException e) when (SentinelView.MonitorsNothing(e))
         {
@@ -218,28 +219,45 @@ internal sealed class RegionServers : IAsyncDisposable
 
 /// <summary>Describes the state of a server. Immutable.</summary>
 /// <param name="Link">The connection to the server.</param>
-/// <param name="Info">The server's replication state.</param>
-/// <param name="Last">
-/// The latest write permit in the server's data, which shows the region and epoch that the data comes from; null if there is none.
-/// </param>
-/// <param name="HandOver">The write permit that is being handed over to the other region; null if there is none.</param>
-/// <param name="IsEmpty">Whether the server has no keys.</param>
-internal sealed record ServerState(
-    NodeLink Link,
-    ReplicationInfo Info,
-    RegionPermit? Last,
-    RegionPermit? HandOver,
-    bool IsEmpty)
+/// <param name="Fields">The server's reply to <c>INFO</c>.</param>
+/// <param name="Settings">The server's settings for persistence and replication.</param>
+internal sealed record ServerState(NodeLink Link, NodeFields Fields, NodeFields Settings)
 {
+    public ReplicationInfo Info { get; } = ReplicationInfo.Parse(Fields);
+
+    /// <summary>Gets the state of a replica's connection, as <c>ROLE</c> reports it; null for a primary.</summary>
+    public required string? LinkState { get; init; }
+
+    /// <summary>Gets the latest stamp in the server's data.</summary>
+    public required RegionStamp Stamp { get; init; }
+
+    /// <summary>Gets the last stamp that the server's data has from the previously active region.</summary>
+    public required RegionStamp Former { get; init; }
+
+    /// <summary>Gets the write permit that is being handed over to the other region; null if there is none.</summary>
+    public required RegionPermit? HandOver { get; init; }
+
+    public required bool IsEmpty { get; init; }
+
+    public string RunId => Fields["run_id"];
+
     public bool IsPrimary => Info.IsPrimary;
+
+    public bool IsPromotable => Settings["replica-priority"] != "0";
 
     public EndPoint? Primary => Info.Primary;
 
-    /// <summary>Gets the epoch that the server's data comes from; 0 if there is none.</summary>
-    public long Epoch => Last?.Epoch ?? 0;
+    /// <summary>Gets the permit that the server's data comes from; null if there is none.</summary>
+    public RegionPermit? Last => Epoch == 0 ? null : Stamp.Permit;
 
-    /// <summary>Returns true if the server's data comes from a region and epoch. The latest writes may still be missing.</summary>
-    public bool HasDataOf(RegionPermit permit) => Last == permit;
+    /// <summary>Gets the epoch that the server's data comes from; 0 if there is none.</summary>
+    public long Epoch => Stamp.Epoch;
+
+    /// <summary>
+    /// Returns true if this process is the primary of the current epoch. Its data was checked before its first permit.
+    /// </summary>
+    public bool IsPrimaryOf(WitnessRecord record)
+        => IsPrimary && Last == record.Last && Stamp.RunId == RunId && !Stamp.IsClosed && !Stamp.IsBefore(record.Stamp);
 }
 
 /// <summary>Describes the state of a Sentinel. Immutable.</summary>
@@ -249,6 +267,8 @@ internal sealed record ServerState(
 /// <param name="Epoch">The Sentinel's configuration epoch.</param>
 internal sealed record SentinelState(NodeLink Link, bool IsReached, EndPoint? Primary, long Epoch)
 {
+    public bool IsFailingOver { get; init; }
+
     /// <summary>Gets a value indicating whether the Sentinel has responded that it does not monitor the region.</summary>
     public bool IsIdle => IsReached && Primary is null;
 }
@@ -257,4 +277,7 @@ internal sealed record SentinelState(NodeLink Link, bool IsReached, EndPoint? Pr
 internal sealed record RegionNodes(string Name, IReadOnlyList<ServerState> Servers, SentinelState[] Sentinels)
 {
     public ServerState? Primary => RegionServers.PrimaryOf(Servers, Sentinels);
+
+    /// <summary>Gets a value indicating whether too few Sentinels monitor the region to start a failover.</summary>
+    public bool IsUnmonitored => Sentinels.Count(s => s.IsIdle) > Sentinels.Length / 2;
 }

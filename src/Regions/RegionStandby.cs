@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
@@ -6,11 +7,21 @@ namespace AspireRedis.Regions;
 
 /// <summary>
 /// Keeps the servers in a region in the standby role. One server, the main replica, replicates from the active region's primary. The other
-/// servers replicate from the main replica. No Sentinel monitors these servers. This class never overwrites writes that the active region
-/// does not have.
+/// servers replicate from the main replica. No Sentinel monitors these servers.
 /// </summary>
-internal sealed class RegionStandby(RegionServers own, RegionServers active, ILogger logger)
+/// <remarks>
+/// Redis copies whatever its primary has, even if that primary has restarted without its data. The main replica must
+/// therefore never reconnect on its own. For each connection, this class creates a password in the memory of a primary
+/// that has a write permit. Once the main replica has logged in, this class removes the password from it again.
+/// </remarks>
+internal sealed class RegionStandby(RegionServers own, RegionServers active, RegionOptions options, ILogger logger)
 {
+    /// <summary>The user as which the main replica logs in to the active region.</summary>
+    public const string User = "region-standby";
+
+    // Without any password, a replica would skip the login, which a server with an open default user allows.
+    private const string InvalidPassword = "invalid";
+
     // The problem that the current check has found.
     private string? _problem;
 
@@ -18,84 +29,130 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, ILo
     public string? Attention { get; private set; }
 
     /// <summary>Checks the servers, and reconfigures those that do not replicate from the right server.</summary>
-    /// <param name="primary">The primary of the active region; null if it cannot be reached.</param>
-    /// <param name="epoch">
-    /// The epoch of the active region. A server with a higher epoch from its own region was promoted in the meantime.
-    /// </param>
+    /// <param name="primary">The primary of the current epoch; null if it cannot be reached.</param>
+    /// <param name="epoch">The epoch of the active region.</param>
     /// <param name="isStandby">
     /// Asks the witnesses whether the region is still a standby. Called before servers or Sentinels are changed.
     /// </param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <returns>The state of the main replica before any change; null if no server responds.</returns>
-    public async Task<ServerState?> ReconcileAsync(
+    /// <returns>The state of the servers before any change.</returns>
+    public async Task<IReadOnlyList<ServerState>> ReconcileAsync(
         ServerState? primary,
         long epoch,
         Func<Task<bool>> isStandby,
         CancellationToken cancellationToken)
     {
-        _problem = null;
-        await StopMonitoringAsync(cancellationToken, isStandby).ConfigureAwait(false);
         var servers = await own.ReadServersAsync(cancellationToken).ConfigureAwait(false);
-        if (HeadOf(servers) is not { } head)
+        foreach (var server in servers.Where(s => HasPassword(s) && !IsLoggingIn(s)))
+        {
+            object[][] commands = [RegionServers.Credentials(User, InvalidPassword)];
+            await RegionServers.ReconfigureAsync(server.Link, epoch, commands, cancellationToken).ConfigureAwait(false);
+        }
+
+        await StopMonitoringAsync(cancellationToken, isStandby).ConfigureAwait(false);
+        if (primary is null || own.HeadOf(servers) is not { } head)
+        {
+            return servers;
+        }
+
+        _problem = null;
+        var isConnected = head.LinkState is "connected" or "sync" || IsLoggingIn(head);
+        if (!isConnected || !active.AddressForOther(primary.Link).Equals(head.Primary))
+        {
+            if (await isStandby().ConfigureAwait(false)
+                && await MayOverwriteAsync(head, primary, cancellationToken).ConfigureAwait(false))
+            {
+                await AttachAsync(head, primary, cancellationToken).ConfigureAwait(false);
+            }
+        }
+        else if (head.Info.IsLinked)
+        {
+            foreach (var server in servers.Where(s => s != head && (s.IsPromotable || !head.Link.Node.Equals(s.Primary))))
+            {
+                await FollowHeadAsync(server, head, primary, cancellationToken).ConfigureAwait(false);
+            }
+        }
+
+        Attention = _problem;
+        return servers;
+    }
+
+    /// <summary>
+    /// Returns the time by which a server's data is behind the stamp that the witnesses have recorded. Returns null if
+    /// the server has no comparable data of the active region.
+    /// </summary>
+    public TimeSpan? LagOf(ServerState server, WitnessRecord record)
+    {
+        if (server.Stamp.Region != active.Name)
         {
             return null;
         }
 
-        if (primary is not null && !active.AddressForOther(primary.Link).Equals(head.Primary))
+        if (!server.Stamp.IsBefore(record.Stamp))
         {
-            // The region may have been promoted since the last query of the witnesses.
-            var isAttached = await isStandby().ConfigureAwait(false)
-                && await TryAttachAsync(head, primary, epoch, cancellationToken).ConfigureAwait(false);
-            if (!isAttached)
-            {
-                Attention = _problem;
-                return head;
-            }
+            return TimeSpan.Zero;
         }
 
-        foreach (var server in servers.Where(s => s.Link != head.Link && !head.Link.Node.Equals(s.Primary)))
+        var lag = TimeSpan.FromMicroseconds(Math.Abs(record.Stamp.Time - server.Stamp.Time));
+        return record.Stamp.Region == active.Name ? lag : null;
+    }
+
+    /// <summary>Returns the reason why the standby is not in sync; null if it may be promoted without consent.</summary>
+    public string? FindSyncProblem(IReadOnlyList<ServerState> servers, WitnessRecord record)
+    {
+        if (own.HeadOf(servers) is not { } head)
         {
-            await FollowHeadAsync(server, head, cancellationToken).ConfigureAwait(false);
+            return "no server responds";
         }
 
-        if (primary is not null)
+        if (LagOf(head, record) is not { } lag)
         {
-            Attention = _problem;
+            return $"{head.Link.Name} has no current data of region '{active.Name}'";
         }
 
-        return head;
+        if (lag > options.MaxLag)
+        {
+            return $"{head.Link.Name} lacks the writes of at least {lag.TotalSeconds:0.0} s";
+        }
+
+        // Only the main replica acknowledges writes at level Region.
+        var isMainReplicaMissing = servers.Count < own.Servers.Count && !own.ReplicatesFromOtherRegion(head);
+        return isMainReplicaMissing ? $"a server that does not respond may have more data than {head.Link.Name}" : null;
     }
 
     /// <summary>
-    /// Returns the main replica, or the server that should become it. A former primary takes precedence over its replicas, because it may
-    /// have writes that must not be lost.
+    /// Returns the commands that release a server's data to be overwritten by the active region. The server cannot log
+    /// in there until the agent attaches it.
     /// </summary>
-    public ServerState? HeadOf(IReadOnlyList<ServerState> servers)
-        => servers
-            .OrderByDescending(own.ReplicatesFromOtherRegion)
-            .ThenByDescending(s => s.IsPrimary && !s.IsEmpty)
-            .ThenByDescending(s => s.Info.Replicas.Count)
-            .ThenByDescending(s => s.Info.Offset)
-            .FirstOrDefault();
+    public object[][] FollowActive(NodeLink primary) =>
+    [
+        RegionServers.Credentials(User, InvalidPassword),
+        RegionServers.Priority(isPromotable: false),
+        RegionServers.ReplicaOf(active.AddressForOther(primary)),
+        // A planned switch may have paused the server, which would then not apply what it replicates.
+        ["CLIENT", "UNPAUSE"],
+    ];
 
     /// <summary>
-    /// Returns the server's writes that the primary does not have. Returns null if the two have no replication history in common, because
-    /// these writes are then unknown.
+    /// Returns the writes that the server's own region has accepted and the primary does not have. Returns null if the
+    /// server's replication backlog does not have all of these writes.
     /// </summary>
-    public static async Task<IReadOnlyList<string[]>?> GetDivergedWritesAsync(
+    public async Task<IReadOnlyList<string[]>?> GetDivergedWritesAsync(
         ServerState server,
         ServerState primary,
         CancellationToken cancellationToken)
     {
-        if (server.Info.Id == primary.Info.Id)
+        var isCopy = server.Stamp.Region == active.Name || server.Info.Id == primary.Info.Id;
+        var isHandedOver = server.Stamp.IsClosed && server.Stamp == primary.Former;
+        var isOlderReplica = !server.IsPrimary && server.Stamp.IsBefore(primary.Former);
+        if (server.IsEmpty || isCopy || isHandedOver || isOlderReplica)
         {
-            // The server replicates from this primary. The server's offset can only be higher because it was read later.
             return [];
         }
 
         if (ReplicationInfo.Common(server.Info, primary.Info) is not { } common)
         {
-            return server.IsEmpty ? [] : null;
+            return null;
         }
 
         if (server.Info.Offset < common.Offset)
@@ -103,13 +160,32 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, ILo
             return [];
         }
 
+        // A request for an older offset would make the server fork for a full copy.
+        if (server.Fields.FindNumber("repl_backlog_first_byte_offset") > common.Offset)
+        {
+            return null;
+        }
+
+        if (!server.IsPrimary)
+        {
+            // A replica that is not connected to its primary refuses to send its replication stream.
+            await RegionServers
+                .ReconfigureAsync(server.Link, server.Epoch, [["REPLICAOF", "NO", "ONE"]], cancellationToken)
+                .ConfigureAwait(false);
+        }
+
         // When an expired permit is read, Redis deletes it. The deletion appears in the replication stream, and shows when the permit
         // expired.
         var permit = await server.Link.ExecuteAsync(cancellationToken, "GET", RegionPermit.Key).ConfigureAwait(false);
-        var current = await ReadAgainAsync(server, cancellationToken).ConfigureAwait(false);
+        var current = await ReplicationInfo.ReadAsync(server.Link, cancellationToken).ConfigureAwait(false);
         var commands = await ReplicationTail
-            .ReadAsync(server.Link, common.Id, common.Offset, current.Info.Offset, cancellationToken)
+            .ReadAsync(server.Link, common.Id, common.Offset, current.Offset, cancellationToken)
             .ConfigureAwait(false);
+        if (commands is null)
+        {
+            return null;
+        }
+
         var writes = ReplicationTail.Writes(commands, isPermitted: permit is not null);
         return await OnlyDeleteMissingKeysAsync(writes, primary, cancellationToken).ConfigureAwait(false) ? [] : writes;
     }
@@ -132,10 +208,6 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, ILo
         return keys.Length > 0
             && await primary.Link.ExecuteAsync(cancellationToken, ["EXISTS", .. keys]).ConfigureAwait(false) is 0L;
     }
-
-    private static async Task<ServerState> ReadAgainAsync(ServerState server, CancellationToken cancellationToken)
-        => await RegionServers.ReadServerAsync(server.Link, cancellationToken).ConfigureAwait(false)
-            ?? throw new IOException($"{server.Link.Name} does not respond.");
 
     /// <summary>
     /// Makes the region's Sentinels stop monitoring it. Otherwise, they would start a failover when the region's primary becomes a replica.
@@ -167,117 +239,77 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, ILo
         }
     }
 
-    /// <summary>
-    /// Makes the main replica replicate from the active region, unless this would delete writes that the active region does not have. If a
-    /// failover in the active region has lost writes that this server still has, they are replayed first.
-    /// </summary>
-    private async Task<bool> TryAttachAsync(
-        ServerState head,
-        ServerState primary,
-        long epoch,
-        CancellationToken cancellationToken)
+    private bool HasPassword(ServerState server)
+        => own.ReplicatesFromOtherRegion(server) && server.Settings["masterauth"] != InvalidPassword;
+
+    private bool IsLoggingIn(ServerState server)
+        => HasPassword(server) && server.LinkState is "connecting" or "handshake";
+
+    /// <summary>Returns false, and reports the problem, if the server may have writes that only a failback can save.</summary>
+    private async Task<bool> MayOverwriteAsync(ServerState server, ServerState primary, CancellationToken cancellationToken)
     {
-        var mayHaveDiverged = head.Info.Id != primary.Info.Id
-            && head.Info.Offset >= ReplicationInfo.Common(head.Info, primary.Info)?.Offset;
-        if (!head.IsPrimary && mayHaveDiverged)
+        // A switch, a failback or an earlier check has released the data of such a server.
+        if (own.ReplicatesFromOtherRegion(server))
         {
-            // Disconnects the server from its former primary, which could return and change the data while the writes are read. Also, a
-            // replica that is not connected to its primary refuses to send its replication stream.
-            await head.Link.ExecuteAsync(cancellationToken, "REPLICAOF", "NO", "ONE").ConfigureAwait(false);
-            head = await ReadAgainAsync(head, cancellationToken).ConfigureAwait(false);
+            return true;
         }
 
-        var diverged = await GetDivergedWritesAsync(head, primary, cancellationToken).ConfigureAwait(false);
-        if (diverged is null)
+        var diverged = await GetDivergedWritesAsync(server, primary, cancellationToken).ConfigureAwait(false);
+        if (diverged is not { Count: 0 })
         {
-            ReportProblem(head, "its replication history has nothing in common with the active region");
-            return false;
+            var amount = diverged is null ? "may have" : $"has {diverged.Count}";
+            ReportProblem(server, $"it {amount} writes that the active region does not have");
         }
 
-        if (diverged.Count > 0
-            && await ReplayAsync(head, primary, diverged, cancellationToken).ConfigureAwait(false) is { } problem)
+        return diverged is { Count: 0 };
+    }
+
+    private async Task AttachAsync(ServerState head, ServerState primary, CancellationToken cancellationToken)
+    {
+        var password = RandomNumberGenerator.GetHexString(32);
+        var replies = await primary.Link.PipelineAsync(
+            cancellationToken,
+            ["ACL", "SETUSER", User, "on", "resetpass", $">{password}", "+psync", "+replconf", "+ping"],
+            ["INFO", "server"]).ConfigureAwait(false);
+        if (NodeFields.OfInfo((string)replies[1]!)["run_id"] != primary.RunId)
         {
-            ReportProblem(head, problem);
-            return false;
+            throw new RegionException($"{primary.Link.Name} has restarted since its data was checked.");
         }
 
-        var address = active.AddressForOther(primary.Link);
-        await own.FollowOtherAsync(head.Link, address, active.Region, epoch, cancellationToken).ConfigureAwait(false);
+        // If the address stayed the same, the server would wait for up to a second before its next attempt.
+        object[][] commands = [["REPLICAOF", "127.0.0.1", 0], .. FollowActive(primary.Link)];
+        var login = RegionServers.Credentials(User, password);
+        await RegionServers.ReconfigureAsync(head.Link, primary.Epoch, commands, cancellationToken, login)
+            .ConfigureAwait(false);
         logger.LogInformation(
             "{Head} now replicates from {Primary} in region {Region}.",
             head.Link.Name,
             primary.Link.Name,
             active.Name);
-        return true;
+
+        var surplus = head.Info.Offset + 1 - primary.Info.SecondOffset;
+        if (head.Stamp.Region == active.Name && head.Info.Id == primary.Info.SecondId && surplus > 0)
+        {
+            logger.LogWarning(
+                "{Head} discards {Bytes} bytes that a failover in region {Region} has lost. "
+                + "They contain no write that was acknowledged at level Replica or Region.",
+                head.Link.Name,
+                surplus,
+                active.Name);
+        }
     }
 
-    /// <summary>Replays the missing writes on the primary, but never twice, because a second <c>INCR</c> would change the result.</summary>
-    /// <returns>The reason why the writes could not be replayed; null if the primary now has them.</returns>
-    private async Task<string?> ReplayAsync(
+    private async Task FollowHeadAsync(
+        ServerState server,
         ServerState head,
         ServerState primary,
-        IReadOnlyList<string[]> writes,
         CancellationToken cancellationToken)
     {
-        // Writes that come from the active region can be replayed there. Other writes come from a region that was cut off, and need a
-        // failback.
-        if (head.Last?.Region != active.Name)
+        if (head.Link.Node.Equals(server.Primary)
+            || await MayOverwriteAsync(server, primary, cancellationToken).ConfigureAwait(false))
         {
-            return $"it has {writes.Count} writes that the active region does not have";
-        }
-
-        var begun = $"{head.Info.Id} {writes.Count} begun";
-        var done = $"{head.Info.Id} {writes.Count} done";
-        var target = primary.Link;
-        var earlierReplay = await target.ReadTextAsync(cancellationToken, "GET", RegionPermit.ReplayedKey)
-            .ConfigureAwait(false);
-        if (earlierReplay == done)
-        {
-            return null;
-        }
-
-        if (earlierReplay == begun)
-        {
-            return $"a failover lost {writes.Count} of its writes, "
-                + "and only some of them were replayed in the active region";
-        }
-
-        await target.ExecuteAsync(cancellationToken, "SET", RegionPermit.ReplayedKey, begun).ConfigureAwait(false);
-        try
-        {
-            await ReplicationTail.ReplayAsync(target, writes, cancellationToken).ConfigureAwait(false);
-        }
-        catch (RedisServerException e)
-        {
-            return $"a failover lost {writes.Count} of its writes, "
-                + $"and the active region rejected one of them: {e.Message}";
-        }
-
-        await target.ExecuteAsync(cancellationToken, "SET", RegionPermit.ReplayedKey, done).ConfigureAwait(false);
-        logger.LogWarning(
-            "Replayed {Count} acknowledged writes that a failover in region {Region} had lost. {Head} still had them.",
-            writes.Count,
-            active.Name,
-            head.Link.Name);
-        return null;
-    }
-
-    private async Task FollowHeadAsync(ServerState server, ServerState head, CancellationToken cancellationToken)
-    {
-        if (server.IsPrimary
-            && await GetDivergedWritesAsync(server, head, cancellationToken).ConfigureAwait(false) is not { Count: 0 })
-        {
-            ReportProblem(server, "it may have writes that the main replica of its region does not have");
-            return;
-        }
-
-        try
-        {
-            await own.FollowAsync(server.Link, head.Link, isPromotable: false, cancellationToken).ConfigureAwait(false);
-        }
-        catch (Exception e) when (e.IsNodeFailure(cancellationToken))
-        {
-            logger.LogDebug(e, "Could not make {Server} replicate from {Head}.", server.Link.Name, head.Link.Name);
+            await RegionServers.ReconfigureAsync(server.Link, primary.Epoch, own.Follow(head.Link), cancellationToken)
+                .ConfigureAwait(false);
         }
     }
 

@@ -10,9 +10,8 @@ namespace AspireRedis.Regions;
 /// </summary>
 /// <remarks>
 /// <para>
-/// After the transfer, the old primary must not accept writes, although its write permit may still be valid. The old primary therefore
-/// keeps writes paused until the permit has expired, or until it has become a replica of the new primary. Before the switch,
-/// <see cref="RegionPermit.HandOverKey"/> prevents the agent from renewing the permit.
+/// The switch closes the primary's write permit before the transfer. No timer opens it again. To undo the switch, the
+/// region needs a new epoch, and the witnesses then reject the transfer however late it arrives.
 /// </para>
 /// <para>
 /// The Sentinels stop monitoring the old primary before the switch. Otherwise, a failover could promote another server, which would accept
@@ -24,6 +23,7 @@ internal sealed class RegionSwitch(
     RegionServers to,
     RegionOperator regions,
     RegionOptions options,
+    RegionOperation operation,
     ILogger logger)
 {
     private const string PingSetting = "repl-ping-replica-period";
@@ -35,14 +35,12 @@ internal sealed class RegionSwitch(
     // During this time, leases can be released but not acquired. Most leases are held for a much shorter time.
     private static readonly TimeSpan s_releasePeriod = TimeSpan.FromMilliseconds(250);
 
-    public async Task<RegionPromotionResult> RunAsync(
-        RegionPermit active,
-        Activity? activity,
-        CancellationToken cancellationToken)
+    public async Task<RegionPromotionResult> RunAsync(WitnessRecord record, CancellationToken cancellationToken)
     {
         var started = Stopwatch.GetTimestamp();
-        var (primary, head) = await CheckAsync(active, cancellationToken).ConfigureAwait(false);
-        var ping = await primary.ReadSettingAsync(PingSetting, cancellationToken).ConfigureAwait(false);
+        var (primary, head) = await CheckAsync(record, cancellationToken).ConfigureAwait(false);
+        var successor = new RegionPermit(to.Name, primary.Epoch + 1);
+        var ping = await primary.Link.ReadSettingAsync(PingSetting, cancellationToken).ConfigureAwait(false);
         if (ping == NoPings)
         {
             // This value is left over from an interrupted switch.
@@ -50,32 +48,39 @@ internal sealed class RegionSwitch(
         }
 
         long pausedAt;
+        RegionLease lease;
         try
         {
-            await PrepareAsync(primary, active, activity, cancellationToken).ConfigureAwait(false);
+            await PrepareAsync(primary.Link, primary.Stamp.Permit, cancellationToken).ConfigureAwait(false);
             pausedAt = Stopwatch.GetTimestamp();
-            var offset = await PauseWritesAsync(primary, cancellationToken).ConfigureAwait(false);
-            regions.RecordStep("held", activity);
+            var closed = await PermitWriter.CloseAsync(primary, successor, options.MaxPause, cancellationToken)
+                .ConfigureAwait(false);
+            operation.Step("held");
 
-            await CatchUpAsync(head, offset, pausedAt, cancellationToken).ConfigureAwait(false);
-            regions.RecordStep("caught up", activity);
+            head = await CatchUpAsync(head.Link, closed, pausedAt, cancellationToken).ConfigureAwait(false);
+            operation.Step("caught up");
             cancellationToken.ThrowIfCancellationRequested();
+            lease = await regions.Witnesses.HandOverAsync(successor, closed).ConfigureAwait(false)
+                ?? throw new RegionException("The witnesses did not transfer the lease.");
         }
         catch (Exception e)
         {
-            await UndoAsync(primary, ping).ConfigureAwait(false);
-            if (e is RegionException or OperationCanceledException)
+            if (!await TryUndoAsync(primary, ping).ConfigureAwait(false))
+            {
+                throw new RegionException(
+                    $"The switch was interrupted, and the agents complete or undo it. {e.Message}", isChanged: true, e);
+            }
+
+            if (e is OperationCanceledException)
             {
                 throw;
             }
 
-            throw new RegionException($"The switch failed and was undone: {e.Message}", isChanged: false, e);
+            throw new RegionException($"The switch failed and was undone. {e.Message}", isChanged: false, e);
         }
 
-        var lease = await HandOverAsync(active, primary, ping).ConfigureAwait(false);
-        regions.RecordStep("handed over", activity);
-
-        var resumedAt = await SwapRolesAsync(primary, head, lease, ping, activity).ConfigureAwait(false);
+        operation.Step("handed over");
+        var resumedAt = await SwapRolesAsync(primary, head, lease, ping).ConfigureAwait(false);
         var paused = Stopwatch.GetElapsedTime(pausedAt, resumedAt);
         logger.LogInformation(
             "Region {To} has replaced {From} as the active region, epoch {Epoch}. Writes were paused for {Held:0} ms.",
@@ -83,7 +88,8 @@ internal sealed class RegionSwitch(
             from.Name,
             lease.Epoch,
             paused.TotalMilliseconds);
-        return new RegionPromotionResult(to.Name, lease.Epoch, head.Node, paused, Stopwatch.GetElapsedTime(started));
+        var duration = Stopwatch.GetElapsedTime(started);
+        return new RegionPromotionResult(to.Name, lease.Epoch, head.Link.Node, paused, duration);
     }
 
     /// <summary>Restores a server's settings after an interrupted switch, once the hand-over key has expired.</summary>
@@ -111,17 +117,21 @@ internal sealed class RegionSwitch(
         return restored is not null;
     }
 
-    private async Task<(NodeLink Primary, NodeLink Head)> CheckAsync(
-        RegionPermit active,
+    private async Task<(ServerState Primary, ServerState Head)> CheckAsync(
+        WitnessRecord record,
         CancellationToken cancellationToken)
     {
-        var primary = await from.FindPrimaryAsync(cancellationToken).ConfigureAwait(false)
-            ?? throw new RegionException(
-                $"The primary of region '{from.Name}' cannot be reached, but a planned switch needs it.");
+        var primary = await from.FindPrimaryAsync(cancellationToken).ConfigureAwait(false);
+        if (primary is null || !primary.IsPrimaryOf(record))
+        {
+            throw new RegionException(
+                $"The primary of region '{from.Name}' cannot be reached or has no write permit, "
+                + "but a planned switch needs it.");
+        }
+
         var servers = await to.ReadServersAsync(cancellationToken).ConfigureAwait(false);
-        var head = regions.StandbyOf(to.Name).HeadOf(servers)
-            ?? throw new RegionException($"No server in region '{to.Name}' responds.");
-        if (!to.IsInSync(head, active) || head.Info.Id != primary.Info.Id)
+        var head = to.HeadOf(servers) ?? throw new RegionException($"No server in region '{to.Name}' responds.");
+        if (!head.Info.IsLinked || head.Info.Id != primary.Info.Id)
         {
             throw new RegionException(
                 $"Region '{to.Name}' is not in sync: {head.Link.Name} does not replicate from {primary.Link.Name}.");
@@ -133,15 +143,11 @@ internal sealed class RegionSwitch(
             throw new RegionException($"Region '{to.Name}' is {lag} bytes behind, more than {MaxLagBytes}.");
         }
 
-        return (primary.Link, head.Link);
+        return (primary, head);
     }
 
     /// <summary>Stops the renewal of the permit, the failovers of the active region, and the grant of new leases.</summary>
-    private async Task PrepareAsync(
-        NodeLink primary,
-        RegionPermit active,
-        Activity? activity,
-        CancellationToken cancellationToken)
+    private async Task PrepareAsync(NodeLink primary, RegionPermit active, CancellationToken cancellationToken)
     {
         var handOverTtl = (long)(options.MaxPause + options.LeaseTtl).TotalMilliseconds;
         await primary.PipelineAsync(
@@ -149,7 +155,7 @@ internal sealed class RegionSwitch(
             ["SET", RegionPermit.HandOverKey, active, "PX", handOverTtl],
             // Pings would advance the replication offset while writes are paused.
             ["CONFIG", "SET", PingSetting, NoPings]).ConfigureAwait(false);
-        regions.RecordStep("announced", activity);
+        operation.Step("announced");
 
         await regions.StandbyOf(from.Name).StopMonitoringAsync(cancellationToken).ConfigureAwait(false);
         var sentinels = await from.ReadSentinelsAsync(cancellationToken).ConfigureAwait(false);
@@ -160,7 +166,7 @@ internal sealed class RegionSwitch(
                 + "The others could start a failover during the switch.");
         }
 
-        regions.RecordStep("forgotten", activity);
+        operation.Step("forgotten");
 
         // A lease cannot be released while writes are paused, and would block the other region until it expires. The delay starts when
         // the command is sent, because the pause takes just as long to reach a distant server.
@@ -171,191 +177,106 @@ internal sealed class RegionSwitch(
         await releasePeriod.ConfigureAwait(false);
     }
 
-    /// <summary>Pauses writes, and returns the primary's last replication offset.</summary>
-    private async Task<long> PauseWritesAsync(NodeLink primary, CancellationToken cancellationToken)
-    {
-        var replies = await primary.PipelineAsync(
-            cancellationToken,
-            ["CLIENT", "PAUSE", (long)options.MaxPause.TotalMilliseconds, "WRITE"],
-            ["INFO", "replication"]).ConfigureAwait(false);
-        return ReplicationInfo.Parse((string)replies[1]!).Offset;
-    }
-
-    private async Task CatchUpAsync(NodeLink head, long offset, long pausedAt, CancellationToken cancellationToken)
+    private async Task<ServerState> CatchUpAsync(
+        NodeLink head,
+        RegionStamp closed,
+        long pausedAt,
+        CancellationToken cancellationToken)
     {
         while (true)
         {
             var state = await RegionServers.ReadServerAsync(head, cancellationToken).ConfigureAwait(false);
-            if (state is { IsPrimary: false } && state.Info.Offset >= offset)
+            if (state?.Stamp == closed)
             {
-                return;
+                return state;
             }
 
             // The remaining steps need the other half of the time.
             var paused = Stopwatch.GetElapsedTime(pausedAt);
             if (paused > options.MaxPause / 2)
             {
-                throw new RegionException(
-                    $"The switch was undone after {paused.TotalMilliseconds:0} ms, "
-                    + $"because {head.Name} did not catch up.");
+                throw new RegionException($"{head.Name} did not catch up within {paused.TotalMilliseconds:0} ms.");
             }
 
             await Task.Delay(s_pollInterval, cancellationToken).ConfigureAwait(false);
         }
     }
 
-    private async Task<RegionLease> HandOverAsync(RegionPermit active, NodeLink primary, string ping)
-    {
-        RegionLease? lease = null;
-        Exception? failure = null;
-        try
-        {
-            lease = await TransferLeaseAsync(active).ConfigureAwait(false);
-        }
-        catch (Exception e) when (e is RegionException || e.IsNodeFailure(CancellationToken.None))
-        {
-            failure = e;
-        }
-
-        if (lease is null)
-        {
-            // Writes stay paused, because the primary must not accept any until its permit has expired.
-            throw new RegionException(
-                "The witnesses did not confirm which region has the lease. The agents complete or undo the switch.",
-                isChanged: true,
-                failure);
-        }
-
-        if (lease.Region == from.Name)
-        {
-            await UndoAsync(primary, ping).ConfigureAwait(false);
-            throw new RegionException("The switch was undone, because the witnesses did not transfer the lease.");
-        }
-
-        return lease;
-    }
-
-    /// <summary>
-    /// Returns the standby's lease, or a new lease of the active region if the transfer has failed. Returns null if the witnesses
-    /// confirm neither.
-    /// </summary>
-    private async Task<RegionLease?> TransferLeaseAsync(RegionPermit active)
-    {
-        var witnesses = regions.Witnesses;
-        var none = CancellationToken.None;
-        if (await witnesses.HandOverAsync(from.Name, to.Name, active.Epoch, none).ConfigureAwait(false) is { } lease)
-        {
-            return lease;
-        }
-
-        // The witnesses may have transferred the lease although their replies were lost.
-        var (last, holder) = await witnesses.ReadAsync(none).ConfigureAwait(false);
-        var lastEpoch = last?.Epoch ?? 0;
-        if (holder == to.Name
-            && last?.Region == holder
-            && await witnesses.RenewAsync(holder, lastEpoch, none).ConfigureAwait(false) is { } renewed)
-        {
-            return renewed;
-        }
-
-        // Takes the lease back from the witnesses that have transferred it. This requires a higher epoch.
-        var reacquired = await witnesses.AcquireAsync(from.Name, Math.Max(active.Epoch, lastEpoch), none)
-            .ConfigureAwait(false);
-        if (reacquired is not null)
-        {
-            await witnesses.WriteAsync(reacquired.Permit, none).ConfigureAwait(false);
-        }
-
-        return reacquired;
-    }
-
     /// <summary>
     /// Promotes the standby and demotes the old primary. This cannot be cancelled. If a step fails, the agents complete the switch.
     /// </summary>
     /// <returns>The time at which the pause ended.</returns>
-    private async Task<long> SwapRolesAsync(
-        NodeLink primary,
-        NodeLink head,
-        RegionLease lease,
-        string ping,
-        Activity? activity)
+    private async Task<long> SwapRolesAsync(ServerState primary, ServerState head, RegionLease lease, string ping)
     {
         var promotion = regions.Promotion(to.Name);
         try
         {
-            await promotion.PromoteAsync(head, lease, activity, CancellationToken.None).ConfigureAwait(false);
-            var demoting = DemoteAsync(primary, head, ping);
-            await promotion.FinishAsync(head, activity, CancellationToken.None).ConfigureAwait(false);
+            await promotion.PromoteAsync(head, lease, operation, CancellationToken.None).ConfigureAwait(false);
+            var demoting = DemoteAsync(primary, head.Link, ping);
+            await promotion.FinishAsync(head.Link, lease, operation, CancellationToken.None).ConfigureAwait(false);
             var resumedAt = await demoting.ConfigureAwait(false);
-            regions.RecordStep("demoted", activity);
+            operation.Step("demoted");
             return resumedAt;
         }
-        catch (Exception e) when (e.IsNodeFailure(CancellationToken.None))
+        catch (Exception e) when (e is RegionException || e.IsNodeFailure(CancellationToken.None))
         {
             throw new RegionException(
-                $"The switch to region '{to.Name}' is not complete, but its agent continues it: {e.Message}",
+                $"The switch to region '{to.Name}' is not complete, but its agent continues it. {e.Message}",
                 isChanged: true,
                 e);
         }
     }
 
-    private async Task UndoAsync(NodeLink primary, string ping)
+    /// <summary>Returns true if the active region has a new epoch, so that the switch can no longer take effect.</summary>
+    private async Task<bool> TryUndoAsync(ServerState primary, string ping)
     {
+        var none = CancellationToken.None;
+        RegionLease? lease = null;
         try
         {
-            await primary.PipelineAsync(
-                CancellationToken.None,
-                ["CLIENT", "UNPAUSE"],
-                ["DEL", RegionPermit.HandOverKey, RegionPermit.LastReleasesKey],
-                ["CONFIG", "SET", PingSetting, ping]).ConfigureAwait(false);
+            var current = await RegionServers.ReadServerAsync(primary.Link, none).ConfigureAwait(false);
+            var record = await regions.Witnesses.ReadAsync(none).ConfigureAwait(false);
+            current = current?.RunId == primary.RunId ? current : null;
+            if (operation.IsHeld && record.Last == primary.Last)
+            {
+                // The agent may record the primary's stamp at any moment, which must not count as a change.
+                var known = record with { Stamp = current?.Stamp ?? record.Stamp };
+                lease = await regions.Witnesses.AcquireAsync(from.Name, known, known.Stamp, none).ConfigureAwait(false);
+            }
+
+            // If the primary has failed or restarted, the agent chooses and checks the next one.
+            if (lease is not null && current is not null)
+            {
+                await regions.Permits.GrantAsync(current, lease, none).ConfigureAwait(false);
+                await primary.Link.PipelineAsync(
+                    none,
+                    ["DEL", RegionPermit.HandOverKey, RegionPermit.LastReleasesKey],
+                    ["CONFIG", "SET", PingSetting, ping]).ConfigureAwait(false);
+                await regions.Promotion(from.Name).MonitorAsync(primary.Link, none).ConfigureAwait(false);
+            }
         }
-        catch (Exception e) when (e.IsNodeFailure(CancellationToken.None))
+        catch (Exception e) when (e is RegionException || e.IsNodeFailure(none))
         {
-            // Does not make the Sentinels monitor this primary, because it may be down. The Sentinels would then not know its replicas, and
-            // could never start a failover. If the primary responds again, the agent makes them monitor it. Otherwise, the agent promotes
-            // another server.
-            logger.LogWarning(
-                "Could not end the pause on {Primary}. It accepts writes again when the pause expires: {Reason}",
-                primary.Name,
-                e.Message);
-            return;
+            logger.LogWarning("Could not open {Primary} for writes again: {Reason}", primary.Link.Name, e.Message);
         }
 
-        await regions.Promotion(from.Name).MonitorAsync(primary, CancellationToken.None).ConfigureAwait(false);
+        return lease is not null;
     }
 
     /// <summary>Makes the old primary a replica of the new one. Returns the time at which the pause ended.</summary>
-    private async Task<long> DemoteAsync(NodeLink former, NodeLink head, string ping)
+    private async Task<long> DemoteAsync(ServerState former, NodeLink head, string ping)
     {
         try
         {
-            object[][] commands =
-            [
-                .. RegionServers.ReplicaSettings(to.Region, isPromotable: false),
-                ["CONFIG", "SET", PingSetting, ping],
-                RegionServers.ReplicaOf(to.AddressForOther(head)),
-                ["CLIENT", "UNPAUSE"],
-            ];
-            await former.PipelineAsync(CancellationToken.None, commands).ConfigureAwait(false);
-            var resumedAt = Stopwatch.GetTimestamp();
-
-            await RegionServers.SaveConfigurationAsync(former, CancellationToken.None).ConfigureAwait(false);
-            foreach (var server in from.Servers.Except([former]))
-            {
-                await from.FollowAsync(server, former, isPromotable: false, CancellationToken.None)
-                    .ConfigureAwait(false);
-            }
-
-            return resumedAt;
+            object[][] commands = [["CONFIG", "SET", PingSetting, ping], .. regions.StandbyOf(from.Name).FollowActive(head)];
+            await RegionServers.ReconfigureAsync(former.Link, former.Epoch, commands, CancellationToken.None)
+                .ConfigureAwait(false);
         }
-        catch (Exception e) when (e.IsNodeFailure(CancellationToken.None))
+        catch (Exception e) when (e is RegionException || e.IsNodeFailure(CancellationToken.None))
         {
-            logger.LogWarning(
-                "{Former} does not replicate from {Head} yet. Its agent will try again: {Reason}",
-                former.Name,
-                head.Name,
-                e.Message);
-            return Stopwatch.GetTimestamp();
+            logger.LogWarning("The switch leaves the demotion of {Former} to its agent: {Reason}", former.Link.Name, e.Message);
         }
+
+        return Stopwatch.GetTimestamp();
     }
 }

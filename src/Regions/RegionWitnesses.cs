@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
@@ -5,27 +6,25 @@ using StackExchange.Redis;
 namespace AspireRedis.Regions;
 
 /// <summary>
-/// Connects to the witnesses, the independent servers that decide which region may accept writes. A majority of the witnesses grants the
-/// lease <c>active-region</c> (Redlock). The witnesses also record the last active region and its epoch. This record does not expire, so a
-/// replaced region cannot become active again just because the lease has expired. Safe for concurrent use.
+/// Connects to the witnesses, the independent servers that decide which region may accept writes. A majority grants the
+/// lease, and records the region, its epoch and a recent stamp of its data. The record does not expire, so a replaced
+/// region cannot become active again just because the lease has expired. Safe for concurrent use.
 /// </summary>
 /// <remarks>
-/// The lease belongs to a region, not to a process, so a new agent can renew its predecessor's lease under the same epoch. Two agents that
-/// work in one region at the same time do no harm. Both agents grant the same write permit, and neither can renew the lease once the other
-/// region holds it.
+/// The lease belongs to a region, not to a process, so a new agent can renew its predecessor's lease under the same
+/// epoch. <c>witness.lua</c> has the rules, and <c>Tests/Models/region.pml</c> checks them.
 /// </remarks>
 internal sealed class RegionWitnesses : IAsyncDisposable
 {
-    private const string Lease = "active-region";
-    private const int MaxProposals = 3;
+    private static readonly RedisKey[] s_keys =
+        ["active-region", "active-region:record", "active-region:promised", "active-region:empty-since"];
 
-    private static readonly RedisKey s_lastKey = new LeaseKeys(Lease).Companion("last");
-    private static readonly string s_raiseScript = RedisScript.Read(typeof(RegionWitnesses), "raise-last");
-    private static readonly string s_handOverScript = RedisScript.Read(typeof(RegionWitnesses), "hand-over");
+    private static readonly string s_script = RedisScript.Read(typeof(RegionWitnesses), "witness");
 
     // The extra time that slow witnesses get after a majority has responded.
     private static readonly TimeSpan s_gracePeriod = TimeSpan.FromMilliseconds(50);
 
+    private readonly ConcurrentDictionary<RedlockNode, bool> _isEmpty = new();
     private readonly RedlockProvider _provider;
     private readonly RedlockTokens _tokens;
     private readonly RegionOptions _options;
@@ -39,14 +38,14 @@ internal sealed class RegionWitnesses : IAsyncDisposable
         _tokens = new RedlockTokens(clock);
     }
 
-    private RedlockNodeSet Nodes => _provider.NodeSet;
-
-    private int Majority => (Nodes.Nodes.Count / 2) + 1;
-
     /// <summary>Gets the number of witnesses that can currently vote.</summary>
-    public int Ready => Nodes.Nodes.Count(n => n.IsReady && n.Connection?.IsConnected == true);
+    public int Ready => Nodes.Count(node => IsReachable(node) && !_isEmpty.GetValueOrDefault(node));
 
-    public int Count => Nodes.Nodes.Count;
+    public int Count => Nodes.Count;
+
+    private IReadOnlyList<RedlockNode> Nodes => _provider.NodeSet.Nodes;
+
+    private int Majority => (Count / 2) + 1;
 
     /// <summary>
     /// Acquires a lease for this process, for example to manage a region. Returns null if another process holds the lease.
@@ -54,202 +53,248 @@ internal sealed class RegionWitnesses : IAsyncDisposable
     public Task<ILease?> TryLockAsync(string name, TimeSpan ttl, TimeSpan wait, CancellationToken cancellationToken)
         => _provider.TryAcquireAsync(name, new LeaseOptions { Ttl = ttl, WaitTimeout = wait }, cancellationToken);
 
-    /// <summary>Acquires the lease for a region under a new epoch. Returns null if the other region holds the lease.</summary>
-    /// <param name="region">The region.</param>
-    /// <param name="above">The value that the new epoch must exceed.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <exception cref="NoQuorumException">Too few witnesses responded.</exception>
-    public async Task<RegionLease?> AcquireAsync(string region, long above, CancellationToken cancellationToken)
+    /// <summary>Returns the newest record. It names no region only if all witnesses respond and are empty.</summary>
+    /// <exception cref="RegionException">Too few witnesses can vote.</exception>
+    public async Task<WitnessRecord> ReadAsync(CancellationToken cancellationToken)
     {
-        await Nodes.WaitForFirstContactAsync(cancellationToken).ConfigureAwait(false);
-        for (var proposal = 1; ; proposal++)
+        var replies = await SendToAllAsync(new Request("read"), Majority, cancellationToken).ConfigureAwait(false);
+        if (replies.Count(reply => reply.IsEmpty) == Count)
         {
-            var token = _tokens.Next(above);
-            var (lease, outcome) = await ProposeAsync(region, token, cancellationToken).ConfigureAwait(false);
-            if (lease is not null)
-            {
-                return lease;
-            }
-
-            if (outcome.MayGrantHigherToken && proposal < MaxProposals)
-            {
-                above = Math.Max(above, outcome.HighestToken);
-                continue;
-            }
-
-            // The votes of a minority expire automatically. Releasing them could end a lease that another agent in the region has acquired
-            // in the meantime.
-            if (outcome.IsWithoutQuorum)
-            {
-                throw NoQuorum(outcome);
-            }
-
-            return null;
+            return WitnessRecord.None;
         }
+
+        RequireQuorum(replies);
+        var records = replies.Select(reply => reply.Record).ToList();
+        var newest = records.MaxBy(record => (record.Last?.Epoch, record.Stamp.Epoch, record.Stamp.Time))!;
+        if (records.Count(record => record.Last == newest.Last) < Majority)
+        {
+            // Otherwise, the agents might reach different witnesses, and each would wait for the other region.
+            var copy = new Request("copy", newest, newest.Last!.Value.Epoch);
+            await SendToAllAsync(copy, Majority, cancellationToken).ConfigureAwait(false);
+        }
+
+        var holder = records.Select(record => record.Holder).OfType<string>().CountBy(name => name)
+            .FirstOrDefault(votes => votes.Value >= Majority).Key;
+        return newest with { Holder = holder, Promised = records.Max(record => record.Promised) };
     }
 
     /// <summary>
-    /// Renews a region's lease, even if another process acquired it. Returns null if the lease has expired or belongs to the other region.
+    /// Ends the current epoch, and returns the permit of a new one. Returns null if the other region holds the lease,
+    /// or if the record has changed since the caller read it.
     /// </summary>
-    /// <exception cref="NoQuorumException">Too few witnesses responded.</exception>
-    public async Task<RegionLease?> RenewAsync(string region, long epoch, CancellationToken cancellationToken)
-    {
-        await Nodes.WaitForFirstContactAsync(cancellationToken).ConfigureAwait(false);
-        var (lease, outcome) = await ProposeAsync(region, epoch, cancellationToken).ConfigureAwait(false);
-        if (lease is null && outcome.IsWithoutQuorum)
-        {
-            throw NoQuorum(outcome);
-        }
-
-        return lease;
-    }
-
-    /// <summary>
-    /// Transfers the lease from one region to the other and records the new active region, in one step on each witness. Returns null if no
-    /// majority has confirmed the transfer. Even then, some witnesses may have made the transfer.
-    /// </summary>
-    public async Task<RegionLease?> HandOverAsync(
-        string from,
-        string to,
-        long above,
+    /// <exception cref="RegionException">Too few witnesses can vote.</exception>
+    public async Task<RegionPermit?> StartEpochAsync(
+        string region,
+        WitnessRecord known,
         CancellationToken cancellationToken)
     {
-        var started = _clock.GetTimestamp();
-        var token = _tokens.Next(above);
-        var leaseKeys = new LeaseKeys(Lease);
-        RedisKey[] keys = [leaseKeys.Lease, leaseKeys.Fence, s_lastKey];
-        RedisValue[] arguments =
-        [
-            FormatOwner(from),
-            FormatOwner(to),
-            (long)_options.LeaseTtl.TotalMilliseconds,
-            token,
-            new RegionPermit(to, token).ToString(),
-        ];
-        var replies = await SendToAllAsync(
-            database => database.ScriptEvaluateAsync(s_handOverScript, keys, arguments),
-            cancellationToken).ConfigureAwait(false);
-        return replies.Count(reply => (int)reply == 1) >= Majority ? LeaseIfValid(to, token, started) : null;
+        // The epoch that directly follows another one is reserved for its hand-over.
+        var epoch = _tokens.Next(above: known.Promised + 1);
+        var validUntil = await VoteAsync(new Request("promise", known, epoch, region), cancellationToken)
+            .ConfigureAwait(false);
+        return validUntil is null ? null : new RegionPermit(region, epoch);
     }
 
-    /// <summary>Releases the lease. Call this only if no write permit was granted under it.</summary>
-    public Task ReleaseAsync(RegionLease lease)
-        => Nodes.ReleaseAsync(Nodes.Nodes, Lease, FormatOwner(lease.Region), lease.Epoch, _options.LeaseTtl, publish: false);
+    /// <summary>
+    /// Acquires or renews the lease, and records the permit with a stamp that the region's primary must have from now
+    /// on. Returns null if the other region holds the lease, or if a higher epoch has started.
+    /// </summary>
+    /// <exception cref="RegionException">Too few witnesses can vote.</exception>
+    public Task<RegionLease?> LeaseAsync(RegionPermit permit, RegionStamp stamp, CancellationToken cancellationToken)
+        => LeaseAsync("lease", permit, stamp, cancellationToken);
 
-    /// <summary>Returns the last active region and the lease holder; each is null if there is none.</summary>
-    /// <exception cref="RegionException">Too few witnesses are available.</exception>
-    public async Task<(RegionPermit? Last, string? Holder)> ReadAsync(CancellationToken cancellationToken)
+    /// <summary>Acquires the lease under a new epoch. Returns null if either of the two steps is rejected.</summary>
+    /// <exception cref="RegionException">Too few witnesses can vote.</exception>
+    public async Task<RegionLease?> AcquireAsync(
+        string region,
+        WitnessRecord known,
+        RegionStamp stamp,
+        CancellationToken cancellationToken)
     {
-        await Nodes.WaitForFirstContactAsync(cancellationToken).ConfigureAwait(false);
-        var replies = await SendToAllAsync(database => database.StringGetAsync([s_lastKey, Lease]), cancellationToken)
-            .ConfigureAwait(false);
-        if (replies.Count < Majority)
+        var permit = await StartEpochAsync(region, known, cancellationToken).ConfigureAwait(false);
+        return permit is null ? null : await LeaseAsync(permit.Value, stamp, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Transfers the lease of a closed region to its successor. Returns null if a higher epoch has started. If the call
+    /// does not succeed, some witnesses may still make the transfer, even much later.
+    /// </summary>
+    /// <exception cref="RegionException">Too few witnesses can vote.</exception>
+    public Task<RegionLease?> HandOverAsync(RegionPermit successor, RegionStamp closed)
+        => LeaseAsync("hand-over", successor, closed, CancellationToken.None);
+
+    /// <summary>Copies the record of a majority to each empty witness, which can then vote.</summary>
+    /// <returns>The names of the witnesses that were admitted.</returns>
+    /// <exception cref="RegionException">Too few witnesses can vote.</exception>
+    public async Task<IReadOnlyList<string>> AdmitAsync(CancellationToken cancellationToken)
+    {
+        // After this time, every lease and every request that the witness has voted for has expired.
+        var empty = await FindEmptyAsync(_options.LeaseTtl, cancellationToken).ConfigureAwait(false);
+        if (empty.Count == 0)
+        {
+            return [];
+        }
+
+        var record = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        return record.Last is null ? [] : await AdmitAsync(empty, record, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Stores the first record, if all witnesses have been empty for a minimum time.</summary>
+    /// <exception cref="RegionException">A witness is unavailable, or has not been empty for long enough.</exception>
+    public async Task<WitnessRecord> InitializeAsync(
+        RegionPermit permit,
+        RegionStamp stamp,
+        TimeSpan minEmptyTime,
+        CancellationToken cancellationToken)
+    {
+        var empty = await FindEmptyAsync(minEmptyTime, cancellationToken).ConfigureAwait(false);
+        if (empty.Count < Count)
         {
             throw new RegionException(
-                $"Only {replies.Count} of {Count} witnesses are available, but at least {Majority} are necessary.");
+                $"Only {empty.Count} of {Count} witnesses have been empty for {minEmptyTime.TotalSeconds:0} s. Try again.");
         }
 
-        var known = replies.Select(a => RegionPermit.Parse(a[0])).ToList();
-        var last = known.MaxBy(p => p?.Epoch ?? 0);
-        if (last is { } newest && known.Count(p => p == newest) < Majority)
-        {
-            // Writes the record again, so that a majority has it. Otherwise, the next caller might reach only witnesses that name the
-            // previous region.
-            await WriteAsync(newest, cancellationToken).ConfigureAwait(false);
-        }
-
-        var owner = replies
-            .Select(reply => (string?)reply[1])
-            .OfType<string>()
-            .CountBy(name => name)
-            .FirstOrDefault(votes => votes.Value >= Majority)
-            .Key;
-        var holder = _options.Regions.FirstOrDefault(r => FormatOwner(r.Name) == owner);
-        return (last, holder?.Name ?? owner);
-    }
-
-    /// <summary>Records a region as active. The region must hold the lease.</summary>
-    /// <exception cref="RegionException">Too few witnesses responded, or they know a higher epoch.</exception>
-    public async Task WriteAsync(RegionPermit permit, CancellationToken cancellationToken)
-    {
-        var replies = await SendToAllAsync(
-            database => database.ScriptEvaluateAsync(s_raiseScript, [s_lastKey], [permit.ToString(), permit.Epoch]),
-            cancellationToken).ConfigureAwait(false);
-        if (replies.Count(a => (string?)a == permit.ToString()) < Majority)
-        {
-            throw new RegionException($"No majority of the witnesses recorded '{permit}' as the active region.");
-        }
+        var record = new WitnessRecord(permit, permit.Region) { Stamp = stamp, Promised = permit.Epoch };
+        await AdmitAsync(empty, record, cancellationToken).ConfigureAwait(false);
+        return record;
     }
 
     public ValueTask DisposeAsync() => _provider.DisposeAsync();
 
-    private static string FormatOwner(string region) => $"region:{region}";
+    private static bool IsReachable(RedlockNode node) => node is { IsReady: true, Connection.IsConnected: true };
 
-    private async Task<(RegionLease? Lease, RedlockOutcome Outcome)> ProposeAsync(
-        string region,
-        long token,
+    private async Task<List<Reply>> FindEmptyAsync(TimeSpan minEmptyTime, CancellationToken cancellationToken)
+    {
+        var replies = await SendToAllAsync(new Request("read"), Count, cancellationToken).ConfigureAwait(false);
+        return replies.FindAll(reply => reply.IsEmpty && reply.EmptyFor >= minEmptyTime);
+    }
+
+    private async Task<IReadOnlyList<string>> AdmitAsync(
+        List<Reply> empty,
+        WitnessRecord record,
         CancellationToken cancellationToken)
     {
+        var requests = empty.Select(
+            reply => SendAsync(reply.Node, new Request("admit", record, record.Promised, reply.EmptySince!)));
+        var replies = await Task.WhenAll(requests).WaitAsync(cancellationToken).ConfigureAwait(false);
+        return [.. replies.OfType<Reply>().Where(reply => reply.IsAccepted).Select(reply => reply.Node.Name)];
+    }
+
+    private async Task<RegionLease?> LeaseAsync(
+        string action,
+        RegionPermit permit,
+        RegionStamp stamp,
+        CancellationToken cancellationToken)
+    {
+        var record = new WitnessRecord(permit, permit.Region) { Stamp = stamp };
+        var validUntil = await VoteAsync(new Request(action, record, permit.Epoch), cancellationToken)
+            .ConfigureAwait(false);
+        return validUntil is null ? null : new RegionLease(permit.Region, permit.Epoch, validUntil.Value);
+    }
+
+    /// <summary>Returns the time until which the votes are valid; null if no majority has accepted in time.</summary>
+    private async Task<long?> VoteAsync(Request request, CancellationToken cancellationToken)
+    {
         // Measures from before the request, because the witnesses start the TTL later.
-        var started = _clock.GetTimestamp();
-        var round = Nodes.Ask(Lease, FormatOwner(region), _options.LeaseTtl, token);
-        var outcome = await Nodes.WaitForOutcomeAsync(round, _options.LeaseTtl, cancellationToken).ConfigureAwait(false);
-        var lease = round.Quorum.IsReached ? LeaseIfValid(region, token, started) : null;
-        return (lease, outcome);
+        var validUntil = Lease.ValidUntil(_clock, _clock.GetTimestamp(), _options.LeaseTtl);
+        var replies = await SendToAllAsync(request, Majority, cancellationToken).ConfigureAwait(false);
+        RequireQuorum(replies);
+        var isAccepted = replies.Count(reply => reply.IsAccepted) >= Majority;
+        return isAccepted && _clock.GetTimestamp() < validUntil ? validUntil : null;
     }
 
-    /// <summary>Returns the lease that the witnesses have granted; null if it has expired since the request started.</summary>
-    private RegionLease? LeaseIfValid(string region, long epoch, long started)
+    private void RequireQuorum(List<Reply> replies)
     {
-        var validUntil = Coordination.Lease.ValidUntil(_clock, started, _options.LeaseTtl);
-        return validUntil > _clock.GetTimestamp() ? new RegionLease(region, epoch, validUntil) : null;
-    }
-
-    /// <summary>
-    /// Sends a command to the witnesses and returns their replies. Once a majority has responded, waits only 50 ms for the others.
-    /// </summary>
-    private async Task<List<T>> SendToAllAsync<T>(Func<IDatabase, Task<T>> command, CancellationToken cancellationToken)
-        where T : class
-    {
-        var quorum = new RedlockQuorum(Count);
-        var requests = Nodes.Nodes.Select(SendAsync).ToList();
-        await quorum.WaitForDecisionAsync(_options.NodeTimeout, _clock, cancellationToken).ConfigureAwait(false);
-
-        var all = Task.WhenAll(requests);
-        if (await Task.WhenAny(all, Task.Delay(s_gracePeriod, cancellationToken)).ConfigureAwait(false) != all)
+        var empty = replies.Count(reply => reply.IsEmpty);
+        var voters = replies.Count - empty;
+        if (voters < Majority)
         {
-            cancellationToken.ThrowIfCancellationRequested();
-        }
-
-        return requests
-            .Where(request => request.IsCompletedSuccessfully)
-            .Select(request => request.Result)
-            .OfType<T>()
-            .ToList();
-
-        async Task<T?> SendAsync(RedlockNode node)
-        {
-            T? reply = null;
-            if (node.IsReady && node.Connection is { IsConnected: true } connection)
-            {
-                try
-                {
-                    reply = await command(connection.GetDatabase())
-                        .WaitAsync(_options.NodeTimeout, cancellationToken)
-                        .ConfigureAwait(false);
-                }
-                catch (Exception)
-                {
-                    // A witness that fails does not vote.
-                }
-            }
-
-            quorum.Vote(reply is not null);
-            return reply;
+            var advice = empty == 0 ? "" : $" {empty} more are empty; see 'Replace a witness' in docs/runbooks.md.";
+            throw new RegionException(
+                $"Only {voters} of {Count} witnesses are available, but at least {Majority} are necessary.{advice}");
         }
     }
 
-    private NoQuorumException NoQuorum(RedlockOutcome outcome) => new(Lease, Count, outcome.Errors);
+    /// <summary>Sends a request to all witnesses. Once enough have accepted it, waits only 50 ms for the others.</summary>
+    private async Task<List<Reply>> SendToAllAsync(Request request, int enough, CancellationToken cancellationToken)
+    {
+        await _provider.NodeSet.WaitForFirstContactAsync(cancellationToken).ConfigureAwait(false);
+        var requests = Nodes.Select(node => SendAsync(node, request)).ToList();
+        var pending = requests.ToList();
+        while (pending.Count > 0 && Replies().Count(reply => reply.IsAccepted) < enough)
+        {
+            pending.Remove(await Task.WhenAny(pending).WaitAsync(cancellationToken).ConfigureAwait(false));
+        }
+
+        await Task.WhenAny(Task.WhenAll(requests), Task.Delay(s_gracePeriod, cancellationToken)).ConfigureAwait(false);
+        return [.. Replies()];
+
+        IEnumerable<Reply> Replies() => requests.Where(r => r.IsCompleted).Select(r => r.Result).OfType<Reply>();
+    }
+
+    private async Task<Reply?> SendAsync(RedlockNode node, Request request)
+    {
+        if (!IsReachable(node))
+        {
+            return null;
+        }
+
+        var record = $"{request.Record?.Last} {request.Record?.Stamp}";
+        var ttl = (long)_options.LeaseTtl.TotalMilliseconds;
+        RedisValue[] arguments = [request.Action, record, ttl, request.Epoch, request.Detail];
+        RedisResult result;
+        try
+        {
+            result = await node.Connection!.GetDatabase().ScriptEvaluateAsync(s_script, s_keys, arguments)
+                .WaitAsync(_options.NodeTimeout).ConfigureAwait(false);
+        }
+        catch (Exception)
+        {
+            // A witness that fails does not vote.
+            return null;
+        }
+
+        _isEmpty[node] = result[1].IsNull;
+        if (result[1].IsNull)
+        {
+            var emptyFor = TimeSpan.FromMilliseconds((long)result[3]);
+            return new Reply(node, IsAccepted: false, WitnessRecord.None, (string?)result[2], emptyFor);
+        }
+
+        var text = (string)result[1]!;
+        var stored = new WitnessRecord(RegionPermit.Parse(text), (string?)result[3])
+        {
+            Stamp = RegionStamp.Parse(text.Split(' ', 3)[^1]),
+            Promised = (long)result[2],
+        };
+        return new Reply(node, IsAccepted: (int)result[0] == 1, stored);
+    }
+
+    private sealed record Request(string Action, WitnessRecord? Record = null, long Epoch = 0, string Detail = "");
+
+    private sealed record Reply(
+        RedlockNode Node,
+        bool IsAccepted,
+        WitnessRecord Record,
+        string? EmptySince = null,
+        TimeSpan EmptyFor = default)
+    {
+        public bool IsEmpty => EmptySince is not null;
+    }
+}
+
+/// <summary>The state that the witnesses store. Immutable.</summary>
+/// <param name="Last">The last active region and its epoch; null if there was none.</param>
+/// <param name="Holder">The region that holds the lease; null if none does.</param>
+internal sealed record WitnessRecord(RegionPermit? Last, string? Holder)
+{
+    public static WitnessRecord None { get; } = new(Last: null, Holder: null);
+
+    /// <summary>Gets the stamp that the active region's primary had at the last renewal of the lease.</summary>
+    public RegionStamp Stamp { get; init; } = RegionStamp.None;
+
+    /// <summary>Gets the highest epoch that has started. The witnesses grant no lease under a lower one.</summary>
+    public long Promised { get; init; }
 }
 
 /// <summary>The lease that allows a region to accept writes.</summary>

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Connection;
-using StackExchange.Redis;
 
 namespace AspireRedis.Regions;
 
@@ -21,8 +20,8 @@ internal static class ReplicationTail
     /// <param name="from">The offset of the first command.</param>
     /// <param name="through">The offset of the last byte.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <exception cref="RegionException">The server's backlog no longer has these commands.</exception>
-    public static async Task<IReadOnlyList<string[]>> ReadAsync(
+    /// <returns>The commands; null if the server's backlog no longer has them.</returns>
+    public static async Task<IReadOnlyList<string[]>?> ReadAsync(
         NodeLink server,
         string id,
         long from,
@@ -39,7 +38,7 @@ internal static class ReplicationTail
             var reply = await connection.ReadLineAsync(deadline.Token).ConfigureAwait(false);
             if (!reply.StartsWith("+CONTINUE", StringComparison.Ordinal))
             {
-                throw new RegionException($"{server.Name} no longer has its writes from offset {from} on: {reply}");
+                return null;
             }
 
             var commands = new List<string[]>();
@@ -67,16 +66,14 @@ internal static class ReplicationTail
     /// <param name="isPermitted">Whether the write permit is valid after the last command.</param>
     public static IReadOnlyList<string[]> Writes(IReadOnlyList<string[]> commands, bool isPermitted = true)
     {
-        // If the first change deletes the permit, the permit was valid before.
-        if (commands.FirstOrDefault(c => c.Length > 1 && c[1] == RegionPermit.Key) is { } change)
-        {
-            isPermitted = IsDeletion(change);
-        }
+        // If the permit changes, it may have been valid before. In doubt, a deletion counts as a write.
+        isPermitted |= commands.Any(command => command is [_, RegionPermit.Key, ..]);
 
         var writes = new List<string[]>();
 
         // The SELECT and MULTI commands that must precede the next write.
         var context = new List<string[]>();
+        var isInTransaction = false;
         foreach (var command in commands)
         {
             if (IsOf(command, "SELECT") || IsOf(command, "MULTI"))
@@ -86,21 +83,22 @@ internal static class ReplicationTail
             }
             else if (IsOf(command, "EXEC"))
             {
-                // If MULTI is still in the list, the application wrote nothing in this transaction, so EXEC is omitted too.
-                if (context.RemoveAll(static o => IsOf(o, "MULTI")) == 0)
+                // EXEC is necessary only if the application wrote something after MULTI.
+                context.RemoveAll(static o => IsOf(o, "MULTI"));
+                if (isInTransaction)
                 {
                     writes.Add(command);
                 }
+
+                isInTransaction = false;
             }
-            else if (command.Length > 1 && command[1].StartsWith(RegionPermit.Key, StringComparison.Ordinal))
+            else if (command is [_, RegionPermit.Key, ..])
             {
-                if (command[1] == RegionPermit.Key)
-                {
-                    isPermitted = !IsDeletion(command);
-                }
+                isPermitted = !IsDeletion(command);
             }
-            else if (!s_commandsWithoutEffect.Contains(command[0]) && (isPermitted || !IsDeletion(command)))
+            else if (!IsBookkeeping(command) && (isPermitted || !IsDeletion(command)))
             {
+                isInTransaction |= context.Exists(static o => IsOf(o, "MULTI"));
                 writes.AddRange(context);
                 context.Clear();
                 writes.Add(command);
@@ -110,27 +108,15 @@ internal static class ReplicationTail
         return writes;
     }
 
-    /// <summary>Replays the writes on another primary.</summary>
-    /// <exception cref="RedisServerException">The primary rejected a write, but has applied all earlier ones.</exception>
-    public static async Task ReplayAsync(
-        NodeLink primary,
-        IReadOnlyList<string[]> writes,
-        CancellationToken cancellationToken)
-    {
-        // The writes contain SELECT and MULTI, which must not affect other commands.
-        var connection = primary.Copy();
-        await using var connectionScope = connection.ConfigureAwait(false);
-        foreach (var write in writes)
-        {
-            await connection.ExecuteAsync(cancellationToken, [.. write]).ConfigureAwait(false);
-        }
-    }
-
     /// <summary>
     /// Returns true if the command only deletes keys. Such a command may come from an application, or from a primary that deletes expired
     /// keys.
     /// </summary>
     public static bool IsDeletion(string[] command) => IsOf(command, "DEL") || IsOf(command, "UNLINK");
+
+    private static bool IsBookkeeping(string[] command)
+        => s_commandsWithoutEffect.Contains(command[0])
+            || (command.Length > 1 && command[1].StartsWith($"{RegionPermit.Key}:", StringComparison.Ordinal));
 
     private static bool IsOf(string[] command, string name)
         => command[0].Equals(name, StringComparison.OrdinalIgnoreCase);

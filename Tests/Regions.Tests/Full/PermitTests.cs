@@ -75,29 +75,64 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
         Assert.Equal([RegionPermit.LastKey], await KeysAsync());
     }
 
-    /// <summary>A failback looks for the last replicated mark. If marks repeated, writes after that mark would be lost.</summary>
+    /// <summary>A failback looks for the last replicated stamp. If stamps repeated, writes after that stamp would be lost.</summary>
     [Fact]
-    public async Task Each_write_permit_of_a_region_is_unique_even_if_two_expire_together()
+    public async Task Stamps_of_a_region_increase_even_if_the_clock_steps_back()
     {
-        var clock = new FakeTimeProvider();
-        var time = await _link!.ExecuteAsync(default, "TIME");
-        var marks = new List<string>();
-        for (var i = 0; i < 2; i++)
-        {
-            await new PermitWriter(clock).GrantAsync(
-                _link, new RegionPermit("a", 7), clock.GetTimestamp() + (60 * clock.TimestampFrequency), time, default);
-            marks.Add((await Redis.Database.StringGetAsync(RegionPermit.LastKey))!);
-        }
+        // The server's clock seems to have stepped back.
+        await Redis.Database.StringSetAsync(RegionPermit.LastKey, "a 7 4000000000000000 - -");
 
-        Assert.Distinct(marks);
-        Assert.Single(marks.Select(mark => mark.Split(' ')[2]).Distinct());
+        await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
+
+        Assert.Equal(4000000000000001, (await StateAsync()).Stamp.Time);
+    }
+
+    [Fact]
+    public async Task Closed_permit_names_its_successor_and_only_a_higher_epoch_opens_it()
+    {
+        await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
+        await PermitWriter.CloseAsync(await StateAsync(), new RegionPermit("b", 8), TimeSpan.Zero, default);
+
+        await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
+        var refused = await Assert.ThrowsAsync<RegionNotActiveException>(() => AddAsync(Redis));
+        Assert.Equal(("b", 8L), (refused.ActiveRegion, refused.Epoch));
+
+        await GrantAsync("a", 9, TimeSpan.FromSeconds(60));
+        await AddAsync(Redis);
+    }
+
+    [Fact]
+    public async Task Server_that_has_restarted_since_its_check_gets_no_permit()
+    {
+        var before = await StateAsync();
+        Server.Kill();
+        await Server.StartAsync();
+        await Eventually.HoldsAsync(() => _link!.ExecuteAsync(default, "PING"), "the link has reconnected");
+
+        await Assert.ThrowsAsync<RedisServerException>(() => GrantAsync(before, "a", 7, TimeSpan.FromSeconds(60)));
+
+        Assert.Null(await _link!.ExecuteAsync(default, "GET", RegionPermit.Key));
+    }
+
+    [Fact]
+    public async Task Write_is_confirmed_under_a_new_epoch_unless_the_other_region_was_active()
+    {
+        await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
+        await GrantAsync("a", 9, TimeSpan.FromSeconds(60));
+        await Monitor.RefreshAsync();
+        await Monitor.Guard.ConfirmAsync(7, default);
+
+        await GrantAsync("b", 10, TimeSpan.FromSeconds(60));
+        await GrantAsync("a", 11, TimeSpan.FromSeconds(60));
+        await Monitor.RefreshAsync();
+        await Assert.ThrowsAsync<RedisOutcomeUnknownException>(async () => await Monitor.Guard.ConfirmAsync(9, default));
     }
 
     [Fact]
     public async Task No_write_begins_after_the_write_permission_of_the_region_has_expired()
     {
         var validUntil = Stopwatch.GetTimestamp() + (6 * Stopwatch.Frequency / 10);
-        await s_permits.GrantAsync(_link!, new RegionPermit("a", 7), validUntil, CancellationToken.None);
+        await s_permits.GrantAsync(await StateAsync(), new RegionLease("a", 7, validUntil), CancellationToken.None);
         var lastAccepted = 0L;
         RegionNotActiveException? refused = null;
         await Eventually.TrueAsync(
@@ -135,11 +170,11 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     [Fact]
     public async Task Outdated_grant_of_region_write_permission_is_rejected_after_a_newer_one()
     {
-        Assert.Null(await GrantAsync("b", 8, TimeSpan.FromMilliseconds(1)));
-        Assert.Equal(new RegionPermit("b", 8), await GrantAsync("a", 7, TimeSpan.FromSeconds(60)));
+        await GrantAsync("b", 8, TimeSpan.FromMilliseconds(1));
+        await Assert.ThrowsAsync<RegionException>(() => GrantAsync("a", 7, TimeSpan.FromSeconds(60)));
         var refused = await Assert.ThrowsAsync<RegionNotActiveException>(() => AddAsync(Redis));
         Assert.Equal(("b", 8L), (refused.ActiveRegion, refused.Epoch));
-        Assert.Null(await GrantAsync("a", 9, TimeSpan.FromSeconds(60)));
+        await GrantAsync("a", 9, TimeSpan.FromSeconds(60));
         await Eventually.HoldsAsync(() => AddAsync(Redis), "the region accepts writes again");
     }
 
@@ -215,31 +250,16 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
         Assert.NotNull(lease);
     }
 
-    [Theory]
-    [InlineData("a", 8, "b")]
-    [InlineData("c", 8, "a")]
-    [InlineData("a", 7, "a")]
-    public async Task Witness_node_lets_only_the_active_region_hand_over_to_the_other_region(
-        string from, int token, string owner)
-    {
-        await Redis.Database.StringSetAsync([new("lease", "a"), new("fence", "7 6")]);
-
-        await RedisScript.Load<RegionWitnesses>("hand-over")
-            .SendTextAsync(Redis.Database, ["lease", "fence", "last"], [from, "b", 60_000, token, $"b {token}"]);
-
-        Assert.Equal(owner, await Redis.Database.StringGetAsync("lease"));
-    }
-
     [Fact]
     public async Task Promoted_standby_accepts_writes_before_its_next_periodic_check()
     {
         // The clock is stopped, so the monitor never checks on its own.
         await using var monitor = new RegionMonitor(OptionsOf("a"), new FakeTimeProvider());
         await using var redis = await RedisDeployment.ConnectAsync(ConfigurationOptions.Parse(fixture.ConnectionString), guard: monitor);
-        Assert.Null(await GrantAsync("b", 7, TimeSpan.FromMilliseconds(1)));
+        await GrantAsync("b", 7, TimeSpan.FromMilliseconds(1));
         await Assert.ThrowsAsync<RegionNotActiveException>(() => AddAsync(redis));
 
-        Assert.Null(await GrantAsync("a", 8, TimeSpan.FromSeconds(60)));
+        await GrantAsync("a", 8, TimeSpan.FromSeconds(60));
 
         await Eventually.HoldsAsync(() => AddAsync(redis), "the region accepts writes");
     }
@@ -248,10 +268,11 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     public async Task Delayed_write_has_no_effect_after_the_write_permission_of_its_region_expires()
     {
         await GrantAsync("a", 7, TimeSpan.FromMilliseconds(700));
+        var state = await StateAsync();
         Server.Freeze();
         // Both commands wait in the suspended server's socket until the write permit has expired.
         var write = s_add.Guarded(Monitor.Guard).SendTextAsync(Redis.Database, ["list"], ["late"]);
-        var renewal = GrantAsync("a", 7, TimeSpan.FromMilliseconds(600));
+        var renewal = GrantAsync(state, "a", 7, TimeSpan.FromMilliseconds(600));
         await Task.Delay(TimeSpan.FromSeconds(1));
         Server.Thaw();
         await Assert.ThrowsAsync<RedisServerException>(() => write);
@@ -308,9 +329,16 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
         },
     };
 
-    private Task<RegionPermit?> GrantAsync(string region, long epoch, TimeSpan validity)
-        => s_permits.GrantAsync(_link!, new RegionPermit(region, epoch),
-            TimeProvider.System.GetTimestamp() + (long)(validity.TotalSeconds * Stopwatch.Frequency), CancellationToken.None);
+    private async Task<ServerState> StateAsync() => (await RegionServers.ReadServerAsync(_link!, default))!;
+
+    private async Task GrantAsync(string region, long epoch, TimeSpan validity)
+        => await GrantAsync(await StateAsync(), region, epoch, validity);
+
+    private static Task GrantAsync(ServerState server, string region, long epoch, TimeSpan validity)
+    {
+        var validUntil = TimeProvider.System.GetTimestamp() + (long)(validity.TotalSeconds * Stopwatch.Frequency);
+        return s_permits.GrantAsync(server, new RegionLease(region, epoch, validUntil), CancellationToken.None);
+    }
 
     private static Task<RedisResult> AddAsync(RedisDeployment redis) => redis.EvaluateAsync(s_add, ["list"], ["x"]);
 

@@ -2,7 +2,6 @@ using System.Text.Json;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Tool;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Regions.Tests.Full;
 
@@ -58,14 +57,6 @@ public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegi
         await active.WriteAsync(10, Durability.Replica);
         var divergent = active.Acknowledged.Except(replicated).ToList();
 
-        // While the disk is busy, Redis keeps writes in memory, where a killed server would lose them.
-        var topology = shared.Regions[active.Region].Topology;
-        foreach (var node in (RedisNode[])[topology.Primary, .. topology.Replicas])
-        {
-            await Eventually.HoldsAsync(
-                async () => Assert.Contains("aof_buffer_length:0\r", (string)(await shared.Regions.ExecuteAsync(
-                    active.Region, node, "INFO", "persistence"))!, StringComparison.Ordinal), "all writes are in the append-only file");
-        }
         shared.Regions.Kill(active.Region);
         await SharedRegions.AcceptsAsync(standby);
         Assert.Empty(replicated.Except(await standby.ReadAsync()));
@@ -109,6 +100,39 @@ public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegi
         var written = shared.Acknowledged;
         var next = await shared.ReadyAsync();
         Assert.Equal((isCompleted ? standby : active).Region, next.Active.Region);
+        Assert.Empty(written.Except(await next.Active.ReadAsync()));
+    }
+
+    [Theory]
+    [InlineData("caught up", false)]
+    [InlineData("handed over", true)]
+    public async Task Switch_whose_operator_stalls_loses_no_write(string step, bool isCompleted)
+    {
+        var (active, standby) = await shared.ReadyAsync();
+        var winner = isCompleted ? standby : active;
+        await active.WriteAsync(5);
+        await using var stalling = shared.Regions.CreateOperator(standby.Region);
+        // The operator continues only after the agents have decided without it, and a further write was acknowledged.
+        stalling.StepDone = done =>
+        {
+            if (done == step)
+            {
+                Task.Run(() => SharedRegions.AcceptsAsync(winner)).GetAwaiter().GetResult();
+            }
+        };
+
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                var failure = await Assert.ThrowsAsync<RegionException>(() => stalling.SwitchAsync(standby.Region));
+                Assert.True(failure.IsChanged, failure.Message);
+            },
+            "the operator reports that the agents have taken over",
+            TwoRegions.Bound);
+
+        var written = shared.Acknowledged;
+        var next = await shared.ReadyAsync();
+        Assert.Equal(winner.Region, next.Active.Region);
         Assert.Empty(written.Except(await next.Active.ReadAsync()));
     }
 

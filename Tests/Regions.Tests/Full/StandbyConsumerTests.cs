@@ -28,7 +28,7 @@ public sealed class StandbyConsumerTests(RedisFixture redis) : IClassFixture<Red
         });
         // This connection ignores regions. Its writes represent those that replication would copy to a standby.
         await using var replication = await RedisDeployment.ConnectAsync(redis.ConnectionString);
-        await replication.Database.StringSetAsync(RegionPermit.LastKey, "us 7 1764406805000");
+        await replication.Database.StringSetAsync(RegionPermit.LastKey, "us 7 1764406805000 - -");
         await replication.Database.StreamAddAsync(Stream, [new("schema_version", 1), new("text", "one")]);
         await replication.Database.StreamCreateConsumerGroupAsync(Stream, "standby", StreamPosition.Beginning);
         await using var standby = await RedisDeployment.ConnectAsync(ConfigurationOptions.Parse(redis.ConnectionString), guard: monitor);
@@ -48,8 +48,8 @@ public sealed class StandbyConsumerTests(RedisFixture redis) : IClassFixture<Red
 
         var options = ConfigurationOptions.Parse(redis.ConnectionString);
         await using var link = new NodeLink(options.EndPoints[0], options.EndPoints[0], options, Eventually.DefaultBound);
-        Assert.Null(await new PermitWriter(TimeProvider.System).GrantAsync(
-            link, new RegionPermit("eu", 8), Stopwatch.GetTimestamp() + (600 * Stopwatch.Frequency), default));
+        var lease = new RegionLease("eu", 8, Stopwatch.GetTimestamp() + (600 * Stopwatch.Frequency));
+        await new PermitWriter(TimeProvider.System).GrantAsync((await RegionServers.ReadServerAsync(link, default))!, lease, default);
         await Eventually.TrueAsync(() => !inStandby.Handled.IsEmpty, "the promoted region's consumers start");
 
         await Task.WhenAll(waiting.StopAsync(), running.StopAsync());

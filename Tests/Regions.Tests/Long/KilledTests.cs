@@ -60,7 +60,7 @@ public sealed class KilledTests : IAsyncLifetime
     [Theory]
     [InlineData("leased")]
     [InlineData("recorded")]
-    [InlineData("kept")]
+    [InlineData("promoted")]
     public async Task Another_region_agent_completes_an_interrupted_promotion(string step)
     {
         await Regions.StartAgentAsync(TwoRegions.A);

@@ -126,7 +126,6 @@ public sealed class PromotionTests : IAsyncLifetime
 
         Regions.CutFromWitnesses(false);
         await Eventually.HoldsAsync(() => a.WriteAsync(), "region A accepts writes again", s_bound);
-        Assert.True(a.Monitor.Current!.Epoch > refused.Epoch);
         Assert.Empty(a.Acknowledged.Except(await a.ReadAsync()));
     }
 

@@ -238,7 +238,7 @@ public sealed class SwitchTests : IAsyncLifetime
         Regions.CutWayTo(TwoRegions.A, false);
         var count = a.Acknowledged.Count;
         await Eventually.TrueAsync(() => a.Acknowledged.Count > count, "new writes are accepted");
-        Assert.Equal(epoch, a.Monitor.Current!.Epoch);
+        await Eventually.TrueAsync(() => a.Monitor.Current!.Epoch > epoch + 1, "region A has a new epoch");
         await Eventually.TrueAsync(async () => (await second.StatusAsync()).Regions.First(r => r.Name == "a").SentinelsMonitoring == 3,
             "the Sentinels monitor A again");
         await Regions.UntilAttachedAsync();

@@ -69,8 +69,8 @@ public sealed class SharedRegions : IAsyncLifetime
     internal static void Configure(RegionOptions options)
     {
         options.PromoteAutomatically = true;
-        options.MaxSilence = TimeSpan.FromMinutes(2);
-        options.MaxPause = TimeSpan.FromSeconds(20);
+        options.MaxLag = TimeSpan.FromMinutes(2);
+        options.MaxPause = TimeSpan.FromSeconds(10);
         options.NodeTimeout = TimeSpan.FromSeconds(3);
     }
 }

@@ -160,7 +160,8 @@ internal static class RegionCommands
             var result = await regionOperator.FailbackAsync(lost, file, LocateFilesAsync, context.CancellationToken);
             return CommandResults.Success(
                 $"{result.Region} is a standby again. "
-                + $"{result.Writes} writes that were never replicated are in {result.File}.");
+                + $"{result.Writes} writes that were never replicated are in {result.File}."
+                + string.Concat(result.Missing.Select(missing => $" {missing}")));
         }
         finally
         {

@@ -29,12 +29,12 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
         => Task.FromResult(_problem ?? _status?.Problem);
 
     /// <summary>
-    /// Returns true if a lost region is available again. The servers in such a region do not replicate from a primary. In contrast, a
-    /// standby whose link is cut still tries to replicate from the active region.
+    /// Returns true if a lost region is available again. Such a region has no data of the active one, unlike a standby
+    /// whose link is cut.
     /// </summary>
     internal static bool CanFailBack(RegionStatus status)
         => status.LeaseHolder is not null
-            && status.Regions.Any(r => r is { IsActive: false, IsInSync: false, Head: not null, SilentFor: null });
+            && status.Regions.Any(r => r is { IsActive: false, IsInSync: false, Head: not null, Lag: null });
 
     private async Task RunAsync(ResourceNotificationService notifications, ILogger logger, CancellationToken stopping)
     {
@@ -102,7 +102,7 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
         var standby = status.Standby;
         var sync = standby.IsInSync ? "in sync" : "not in sync";
         var lag = standby.LagBytes is { } bytes
-            ? $"{bytes} bytes, last data {standby.SilentFor?.TotalSeconds ?? 0:0} s ago"
+            ? $"{bytes} bytes, {standby.Lag?.TotalSeconds ?? 0:0} s"
             : "unknown";
         var canSwitch = status.LeaseHolder is not null && standby.IsInSync;
 

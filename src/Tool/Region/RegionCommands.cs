@@ -38,7 +38,7 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
 
     private readonly Option<bool> _acceptLoss = new("--accept-loss")
     {
-        Description = "Promote a standby region that is not in sync.",
+        Description = "Promote a region that is not in sync, or whose primary may lack data.",
     };
 
     private readonly Option<string> _file = new("--file")
@@ -122,7 +122,7 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
                 region.SentinelsMonitoring,
                 InSync = region.IsInSync,
                 region.LagBytes,
-                SilentForSeconds = region.SilentFor?.TotalSeconds,
+                LagSeconds = region.Lag?.TotalSeconds,
             }),
         };
         parse.Write(json, RegionText.Of(status, problem));
@@ -190,7 +190,8 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
             text += " Some of them can also be in the active region, because the point of divergence was not found.";
         }
 
-        parse.Write(new { result.Region, result.Writes, Exact = result.IsExact, result.File }, text);
+        var json = new { result.Region, result.Writes, Exact = result.IsExact, result.File, result.Missing };
+        parse.Write(json, string.Join('\n', [text, .. result.Missing]));
         return ExitCode.Success;
     }
 

@@ -30,8 +30,8 @@ internal static class RegionText
     public static string ExpectedLoss(RegionReport standby, string active) => standby switch
     {
         { LagBytes: { } bytes } => $"{standby.Name} lacks the last {bytes} bytes that {active} wrote.",
-        { SilentFor: { } silence } =>
-            $"{standby.Name} last received data from {active} {silence.TotalSeconds:0} s ago. "
+        { Lag: { } lag } =>
+            $"{standby.Name} is {lag.TotalSeconds:0.0} s behind the last renewal of the lease of {active}. "
             + $"Newer writes are lost unless {active} returns.",
         _ => $"The replication lag of {standby.Name} is unknown.",
     };
@@ -49,7 +49,7 @@ internal static class RegionText
         var lag = region switch
         {
             { LagBytes: { } bytes } => $"{bytes} bytes behind",
-            { SilentFor: { } silence } => $"last received data {silence.TotalSeconds:0} s ago",
+            { Lag: { } time } => $"{time.TotalSeconds:0.0} s behind",
             _ => "lag unknown",
         };
         return $"{region.Name,-10} standby, {sync}, main replica {servers}, {lag}";

@@ -16,7 +16,6 @@ namespace AspireRedis.Coordination.Connection;
 /// The offset at which the history of <paramref name="SecondId"/> ends; negative if there is none.
 /// </param>
 /// <param name="Replicas">The connected replicas.</param>
-/// <param name="SilentFor">The time since a replica last received data from its primary; null if unknown.</param>
 internal sealed record ReplicationInfo(
     bool IsPrimary,
     EndPoint? Primary,
@@ -25,8 +24,7 @@ internal sealed record ReplicationInfo(
     string SecondId,
     long Offset,
     long SecondOffset,
-    IReadOnlyList<ReplicaInfo> Replicas,
-    TimeSpan? SilentFor)
+    IReadOnlyList<ReplicaInfo> Replicas)
 {
     /// <summary>Gets the replicas that are in sync.</summary>
     public IReadOnlyList<ReplicaInfo> InSync { get; } = [.. Replicas.Where(replica => replica.IsOnline)];
@@ -58,10 +56,6 @@ internal sealed record ReplicationInfo(
         var offset = info.FindNumber("slave_repl_offset") ?? info.FindNumber("master_repl_offset") ?? 0;
         var primary = isPrimary ? null : NodeAddress.Parse(info.Find("master_host"), info.Find("master_port"));
 
-        // If the connection is down, Redis reports how long it has been down, but not when the last data arrived.
-        var silentFor = info.FindSeconds("master_link_down_since_seconds")
-            ?? info.FindSeconds("master_last_io_seconds_ago");
-
         return new ReplicationInfo(
             isPrimary,
             primary,
@@ -70,8 +64,7 @@ internal sealed record ReplicationInfo(
             SecondId: info.Find("master_replid2") ?? "",
             offset,
             SecondOffset: info.FindNumber("second_repl_offset") ?? -1,
-            Replicas: [.. info.Replicas.Select(replica => ParseReplica(replica, offset))],
-            silentFor);
+            Replicas: [.. info.Replicas.Select(replica => ParseReplica(replica, offset))]);
     }
 
     /// <summary>

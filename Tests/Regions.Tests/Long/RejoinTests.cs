@@ -2,8 +2,8 @@ using AspireRedis.Harness;
 
 namespace AspireRedis.Regions.Tests.Long;
 
-/// <summary>Tests a lost region that returns with writes that were never replicated.</summary>
-public sealed class FailbackTests : IAsyncLifetime
+/// <summary>Tests a former primary that returns after its region has become the standby.</summary>
+public sealed class RejoinTests : IAsyncLifetime
 {
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(60);
 
@@ -16,7 +16,7 @@ public sealed class FailbackTests : IAsyncLifetime
     public async Task DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
-    public async Task Failback_recovers_a_single_primary_that_died_during_a_region_switch()
+    public async Task Primary_that_died_during_a_region_switch_rejoins_without_an_operator()
     {
         var agent = await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -39,9 +39,6 @@ public sealed class FailbackTests : IAsyncLifetime
             async () => (await operation.StatusAsync()).Regions.First(r => r.Name == "a").IsInSync, "region A's other server replicates from region B", s_bound);
 
         await former.StartAsync();
-        await Eventually.TrueAsync(() => agent.Attention is not null, "the agent reports that an operator is needed", s_bound);
-        using var folder = new TemporaryDirectory();
-        await operation.FailbackAsync(TwoRegions.A, Path.Combine(folder.Path, "lost.ndjson"));
         await Regions.UntilAttachedAsync(active: TwoRegions.B, standby: TwoRegions.A);
         await Eventually.TrueAsync(() => agent.Attention is null, "the agent reports no problem", s_bound);
         Assert.Empty(a.Acknowledged.Concat(b.Acknowledged).Except(await Regions.NumbersAsync(TwoRegions.A)));
