@@ -11,7 +11,7 @@ internal sealed class PeerDatabase : IAsyncDisposable
     private readonly List<LocalPostgres> _standbys = [];
     private readonly NpgsqlDataSource _connections;
 
-    /// <param name="settings">The settings of each server, such as <c>fsync=off</c>.</param>
+    /// <param name="settings">The settings of each server, such as <c>jit=off</c>.</param>
     public PeerDatabase(params string[] settings)
     {
         _primary = new LocalPostgres(settings);

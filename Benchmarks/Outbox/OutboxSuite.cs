@@ -22,7 +22,7 @@ internal sealed class OutboxSuite : ISuite
         var program = await SqlShopSystem.BuildAsync();
         await using var redis = await OwnServers.StartAsync();
         await using var postgres = new LocalPostgres(
-            "fsync=off", "full_page_writes=off", "shared_buffers=256MB", "max_wal_size=4GB", "jit=off", "autovacuum_naptime=10s");
+            "shared_buffers=256MB", "max_wal_size=4GB", "jit=off", "autovacuum_naptime=10s");
         await postgres.WaitUntilReadyAsync();
         var connection = $"{postgres.ConnectionString};Database=postgres;SSL Mode=Disable;GSS Encryption Mode=Disable";
         await using var database = NpgsqlDataSource.Create(connection);

@@ -10,9 +10,9 @@ namespace AspireRedis.Benchmarks.Transactions;
 /// </summary>
 internal sealed class SqlChain : IAsyncDisposable
 {
-    // Redis does not wait for its disk by default, so PostgreSQL does not either.
+    // Like our Redis servers, the primary and its standbys write each commit to disk.
     private readonly PeerDatabase _database = new(
-        "fsync=off", "full_page_writes=off", "synchronous_commit=remote_write", "shared_buffers=256MB", "max_wal_size=4GB",
+        "shared_buffers=256MB", "max_wal_size=4GB",
         "max_connections=200", "jit=off", "random_page_cost=1.1", "autovacuum_naptime=10s");
     private readonly HttpClient _http = new();
     private readonly string _url = ShopServices.NewUrl();

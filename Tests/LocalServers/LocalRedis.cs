@@ -40,6 +40,13 @@ public sealed class LocalRedis : LocalDeployment
     internal Task<RedisNode> CurrentPrimaryAsync(CancellationToken cancellationToken = default)
         => _probe.CurrentPrimaryAsync(cancellationToken);
 
+    /// <summary>Updates the priorities of the servers once. An AppHost does this every second.</summary>
+    internal async Task UpdatePrioritiesAsync(CancellationToken cancellationToken = default)
+    {
+        var reports = await _probe.ReportAsync(cancellationToken, Topology.Servers);
+        await _probe.UpdatePrioritiesAsync(reports, cancellationToken);
+    }
+
     /// <summary>Waits for a failover, that is, until a server other than <paramref name="node"/> reports that it is the primary.</summary>
     /// <param name="node">The primary before the failover.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>

@@ -28,8 +28,8 @@ public static class RedisDeploymentBuilderExtensions
     }
 
     /// <summary>
-    /// Sets what the servers write to disk. Default <see cref="RedisPersistence.AofEverySecond"/>, or
-    /// <see cref="RedisPersistence.AofAlways"/> for lock nodes.
+    /// Sets what the servers write to disk. Default <see cref="RedisPersistence.AofAlways"/>. With any other value, a primary that
+    /// restarts before a failover can erase durable writes from its replicas.
     /// </summary>
     /// <param name="builder">The resource builder for the deployment.</param>
     /// <param name="persistence">The persistence setting.</param>

@@ -59,6 +59,8 @@ internal sealed class RegionGuard : IWriteGuard
 
     public bool IsHandingOver(RedisServerException exception) => exception.HasCode("HANDOVER");
 
+    public bool IsInOtherRegion(EndPoint server) => _monitor.Other?.HasServer(server) == true;
+
     public IStandbyAcknowledger? CreateAcknowledger(RedisPrimary primary, TimeSpan timeout)
         => _monitor.Other is { } standby ? new StandbyAcknowledger(primary, standby, timeout) : null;
 

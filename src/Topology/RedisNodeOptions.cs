@@ -6,8 +6,8 @@ namespace AspireRedis.Hosting;
 /// <summary>The options that all kinds of deployments have. Immutable.</summary>
 public abstract record RedisNodeOptions
 {
-    /// <summary>Gets what the primaries and replicas write to disk. Default <see cref="RedisPersistence.AofEverySecond"/>.</summary>
-    public RedisPersistence Persistence { get; init; } = RedisPersistence.AofEverySecond;
+    /// <summary>Gets what the primaries and replicas write to disk. Default <see cref="RedisPersistence.AofAlways"/>.</summary>
+    public RedisPersistence Persistence { get; init; } = RedisPersistence.AofAlways;
 
     /// <summary>
     /// Gets additional lines for the <c>redis.conf</c> of the primaries and replicas, such as <c>maxmemory 4gb</c>. These lines override

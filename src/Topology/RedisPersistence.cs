@@ -10,8 +10,9 @@ public enum RedisPersistence
     Rdb,
 
     /// <summary>
-    /// The server writes hourly snapshots and an append-only file, which it flushes to disk once a second. If the machine crashes, about
-    /// one second of writes is lost. If only Redis crashes, no write is lost.
+    /// The server writes hourly snapshots and an append-only file, which it flushes to disk once a second. A crash can lose
+    /// about two seconds of writes, even if only Redis crashes. A primary that restarts before a failover then erases them from its
+    /// replicas too.
     /// </summary>
     AofEverySecond,
 

@@ -36,6 +36,37 @@ internal sealed class RedisTopologyProbe(RedisTopology topology, Func<RedisNode,
         return topology.Servers.FirstOrDefault(n => reports.GetValueOrDefault(n) is { IsPrimary: true });
     }
 
+    /// <summary>
+    /// Sets the priority of each primary to 0, and raises it again once the server is a replica in sync. Call this every second.
+    /// </summary>
+    /// <remarks>
+    /// A former primary can have a higher offset than the replicas, although it lacks the writes since the failover. Without this,
+    /// Sentinel would prefer it in a second failover. The agent of a region does the same for its own servers.
+    /// </remarks>
+    public async Task UpdatePrioritiesAsync(NodeReports reports, CancellationToken cancellationToken)
+    {
+        if (topology.Sentinels.Count == 0 || topology.Options.Users is not null)
+        {
+            return;
+        }
+
+        await Task.WhenAll(topology.Servers.Select(UpdateAsync)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        // The next call repeats a command that has failed.
+        async Task UpdateAsync(RedisNode server)
+        {
+            var report = reports.GetValueOrDefault(server);
+            if (report is { IsPrimary: true })
+            {
+                await ExecuteAsync(server, cancellationToken, "CONFIG", "SET", "replica-priority", 0);
+            }
+            else if (report is { LinkUp: true, Reading.Priority: 0 })
+            {
+                await ExecuteAsync(server, cancellationToken, "CONFIG", "SET", "replica-priority", 100);
+            }
+        }
+    }
+
     /// <summary>Returns the first server's problem; null if all other servers are in sync with the primary.</summary>
     public string? FindServerProblem(RedisNode primary, NodeReports reports)
     {

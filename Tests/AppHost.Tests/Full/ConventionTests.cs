@@ -16,7 +16,7 @@ public sealed class ConventionTests
         var redis = OwnModel.Create("executable").AddRedisServer("cache").Resource;
 
         Assert.Equal("cache-1", Assert.Single(redis.Nodes).Name);
-        Assert.Equal(RedisPersistence.AofEverySecond, redis.Options.Persistence);
+        Assert.Equal(RedisPersistence.AofAlways, redis.Options.Persistence);
         Assert.Equal("{cache-1.bindings.tcp.host}:{cache-1.bindings.tcp.port}", redis.ConnectionStringExpression.ValueExpression);
     }
 

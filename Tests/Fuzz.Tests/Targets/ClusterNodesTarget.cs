@@ -16,7 +16,9 @@ internal sealed class ClusterNodesTarget : IFuzzTarget
         {
             var view = ClusterView.Parse(text, new IPEndPoint(IPAddress.Loopback, 7001));
             new SlotClaims(TimeProvider.System).Apply(view);
-            new ClusterReplicas(TimeProvider.System).Apply(view);
+            var replicas = new ClusterReplicas();
+            replicas.Apply(view);
+            replicas.About(view.Nodes[0].Id);
         }
         catch (FormatException)
         {

@@ -39,7 +39,7 @@ public sealed class RegionDurabilityTests : IAsyncLifetime
         Console.WriteLine($"Level Region with 40 ms latency in each direction: {string.Join(", ", times.Select(t => $"{t:0}"))} ms; 50 together "
             + $"{together.ElapsedMilliseconds} ms");
 
-        await Eventually.HoldsAsync(() => AssertNotPromotableAsync(a), "A's Sentinels would not promote a server in region B", s_bound);
+        await Eventually.HoldsAsync(AssertNotPromotableAsync, "A's Sentinels would not promote a server in region B", s_bound);
 
         // After the link is cut, writes at level Region are no longer acknowledged, but writes at level Replica still are.
         Regions.CutWayTo(TwoRegions.A, true);
@@ -74,9 +74,9 @@ public sealed class RegionDurabilityTests : IAsyncLifetime
 
     /// <summary>
     /// Checks that region A cannot fail over to the standby's main replica. A's Sentinels discover this server within 10 s, but must
-    /// consider it down, because they cannot log in. The client must not count the server as promotable either.
+    /// consider it down, because they cannot log in.
     /// </summary>
-    private async Task AssertNotPromotableAsync(RegionClient a)
+    private async Task AssertNotPromotableAsync()
     {
         var topology = Regions[TwoRegions.A].Topology;
         var head = Regions[TwoRegions.B].Topology.Primary.Address.ToString();
@@ -87,9 +87,5 @@ public sealed class RegionDurabilityTests : IAsyncLifetime
             var known = Assert.Single(replicas, r => (string?)r[Array.IndexOf(r, "name") + 1] == head);
             Assert.Contains("s_down", (string)known[Array.IndexOf(known, "flags") + 1]!, StringComparison.Ordinal);
         }
-        var primary = a.Redis.Primaries[0];
-        var followers = Regions[TwoRegions.A].Topology.Replicas.Select(r => r.Address.ToString()).Append(head)
-            .ToDictionary(n => n, _ => 0L);
-        Assert.Equal(1, primary.Follower!.PromotableReplicasOf(primary.KnownEndPoint!, followers).Count);
     }
 }

@@ -12,8 +12,11 @@ public sealed partial class GuaranteeTests
         var types = SourceTree.Files(".cs").Where(path => path.StartsWith("Tests/", StringComparison.Ordinal))
             .Where(path => !path.Contains("/Long/", StringComparison.Ordinal))
             .SelectMany(path => TypePattern().Matches(File.ReadAllText(Path.Combine(SourceTree.Root, path)))).ToLookup(Name);
-        var rows = SourceTree.Lines("docs/guarantees.md").Where(line => line.StartsWith("| ", StringComparison.Ordinal)
-            && !line.StartsWith("| guarantee", StringComparison.Ordinal)).ToList();
+        var rows = string.Join('\n', SourceTree.Lines("docs/guarantees.md"))
+            .Split("\n\n")
+            .Where(paragraph => paragraph.StartsWith("| guarantee", StringComparison.Ordinal))
+            .SelectMany(table => table.Split('\n', StringSplitOptions.RemoveEmptyEntries).Skip(2))
+            .ToList();
         Assert.NotEmpty(rows);
 
         var wrong = rows.Where(row => !TestName().IsMatch(row)).Concat(rows.SelectMany(row => TestName().Matches(row))

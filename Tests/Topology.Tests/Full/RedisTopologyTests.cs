@@ -54,7 +54,7 @@ public sealed class RedisTopologyTests
         dir /data
         save 3600 1
         appendonly yes
-        appendfsync everysec
+        appendfsync always
         repl-diskless-sync-delay 0
         replica-lazy-flush yes
         repl-backlog-size 64mb

@@ -1,6 +1,7 @@
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
+using StackExchange.Redis;
 
 namespace AspireRedis.AspNetCore;
 
@@ -47,6 +48,7 @@ internal sealed class ServerHealthCheck(
         }
 
         var problems = servers.SelectMany(FindProblems).ToList();
+        problems.AddRange(deployment.Primaries.SelectMany(FindDurabilityProblems).Distinct());
         return problems.Count == 0
             ? HealthCheckResult.Healthy(data: data)
             : HealthCheckResult.Degraded(string.Join(' ', problems), data: data);
@@ -61,6 +63,32 @@ internal sealed class ServerHealthCheck(
         }
 
         return ServerRules.Check(reading, options.Value).Select(problem => $"{reading.Node} {problem.Description}.");
+    }
+
+    private static IEnumerable<string> FindDurabilityProblems(RedisPrimary primary)
+    {
+        if (primary.FailedVerdict is { } verdict)
+        {
+            yield return $"Durable writes fail, because they wait for {verdict.DescribeAwaited()}. "
+                + "See docs/runbooks.md, section 'Replica missing'.";
+        }
+
+        foreach (var view in primary.Follower?.RecentViews() ?? [])
+        {
+            if (view.Quorum < view.Majority)
+            {
+                yield return $"A quorum of {view.Quorum} lets a minority of the Sentinels replace a healthy primary: "
+                    + $"set it to {view.Majority}.";
+            }
+
+            foreach (var replica in view.Replicas)
+            {
+                if (ServerRules.CheckPriority(replica.Priority) is { } problem)
+                {
+                    yield return $"{EndPointCollection.ToString(replica.Node)} {problem}.";
+                }
+            }
+        }
     }
 
     private static string Describe(ServerReading reading)

@@ -37,6 +37,9 @@ internal interface IWriteGuard
     /// <summary>Gets a value indicating whether the region is known to be a standby, which accepts no writes.</summary>
     bool IsStandby { get; }
 
+    /// <summary>Returns true if a server belongs to the other region.</summary>
+    bool IsInOtherRegion(EndPoint server);
+
     /// <summary>Returns the text of a script with the server-side check added.</summary>
     string AddCheck(string script);
 

@@ -120,6 +120,12 @@ internal sealed class RedisPrimary(
     /// <summary>Gets the TLS or authentication error that prevents the connection; null if none is known.</summary>
     public Exception? Diagnosis => _diagnosis;
 
+    /// <summary>Gets or sets the reason why writes are currently not durable; null if none is known.</summary>
+    public AckVerdict? FailedVerdict { get; set; }
+
+    /// <summary>Gets a value indicating whether the connections sign in as the Redis user <c>default</c>.</summary>
+    public bool IsDefaultUser => options().User is null or "" or "default";
+
     /// <summary>Gets the zero-based index of the shard.</summary>
     public int Index => index;
 

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Threading.Channels;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
 
@@ -12,6 +13,7 @@ namespace AspireRedis.Coordination;
 internal sealed class CommitQueue : IAsyncDisposable
 {
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan s_observeInterval = TimeSpan.FromSeconds(1);
 
     private readonly RedisPrimary _primary;
     private readonly DurableWriterOptions _options;
@@ -21,7 +23,7 @@ internal sealed class CommitQueue : IAsyncDisposable
     private readonly List<DurableWrite> _group = [];
     private readonly Task _sending;
     private CommitConnection? _connection;
-    private ReplicaAckPolicy? _ackPolicy;
+    private (EndPoint Node, string History, ReplicaAckPolicy Policy)? _lastServer;
 
     /// <param name="primary">The primary that receives the writes.</param>
     /// <param name="options">The options of the <see cref="DurableWriter"/>.</param>
@@ -76,7 +78,7 @@ internal sealed class CommitQueue : IAsyncDisposable
 
     private async Task SendAsync()
     {
-        while (_group.Count > 0 || await _queue.Reader.WaitToReadAsync(CancellationToken.None).ConfigureAwait(false))
+        while (_group.Count > 0 || await WaitForWritesAsync().ConfigureAwait(false))
         {
             FillGroup();
             try
@@ -97,6 +99,38 @@ internal sealed class CommitQueue : IAsyncDisposable
         }
 
         await DisconnectAsync().ConfigureAwait(false);
+    }
+
+    /// <returns>false if the queue was closed.</returns>
+    private ValueTask<bool> WaitForWritesAsync()
+    {
+        var arrival = _queue.Reader.WaitToReadAsync(CancellationToken.None);
+        if (arrival.IsCompleted || _connection is not { IsMissingReplica: true })
+        {
+            return arrival;
+        }
+
+        return ObserveReplicasUntilAsync(arrival.AsTask());
+    }
+
+    private async ValueTask<bool> ObserveReplicasUntilAsync(Task<bool> arrival)
+    {
+        while (_connection is { IsMissingReplica: true } connection)
+        {
+            await ((Task)arrival).WaitAsync(s_observeInterval, _primary.Clock)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (arrival.IsCompleted)
+            {
+                break;
+            }
+
+            if (!await connection.TryObserveAsync().ConfigureAwait(false))
+            {
+                await DisconnectAsync().ConfigureAwait(false);
+            }
+        }
+
+        return await arrival.ConfigureAwait(false);
     }
 
     private void FillGroup()
@@ -204,7 +238,13 @@ internal sealed class CommitQueue : IAsyncDisposable
                 2 * _options.AcknowledgeTimeout,
                 timeout,
                 _stopped).ConfigureAwait(false);
-            _connection = new CommitConnection(opened, AckPolicyOf(opened.Node, capabilities.HasRole));
+            var policy = await FindAckPolicyAsync(opened).ConfigureAwait(false);
+            _connection = new CommitConnection(
+                _primary,
+                opened,
+                policy,
+                _options.AcknowledgeTimeout,
+                capabilities.HasRole);
         }
 
         return _connection;
@@ -223,16 +263,31 @@ internal sealed class CommitQueue : IAsyncDisposable
     /// Returns the policy for a primary. A new connection to the same primary keeps the policy. The policy remembers
     /// replicas that have disconnected from the primary, because one of them may have been promoted.
     /// </summary>
-    private ReplicaAckPolicy AckPolicyOf(EndPoint node, bool hasRole)
+    private async Task<ReplicaAckPolicy> FindAckPolicyAsync(DedicatedConnection opened)
     {
-        if (_ackPolicy is null || !_ackPolicy.Node.Equals(node))
+        var replication = _primary.Source is null ? await TryReadReplicationAsync(opened).ConfigureAwait(false) : null;
+        var history = replication?.Id ?? _lastServer?.History ?? "";
+        if (_lastServer is not { } last || !last.Node.Equals(opened.Node))
         {
-            _ackPolicy = new ReplicaAckPolicy(_primary.Source, node, _primary.Clock) { HasRole = hasRole };
+            last = (opened.Node, history, new ReplicaAckPolicy(_options, _primary.Clock));
         }
 
-        // Another server may now use this address.
-        _ackPolicy.Invalidate();
-        return _ackPolicy;
+        last.Policy.OnReconnected(isPromoted: history != last.History && replication?.SecondId == last.History);
+        _lastServer = (opened.Node, history, last.Policy);
+        return last.Policy;
+    }
+
+    private static async Task<ReplicationInfo?> TryReadReplicationAsync(DedicatedConnection connection)
+    {
+        var reading = connection.Database.ExecuteAsync("INFO", "replication");
+        await ((Task)reading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!reading.IsCompletedSuccessfully)
+        {
+            return null;
+        }
+
+        var info = await reading.ConfigureAwait(false);
+        return ReplicationInfo.Parse((string?)info ?? "");
     }
 
     /// <summary>

@@ -60,6 +60,13 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
             return;
         }
 
+        // A cluster also lists the replicas that are cut off from the primary. One of them may have been promoted.
+        if (primary.Source is { } source && source.EvidenceAbout(primary.EndPoint).Replicas.Count > 0)
+        {
+            _hasReplicas = true;
+            return;
+        }
+
         var (_, info) = await primary.InfoAsync("replication", CancellationToken.None).AsReadAsync()
             .ConfigureAwait(false);
         var replicas = ReplicationInfo.Parse(info).InSync;

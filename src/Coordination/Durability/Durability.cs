@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -9,8 +10,8 @@ public enum Durability
     Memory = 0,
 
     /// <summary>
-    /// At least one replica has the write too. With Sentinels or in a cluster, every replica that could be promoted
-    /// must have it. The write survives a failover.
+    /// Every replica that could be promoted has the write too, and at least one. The write survives a failover;
+    /// docs/guarantees.md states the assumptions.
     /// </summary>
     Replica = 1,
 
@@ -62,10 +63,21 @@ public sealed class NotDurableException : CoordinationException
     /// <param name="timeout">The time within which the replicas had to acknowledge the write.</param>
     /// <param name="result">The result of the write on the primary.</param>
     public NotDurableException(int required, long acknowledged, TimeSpan timeout, RedisResult result)
+        : this(required, acknowledged, timeout, result, detail: "")
+    {
+    }
+
+    internal NotDurableException(AckVerdict verdict, TimeSpan timeout, RedisResult result)
+        : this(verdict.Required, verdict.Acknowledged, timeout, result, $" It waited for {verdict.DescribeAwaited()}.")
+    {
+    }
+
+    private NotDurableException(int required, long acknowledged, TimeSpan timeout, RedisResult result, string detail)
         : base(
             WriteOutcome.NotDurable,
             FailureCause.Outage,
-            $"{acknowledged} of {required} replicas acknowledged the write within {timeout.TotalMilliseconds:0} ms.")
+            $"{acknowledged} of {required} replicas acknowledged the write within {timeout.TotalMilliseconds:0} ms."
+            + detail)
     {
         Required = required;
         Acknowledged = acknowledged;

@@ -20,9 +20,8 @@ namespace AspireRedis.Coordination;
 /// script is <see cref="RedisScript.Repeatable"/>.
 /// </para>
 /// <para>
-/// When a replica fails, writes throw <see cref="NotDurableException"/> until the other servers notice the failure.
-/// This takes about a second longer than the Sentinel setting <c>down-after-milliseconds</c>, or
-/// <c>cluster-node-timeout</c> in a cluster.
+/// When a replica fails, writes throw <see cref="NotDurableException"/> until it stops counting; see
+/// <see cref="ReplicaAckPolicy"/>.
 /// </para>
 /// <para>
 /// Redis replication is not a consensus protocol. A write is lost if all servers that have it fail and another replica

@@ -1,186 +1,285 @@
 using System.Net;
 using AspireRedis.Coordination.Connection;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Determines how many replicas must acknowledge the writes to one primary: all that could be promoted.
-/// docs/decisions.md explains the reason. Safe for concurrent use.
+/// Decides which replicas must acknowledge the writes to one primary. A write waits for every replica that could be
+/// promoted, and for at least one. A replica stops counting only on evidence that it has not taken over.
 /// </summary>
-/// <param name="follower">
-/// The source of the replica list: the Sentinels or the cluster nodes. Null if the deployment has neither, as with a
-/// managed service. The policy then assumes that any connected replica could be promoted.
-/// </param>
-/// <param name="node">The address of the primary.</param>
-internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, TimeProvider clock)
+/// <remarks>
+/// The evidence must come from a majority of the voters, so one side of a network split cannot supply it alone. Without
+/// voters, a silent replica counts for <see cref="DurableWriterOptions.ReplicaLossTimeout"/>.
+/// Tests/Models/durability.pml checks these rules, and docs/guarantees.md states their assumptions. Not safe for
+/// concurrent use.
+/// </remarks>
+internal sealed class ReplicaAckPolicy
 {
-    // The time for which a reply to ROLE is valid. Sentinel checks its state every 100 ms, and never discovers and
-    // promotes a replica in the same check.
-    private static readonly TimeSpan s_roleLifetime = TimeSpan.FromMilliseconds(100);
+    // The offset of a replica that is not connected to the primary.
+    private const long Disconnected = -1;
 
-    private readonly Lock _lock = new();
+    private static readonly TimeSpan s_maxReportAge = TimeSpan.FromSeconds(5);
 
-    // The replicas in the replies to ROLE, by name. Each value is the time until which the replica's last reply is
-    // valid. Replicas that have disconnected stay in this dictionary, because one of them may have been promoted.
-    private readonly Dictionary<string, long> _seen = new(StringComparer.Ordinal);
-    private long _refreshedAt;
-    private PromotableCount _promotable;
-    private int _connected;
+    // A network split does not cut all connections at the same instant.
+    private static readonly TimeSpan s_splitMargin = TimeSpan.FromSeconds(1);
+
+    private readonly Dictionary<EndPoint, Replica> _replicas = [];
+    private readonly DurableWriterOptions _options;
+    private readonly TimeProvider _clock;
+
+    // True from a promotion behind one address until a server has taken the place of the promoted replica.
+    private bool _isOneShort;
+
+    /// <param name="options">The options of the <see cref="DurableWriter"/>.</param>
+    /// <param name="clock">The clock of the reports.</param>
+    public ReplicaAckPolicy(DurableWriterOptions options, TimeProvider clock)
+    {
+        _options = options;
+        _clock = clock;
+        for (var number = 1; number <= options.Replicas; number++)
+        {
+            Add(UnknownReplica(number));
+        }
+    }
+
+    /// <summary>Gets the number of connected replicas that the last write had to wait for, and at least 1.</summary>
+    public int ReplicasToWaitFor { get; private set; } = 1;
+
+    /// <summary>Gets a value indicating whether a replica lacks the last write, even one that no longer counts.</summary>
+    public bool HasSilentReplica => _replicas.Values.Any(replica => replica.SilentSince is not null);
+
+    /// <summary>Returns a stand-in for the address of a replica that the primary has not named.</summary>
+    public static EndPoint UnknownReplica(int number) => new DnsEndPoint("unknown", number);
+
+    /// <summary>Called for a new connection. A silent replica may have caught up while there was none.</summary>
+    /// <param name="isPromoted">true if the address now leads to one of the former replicas.</param>
+    public void OnReconnected(bool isPromoted)
+    {
+        _isOneShort |= isPromoted;
+        foreach (var replica in _replicas.Values)
+        {
+            if (HasTimedOut(replica) && _replicas.Count > _options.Replicas)
+            {
+                _replicas.Remove(replica.Node);
+            }
+
+            replica.SilentSince = null;
+        }
+    }
+
+    /// <summary>Decides whether the writes up to an offset are durable.</summary>
+    /// <param name="connected">The connected replicas, each with the offset that it has acknowledged.</param>
+    /// <param name="offset">The offset of the last write.</param>
+    /// <param name="evidence">The voters' reports.</param>
+    public AckVerdict Decide(IReadOnlyList<ReplicaOffset> connected, long offset, ReplicaEvidence evidence)
+    {
+        Observe(UseListedAddresses(connected, evidence), offset, evidence);
+
+        var promoted = _isOneShort ? _replicas.Values.FirstOrDefault(replica => !replica.IsConnected) : null;
+        _isOneShort = promoted is not null;
+
+        var acknowledged = 0;
+        var requiredAndConnected = 0;
+        List<EndPoint> awaited = [];
+        foreach (var replica in _replicas.Values)
+        {
+            var hasWrite = replica.Offset >= offset;
+            if (hasWrite)
+            {
+                acknowledged++;
+            }
+
+            if (replica == promoted || HasStoppedCounting(replica, offset, evidence))
+            {
+                ForgetIfRemoved(replica, evidence);
+                continue;
+            }
+
+            if (replica.IsConnected)
+            {
+                requiredAndConnected++;
+            }
+
+            if (!hasWrite)
+            {
+                awaited.Add(replica.Node);
+            }
+        }
+
+        ReplicasToWaitFor = Math.Max(1, requiredAndConnected);
+        return new AckVerdict(acknowledged, awaited);
+    }
 
     /// <summary>
-    /// Gets a value indicating whether the server has <c>ROLE</c>. Otherwise, its replicas cannot be counted.
+    /// Behind NAT, the primary sees its replicas at other addresses than the voters list. Only their number can then
+    /// be compared, so this method gives them the listed addresses.
     /// </summary>
-    public bool HasRole { get; init; } = true;
-
-    /// <summary>Gets the address of the primary.</summary>
-    public EndPoint Node => node;
-
-    /// <summary>Gets the number of replicas that could be promoted; 0 if it is not known.</summary>
-    public int PromotableReplicas
+    private static IReadOnlyList<ReplicaOffset> UseListedAddresses(
+        IReadOnlyList<ReplicaOffset> connected,
+        ReplicaEvidence evidence)
     {
-        get
+        if (evidence.Replicas.Count == 0 || connected.Any(replica => evidence.Replicas.Contains(replica.Node)))
         {
-            lock (_lock)
+            return connected;
+        }
+
+        var reported = evidence.Confirmations.SelectMany(report => report.Replicas);
+        var addresses = evidence.Replicas.OrderByDescending(
+            node => reported.Count(replica => replica.Node.Equals(node) && replica.State == ReplicaState.Running));
+        var byOffset = connected.OrderByDescending(replica => replica.Offset).ToList();
+        var renamed = byOffset.Zip(addresses, (replica, node) => replica with { Node = node });
+        return [.. renamed, .. byOffset.Skip(evidence.Replicas.Count)];
+    }
+
+    private void Observe(IReadOnlyList<ReplicaOffset> connected, long offset, ReplicaEvidence evidence)
+    {
+        var offsets = new Dictionary<EndPoint, long>();
+        foreach (var node in evidence.Replicas)
+        {
+            offsets[node] = Disconnected;
+        }
+
+        foreach (var replica in connected)
+        {
+            offsets[replica.Node] = replica.Offset;
+        }
+
+        foreach (var node in offsets.Keys)
+        {
+            AddOrReplace(node, offsets);
+        }
+
+        foreach (var replica in _replicas.Values)
+        {
+            var current = offsets.GetValueOrDefault(replica.Node, Disconnected);
+            var isSilent = current < offset && current == replica.Offset;
+            replica.Offset = current;
+            if (!isSilent)
             {
-                return follower is null ? _connected : Count().Count;
+                replica.SilentSince = null;
+            }
+
+            if (current < offset)
+            {
+                replica.SilentSince ??= _clock.GetTimestamp();
             }
         }
     }
 
-    /// <summary>
-    /// Gets a value indicating whether some replicas are never promoted. <c>WAIT</c> counts them too, so its result
-    /// alone is not sufficient.
-    /// </summary>
-    public bool HasExcludedReplicas
+    /// <summary>Adds a new replica. It replaces one that has disappeared, which may only have had another address.</summary>
+    private void AddOrReplace(EndPoint node, Dictionary<EndPoint, long> present)
     {
-        get
+        if (_replicas.ContainsKey(node))
         {
-            lock (_lock)
+            return;
+        }
+
+        var replaced = _replicas.Keys.FirstOrDefault(known => !present.ContainsKey(known));
+        if (replaced is not null)
+        {
+            _replicas.Remove(replaced);
+            _isOneShort = false;
+        }
+
+        Add(node);
+    }
+
+    private void Add(EndPoint node) => _replicas[node] = new Replica(node);
+
+    private void ForgetIfRemoved(Replica replica, ReplicaEvidence evidence)
+    {
+        if (evidence.HasVoters && !replica.IsConnected && !evidence.Replicas.Contains(replica.Node))
+        {
+            _replicas.Remove(replica.Node);
+        }
+    }
+
+    private bool HasStoppedCounting(Replica replica, long offset, ReplicaEvidence evidence)
+    {
+        if (!evidence.HasVoters)
+        {
+            return HasTimedOut(replica);
+        }
+
+        var votes = 0;
+        foreach (var report in evidence.Confirmations)
+        {
+            if (_clock.GetElapsedTime(report.At) < s_maxReportAge && RulesOut(report, replica, offset))
             {
-                return Count().Excluded is { Count: > 0 };
+                votes++;
             }
         }
+
+        return votes >= evidence.Majority;
     }
 
-    /// <summary>
-    /// Gets a value indicating whether the primary must be asked for its replicas (<c>ROLE</c>). This is necessary if
-    /// the last reply is too old, or if a Sentinel lists a replica that the reply did not contain. It is always
-    /// necessary if some replicas are never promoted, because only <c>ROLE</c> shows which replicas have acknowledged
-    /// the writes.
-    /// </summary>
-    public bool NeedsRefresh
-    {
-        get
-        {
-            lock (_lock)
-            {
-                if (!HasRole)
-                {
-                    return false;
-                }
+    private bool HasTimedOut(Replica replica) => SilenceOf(replica, _clock.GetTimestamp()) > _options.ReplicaLossTimeout;
 
-                return IsStale()
-                    || clock.GetElapsedTime(_refreshedAt) > s_roleLifetime
-                    || Count().Excluded is { Count: > 0 };
-            }
+    /// <summary>Returns true if a voter has not promoted a replica, and would prefer one that has the write.</summary>
+    private bool RulesOut(VoterReport report, Replica replica, long offset)
+    {
+        // In a split that separates the replica from the primary, this is true only for voters on the primary's side.
+        var hasReachedPrimarySince = SilenceOf(replica, report.At) - s_splitMargin > report.SinceReply;
+        var reported = report.Replicas.FirstOrDefault(candidate => candidate.Node.Equals(replica.Node));
+        if (reported is null)
+        {
+            return !replica.IsConnected || hasReachedPrimarySince;
         }
+
+        if (reported.State == ReplicaState.Promoted)
+        {
+            return false;
+        }
+
+        if (reported.Priority == 0)
+        {
+            return true;
+        }
+
+        var isMissing = reported.State switch
+        {
+            ReplicaState.Down => replica.Offset < offset,
+            ReplicaState.Replaced => !replica.IsConnected || hasReachedPrimarySince,
+            _ => hasReachedPrimarySince,
+        };
+        return isMissing && HasBetterCandidate(report, reported, offset);
     }
 
-    /// <summary>
-    /// Gets a value indicating whether the last reply to <c>ROLE</c> is outdated regardless of its age. This is the
-    /// case if a Sentinel has reported another replica since, or if the primary did not answer.
-    /// </summary>
-    public bool HasChanged
+    private bool HasBetterCandidate(VoterReport report, ReportedReplica missing, long offset)
     {
-        get
+        // Sentinel also compares the offsets of different histories, for example from before the primary restarted.
+        if (missing.Offset > offset)
         {
-            lock (_lock)
-            {
-                return IsStale();
-            }
-        }
-    }
-
-    /// <summary>
-    /// Returns how many of the replicas that could be promoted have acknowledged all writes up to an offset.
-    /// </summary>
-    /// <param name="role">The primary's reply.</param>
-    /// <param name="offset">The offset in the replication stream.</param>
-    public int CountAcknowledged(PrimaryRole role, long offset)
-    {
-        lock (_lock)
-        {
-            var excluded = Count().Excluded ?? [];
-            return role.Replicas.Count(replica => replica.Offset >= offset && !excluded.Contains(replica.Name));
-        }
-    }
-
-    /// <summary>Asks the primary for its replicas and stores them.</summary>
-    /// <param name="database">A connection to the primary.</param>
-    /// <returns>The reply; null if the server does not answer or is no longer the primary.</returns>
-    public async Task<PrimaryRole?> RefreshAsync(IDatabase database)
-    {
-        var sentAt = clock.GetTimestamp();
-        var role = database.ExecuteAsync("ROLE");
-        await ((Task)role).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        var answer = role.IsCompletedSuccessfully ? await role.ConfigureAwait(false) : null;
-        if (answer is not { Length: 3 } || (string?)answer[0] != "master")
-        {
-            Invalidate();
-            return null;
+            return false;
         }
 
-        var replicas = ((RedisResult[])answer[2]!).Select(replica => ($"{replica[0]}:{replica[1]}", (long)replica[2]));
-        var answered = new PrimaryRole(Offset: (long)answer[1], [.. replicas]);
+        return report.Replicas.Any(IsBetter);
 
-        // Until this reply expires, count these replicas even if a Sentinel reports one of them as disconnected.
-        var until = clock.GetTimestamp() + (long)(s_roleLifetime.TotalSeconds * clock.TimestampFrequency);
-        lock (_lock)
+        bool IsBetter(ReportedReplica other)
         {
-            foreach (var (name, _) in answered.Replicas)
-            {
-                _seen[name] = until;
-            }
-
-            _promotable = default;
-            _refreshedAt = sentAt;
-            _connected = answered.Replicas.Count;
-        }
-
-        return answered;
-    }
-
-    /// <summary>
-    /// Discards the last reply to <c>ROLE</c>, for example if too few replicas acknowledged a write. The replicas from
-    /// earlier replies are still included in the count.
-    /// </summary>
-    public void Invalidate()
-    {
-        lock (_lock)
-        {
-            _refreshedAt = 0;
+            var hasWrite = _replicas.GetValueOrDefault(other.Node)?.Offset >= offset;
+            var isOutranked = missing.State == ReplicaState.Running && missing.Priority < other.Priority;
+            return hasWrite && other.IsCandidate && !isOutranked;
         }
     }
 
-    private bool IsStale() => HasRole && follower is not null && (_refreshedAt == 0 || !Count().IsComplete);
+    private TimeSpan SilenceOf(Replica replica, long until)
+        => replica.SilentSince is { } since ? _clock.GetElapsedTime(since, until) : TimeSpan.Zero;
 
-    /// <summary>
-    /// Returns the replicas that could be promoted. The result is cached until a Sentinel reports a change, because
-    /// every write needs it.
-    /// </summary>
-    private PromotableCount Count()
+    private sealed class Replica(EndPoint node)
     {
-        if (follower is not null && !follower.IsCurrent(_promotable))
-        {
-            _promotable = follower.PromotableReplicasOf(node, _seen);
-        }
+        public EndPoint Node => node;
 
-        return _promotable;
+        public long Offset { get; set; } = Disconnected;
+
+        public bool IsConnected => Offset != Disconnected;
+
+        /// <summary>Gets or sets the time since which the replica has lacked a write and made no progress.</summary>
+        public long? SilentSince { get; set; }
     }
 }
 
-/// <summary>A primary's reply to <c>ROLE</c>.</summary>
-/// <param name="Offset">The offset at which the primary's replication stream ends.</param>
-/// <param name="Replicas">The replicas, each with the offset that it has acknowledged.</param>
-internal sealed record PrimaryRole(long Offset, IReadOnlyList<(string Name, long Offset)> Replicas);
+/// <summary>A replica that is connected to the primary.</summary>
+/// <param name="Node">The address of the replica.</param>
+/// <param name="Offset">The offset that the replica has acknowledged.</param>
+internal readonly record struct ReplicaOffset(EndPoint Node, long Offset);

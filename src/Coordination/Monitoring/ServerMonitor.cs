@@ -66,6 +66,7 @@ internal sealed class ServerMonitor(
     private readonly Dictionary<int, int> _replicas = [];
     private bool? _quorum;
     private bool _isDenied;
+    private bool _isConfigRefused;
 
     /// <summary>Gets or sets the time between two readings. Tests shorten it before the host starts.</summary>
     public TimeSpan Interval { get; set; } = TimeSpan.FromSeconds(5);
@@ -130,6 +131,11 @@ internal sealed class ServerMonitor(
         if (await ReadReportedNumberAsync("redis:disk").ConfigureAwait(false) is { } freeDisk)
         {
             reading = reading with { FreeDisk = freeDisk };
+        }
+
+        if (reading.MostReplicas > 0)
+        {
+            reading = reading with { AppendFsync = await ReadAppendFsyncAsync(primary).ConfigureAwait(false) };
         }
 
         if (before is not { UnsupportedReason: null } || before.RunId != reading.RunId)
@@ -209,6 +215,27 @@ internal sealed class ServerMonitor(
         {
             // The keys are optional. Further attempts without permission would only fill the server's ACL log.
             _isDenied = PermissionDenied.Is(e);
+            return null;
+        }
+    }
+
+    /// <summary>Returns a primary's setting <c>appendfsync</c>; null if this process cannot read it.</summary>
+    private async Task<string?> ReadAppendFsyncAsync(RedisPrimary primary)
+    {
+        // CONFIG GET reveals passwords, so the user of a service lacks it. An attempt would only fill the ACL log.
+        if (_isConfigRefused || !primary.IsDefaultUser)
+        {
+            return null;
+        }
+
+        try
+        {
+            var setting = await primary.Database.ExecuteAsync("CONFIG", "GET", "appendfsync").ConfigureAwait(false);
+            return setting.Length == 2 ? (string?)setting[1] : null;
+        }
+        catch (Exception e) when (e is RedisServerException or RedisCommandException)
+        {
+            _isConfigRefused = RedisFailure.Of(e) == RedisFailureKind.Final;
             return null;
         }
     }

@@ -46,6 +46,7 @@ internal sealed record ServerReading
         }
 
         Replication = ReplicationInfo.Parse(info);
+        Priority = info.FindNumber("slave_priority");
         MostReplicas = Math.Max(before?.MostReplicas ?? 0, Replication.InSync.Count);
 
         // A restarted server counts from 0 again.
@@ -91,6 +92,12 @@ internal sealed record ServerReading
     public long? FreeDisk { get; init; }
 
     public ReplicationInfo Replication { get; }
+
+    /// <summary>The setting <c>replica-priority</c> of a replica; null for a primary.</summary>
+    public long? Priority { get; }
+
+    /// <summary>The setting <c>appendfsync</c>; null if it is not known.</summary>
+    public string? AppendFsync { get; init; }
 
     /// <summary>The highest number of in-sync replicas that this process has seen.</summary>
     public int MostReplicas { get; }

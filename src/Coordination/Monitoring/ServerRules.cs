@@ -1,4 +1,5 @@
 using System.Globalization;
+using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Coordination;
 
@@ -14,6 +15,18 @@ internal static class ServerRules
         => CheckDisk(server, limits)
             .Concat(CheckMemory(server, limits))
             .Concat(CheckReplication(server, limits));
+
+    /// <summary>Returns the problem of a replica's priority, which only Sentinel uses; null if there is none.</summary>
+    public static string? CheckPriority(long? priority)
+    {
+        if (priority is null or 0 or ReportedReplica.DefaultPriority)
+        {
+            return null;
+        }
+
+        return $"has replica-priority {priority}, so Sentinel can promote a server that lacks durable writes: "
+            + "use 100, or 0 for a replica that must not be promoted";
+    }
 
     public static string Megabytes(long bytes)
         => string.Create(CultureInfo.InvariantCulture, $"{bytes / (1024.0 * 1024):0.0} MB");
@@ -52,6 +65,16 @@ internal static class ServerRules
             yield return new(
                 ServerRule.AppendOnlyFile,
                 "has no append-only file, so a crash can lose committed data: set appendonly to yes");
+        }
+
+        // With another setting, Redis can send a write to the replicas before it is in the file.
+        var isReplicated = server.MostReplicas > 0 || !server.Replication.IsPrimary;
+        if (isReplicated && !server.LacksAppendOnlyFile && server.AppendFsync is { } fsync and not "always")
+        {
+            yield return new(
+                ServerRule.Fsync,
+                "can erase durable writes from its replicas if it restarts as the primary: "
+                + $"change appendfsync from {fsync} to always");
         }
 
         if (server.FailedWrites.Count > 0)
@@ -104,6 +127,7 @@ internal enum ServerRule
     Memory,
     Connections,
     AppendOnlyFile,
+    Fsync,
     DiskWrites,
     DiskSpace,
     Replication,

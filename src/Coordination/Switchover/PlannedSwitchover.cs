@@ -98,6 +98,7 @@ public sealed class PlannedSwitchover
             activity?.SetTag("redis.failover.from", EndPointCollection.ToString(from));
             var primary = LinkTo(from, links);
             var replicas = await FindReplicasAsync(primary, links, cancellationToken).ConfigureAwait(false);
+            ThrowIfStaleReplicaCanWin(sentinel.View!, replicas);
             var canary = await primary.OpenAsync(cancellationToken).ConfigureAwait(false);
             await using var canaryScope = canary.ConfigureAwait(false);
             var (to, paused) = await SwitchAsync(
@@ -254,6 +255,20 @@ public sealed class PlannedSwitchover
         }
 
         return replicas;
+    }
+
+    /// <summary>Only connected replicas catch up during the pause, but Sentinel also considers the others.</summary>
+    private static void ThrowIfStaleReplicaCanWin(SentinelView view, List<NodeLink> replicas)
+    {
+        var candidates = view.Replicas.Where(replica => replica.IsCandidate).ToList();
+        var connected = candidates.FindAll(candidate => replicas.Exists(link => link.Node.Equals(candidate.Node)));
+        var stale = candidates.Except(connected).FirstOrDefault(candidate => connected.TrueForAll(candidate.CanOutrank));
+        if (stale is not null)
+        {
+            throw new SwitchoverException(
+                $"Sentinel could promote {Format(stale.Node)}, which does not replicate from the primary. "
+                + "Wait until it does, or set its replica-priority to 0.");
+        }
     }
 
     /// <summary>

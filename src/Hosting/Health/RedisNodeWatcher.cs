@@ -10,8 +10,8 @@ using static AspireRedis.Hosting.Resources.DashboardProperty;
 namespace AspireRedis.Hosting.Health;
 
 /// <summary>
-/// Updates the state of a deployment on the dashboard once a second. Also detects when a node gets a new process or container, and notifies
-/// the runtime.
+/// Updates the state of a deployment on the dashboard once a second, and the priorities of its servers. Also detects when a node gets a
+/// new process or container, and notifies the runtime.
 /// </summary>
 internal sealed class RedisNodeWatcher(
     DeploymentHealth health,
@@ -71,6 +71,11 @@ internal sealed class RedisNodeWatcher(
     private async Task RefreshAsync(CancellationToken stopping)
     {
         var reports = await _deployment.Probe.ReportAsync(stopping);
+        if (_deployment.Probe is RedisTopologyProbe probe)
+        {
+            await probe.UpdatePrioritiesAsync(reports, stopping);
+        }
+
         _inSync = [.. reports.Values.SelectMany(report => report is { IsPrimary: true } ? report.Server!.InSync : [])];
         foreach (var resource in _deployment.Nodes)
         {

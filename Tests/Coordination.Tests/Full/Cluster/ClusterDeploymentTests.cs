@@ -52,19 +52,16 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
-        await using var two = client.CreateWriter(new() { Replicas = 2, AcknowledgeTimeout = TimeSpan.FromMilliseconds(100) });
         foreach (var tag in Tags.OfAll(redis.Cluster))
         {
             await writer.EvaluateAsync(s_count, [$"durable:{tag}"], [], Durability.Replica, default);
             await writer.EvaluateAsync(s_count, [$"durable:{tag}"], [], Durability.Memory, default);
+            Assert.Equal(2, (int)await client.Deployment.DatabaseOf($"durable:{tag}").StringGetAsync($"durable:{tag}"));
+
             // The cluster has three replicas, but each shard has only one.
-            var refused = await Assert.ThrowsAsync<NotDurableException>(
-                () => two.EvaluateAsync(s_count, [$"durable:{tag}"], [], Durability.Replica, default));
-            Assert.Contains('1', refused.Message);
-            Assert.Equal(3, (int)await client.Deployment.DatabaseOf($"durable:{tag}").StringGetAsync($"durable:{tag}"));
-            await Eventually.TrueAsync(() => client.Deployment.PrimaryOf($"durable:{tag}").Source!
-                .PromotableReplicasOf(client.Deployment.PrimaryOf($"durable:{tag}").EndPoint, new Dictionary<string, long>()) is
-                { Count: 0, IsComplete: false }, "the replica is known, but not yet reported as in sync");
+            var primary = client.Deployment.PrimaryOf($"durable:{tag}");
+            var replica = Assert.Single(redis.Cluster.Topology.ReplicasOf(redis.Cluster.Topology.NodeAt(primary.EndPoint)!));
+            Assert.Equal([replica.Address.EndPoint], primary.Source!.EvidenceAbout(primary.EndPoint).Replicas);
         }
     }
 

@@ -282,6 +282,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         Refuses("Replicas", new() { Replicas = 0 });
+        Refuses("ReplicaLossTimeout", new() { ReplicaLossTimeout = TimeSpan.FromSeconds(-1) });
         // WAIT treats a timeout of zero as infinite.
         Refuses("AcknowledgeTimeout", new() { AcknowledgeTimeout = TimeSpan.Zero });
         Refuses("AcknowledgeTimeout", new() { AcknowledgeTimeout = TimeSpan.FromMicroseconds(999) });

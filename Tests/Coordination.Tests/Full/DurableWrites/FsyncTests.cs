@@ -43,8 +43,9 @@ public sealed class FsyncTests
     [Fact]
     public async Task Host_that_requires_Fsync_does_not_start_on_a_server_without_support_for_it()
     {
-        // This server uses "appendfsync everysec", which is not enough for level Fsync in any version.
-        await using var own = await OwnServers.StartAsync();
+        // This setting is not enough for level Fsync in any version.
+        await using var own = await OwnServers.StartAsync(
+            new() { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.AofEverySecond });
         using var host = Host(own.ConnectionString, Durability.Fsync);
         var thrown = await Assert.ThrowsAsync<DurabilityNotSupportedException>(() => host.StartAsync());
         Assert.Contains(s_supported ? "appendfsync always" : "Redis 7.2", thrown.Message, StringComparison.Ordinal);

@@ -79,23 +79,38 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var tag = Tags.OfAll(redis.Cluster)[0];
-        // Requires one more replica than exists. The WAIT on the old primary therefore lasts until that server becomes a replica, and the
-        // retry on the new primary fails.
         await using var writer = client.CreateWriter(
-            new() { Replicas = 2, AcknowledgeTimeout = TimeSpan.FromSeconds(15), RetryTimeout = TimeSpan.FromSeconds(40) });
+            new() { AcknowledgeTimeout = TimeSpan.FromSeconds(40), RetryTimeout = TimeSpan.FromSeconds(40) });
         var key = $"inherited:{tag}";
+        var former = await redis.Cluster.PrimaryOfAsync(KeySlot.Of(tag));
+        await client.Deployment.RunAsync(key, d => d.StringSetAsync($"filler:{tag}", new string('x', 100_000)), repeatable: true);
+
+        // This replica makes progress, but never catches up. The write therefore waits until the old primary is demoted.
+        await using var link = former.Address.Link(redis.Cluster.Topology.Login, redis.Cluster.Topology.Tls);
+        await using var slowReplica = await link.OpenAsync(default);
+        await slowReplica.WriteAsync(default, ["SYNC"]);
+        await Eventually.TrueAsync(async () => (await NodeRole.ReadAsync(link)).Replicas.Count == 2, "the slow replica is connected");
         var writing = writer.EvaluateAsync(s_count, [key], [], Durability.Replica, default);
-        await Eventually.TrueAsync(() => client.Deployment.RunAsync(key, d => d.KeyExistsAsync(key), repeatable: true), "the write is applied");
+        var switching = SwitchAfterWriteAsync();
+        for (var offset = 1; !switching.IsCompleted; offset++)
+        {
+            // The old primary closes the connection when it is demoted.
+            await Record.ExceptionAsync(async () => await slowReplica.WriteAsync(default, ["REPLCONF", "ACK", offset]));
+            await Task.WhenAny(switching, Task.Delay(TimeSpan.FromMilliseconds(100)));
+        }
 
-        await Switchover().RunAsync(key);
+        await switching;
+        Assert.Equal(1, (int)await writing);
+        Assert.Equal(1, (int)await client.Deployment.RunAsync(key, d => d.StringGetAsync(key), repeatable: true));
 
-        await using var other = client.CreateWriter();
-        await Eventually.HoldsAsync(() => other.EvaluateAsync(s_count, [key], [], Durability.Replica, default),
-            "the new primary acknowledges another write");
-        Assert.False(writing.IsFaulted, writing.Exception?.ToString());
-        var late = await Assert.ThrowsAsync<NotDurableException>(() => writing);
-        Assert.Equal(1, (int)late.Result);
-        Assert.Equal(2, (int)await client.Deployment.RunAsync(key, d => d.StringGetAsync(key), repeatable: true));
+        async Task SwitchAfterWriteAsync()
+        {
+            await Eventually.TrueAsync(
+                () => client.Deployment.RunAsync(key, d => d.KeyExistsAsync(key), repeatable: true),
+                "the write is applied");
+            Assert.False(writing.IsCompleted);
+            await Switchover().RunAsync(key);
+        }
     }
 
     [Fact]

@@ -5,10 +5,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Long.DurableWrites;
 
-/// <summary>
-/// Tests which replicas a write waits for while replicas join, leave and are promoted. The library does not query the primary for its
-/// replicas before each write (see docs/decisions.md).
-/// </summary>
+/// <summary>Tests which replicas a write waits for while replicas join, leave and are promoted.</summary>
 public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
     : WhoMustAcknowledgeTestBase(redis), IClassFixture<SentinelFixture>
 {
@@ -30,12 +27,18 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
         try
         {
             await SetPriorityAsync(0);
-            await Eventually.TrueAsync(() => Promotable(client) == 1, "the Sentinels know that the replica cannot be promoted", s_bound);
+            await Eventually.TrueAsync(
+                () => Reported(client, aside).Count(replica => replica.Priority == 0) == 3,
+                "the Sentinels know that the replica cannot be promoted",
+                s_bound);
             await CountAsync(writer);
 
             other.Freeze();
-            var thrown = await Assert.ThrowsAsync<NotDurableException>(() => CountAsync(writer));
-            Assert.Equal((1, 0), (thrown.Required, thrown.Acknowledged));
+            await Eventually.TrueAsync(
+                () => Reported(client, other).Count(replica => replica.State == ReplicaState.Down) == 3,
+                "the Sentinels report the other replica as down",
+                s_bound);
+            await OneOfTwoAsync(writer);
             other.Thaw();
             await Eventually.HoldsAsync(() => CountAsync(writer), "the replica acknowledges writes again");
 
@@ -63,9 +66,8 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
         var replica = await AReplicaAsync();
         await using var admin = await TestClient.ConnectAsync(redis.Redis.Topology.ConnectionStringOf(replica.Node));
         var password = await CutOffAsync(admin);
-        await Eventually.TrueAsync(() => Promotable(client) == 1, "the Sentinels know that the replica has no link to the primary", s_bound);
-        Sentinels(s => s.Freeze());
         await Eventually.HoldsAsync(() => CountAsync(writer), "the other replica's acknowledgement is enough", s_bound);
+        Sentinels(s => s.Freeze());
 
         await admin.Database.ExecuteAsync("CONFIG", "SET", "masterauth", password);
         await Eventually.TrueAsync(async () => ReplicationInfo.Parse(
@@ -74,7 +76,6 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
         replica.Freeze();
 
         await OneOfTwoAsync(writer);
-        Assert.Equal(1, Promotable(client));
     }
 
     [Fact]
@@ -87,25 +88,16 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
         await using var admin = await TestClient.ConnectAsync(redis.Redis.Topology.ConnectionStringOf(promoted.Node));
         // Promotes a replica without notifying this client. After a few seconds, the Sentinels turn the server into a replica again.
         await admin.Database.ExecuteAsync("REPLICAOF", "NO", "ONE");
-        var refused = 0;
+        await OneOfTwoAsync(writer);
+        var acknowledged = 0;
+        await Eventually.HoldsAsync(async () => acknowledged = await CountAsync(writer), "writes are acknowledged again", s_bound);
+
+        await redis.Redis.WaitUntilCompleteAsync();
+
         await Eventually.TrueAsync(
-            async () =>
-            {
-                try
-                {
-                    var count = await CountAsync(writer);
-                    Assert.Equal(count, (int)await admin.Database.StringGetAsync("acknowledged"));
-                    return true;
-                }
-                catch (NotDurableException e)
-                {
-                    Assert.Equal((2, 1), (e.Required, e.Acknowledged));
-                    refused++;
-                    return false;
-                }
-            },
-            "both replicas are in sync again", s_bound);
-        Assert.NotEqual(0, refused);
+            async () => (int)await client.Database.StringGetAsync("acknowledged") == acknowledged,
+            "the primary has kept the write");
+        Assert.NotEqual(promoted.Node, await redis.Redis.CurrentPrimaryAsync());
     }
 
     [Fact]
@@ -116,13 +108,13 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
         await BothMustAcknowledgeAsync(client, writer);
         var promoted = await AReplicaAsync();
         await using var admin = await TestClient.ConnectAsync(redis.Redis.Topology.ConnectionStringOf(promoted.Node));
-        // Cuts the link first, because the Sentinels query disconnected replicas every second and therefore detect the promotion quickly.
-        var password = await CutOffAsync(admin);
-        await Eventually.TrueAsync(() => Promotable(client) == 1, "the Sentinels know that the replica has no link to the primary", s_bound);
         await admin.Database.ExecuteAsync("REPLICAOF", "NO", "ONE");
-        await admin.Database.ExecuteAsync("CONFIG", "SET", "masterauth", password);
+        // The Sentinels reconnect, and read the new role at once.
+        await admin.Database.ExecuteAsync("CLIENT", "KILL", "TYPE", "normal");
         await Eventually.TrueAsync(
-            () => Promotable(client, promoted.Node.Address.ToString()) == 2, "a Sentinel reports that the replica is a primary", s_bound);
+            () => Reported(client, promoted).Count(replica => replica.State == ReplicaState.Promoted) >= 2,
+            "most Sentinels report that the replica is a primary",
+            s_bound);
         // Otherwise, the Sentinels would turn the server into a replica again.
         Sentinels(s => s.Freeze());
 
@@ -194,6 +186,37 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
             var before = acknowledged.Count;
             return Eventually.TrueAsync(() => acknowledged.Count > before + 1000, "writes are acknowledged", s_bound);
         }
+    }
+
+    [Fact]
+    public async Task Former_primary_with_a_higher_offset_loses_the_second_failover()
+    {
+        await using var servers = await OwnServers.StartAsync(new());
+        await servers.Redis.UpdatePrioritiesAsync();
+        await using var client = await TestClient.ConnectAsync(servers.ConnectionString);
+        await using var writer = client.CreateWriter(s_hasty);
+        var former = servers.Server;
+        await former.ExecuteAsync(default, "ACL", "SETUSER", "default", "-psync", "-sync");
+        await former.ExecuteAsync(default, "CLIENT", "KILL", "TYPE", "replica");
+        await former.ExecuteAsync(default, "SET", "unreplicated", new string('x', 500_000));
+        former.Freeze();
+        var second = servers.Redis[await servers.Redis.WaitForPrimaryOtherThanAsync(former.Node)];
+        var acknowledged = 0;
+        await Eventually.HoldsAsync(async () => acknowledged = await CountAsync(writer), "the new primary accepts writes", s_bound);
+
+        // The former primary returns, but cannot copy the data before the second primary fails.
+        await second.ExecuteAsync(default, "CONFIG", "SET", "repl-diskless-sync-delay", "600");
+        former.Thaw();
+        await former.ExecuteAsync(default, "REPLICAOF", second.Node.Host, $"{second.Node.Port}");
+        await servers.Redis.UpdatePrioritiesAsync();
+        await Eventually.TrueAsync(
+            () => Reported(client, former).Count(replica => replica.Offset > 500_000) == 3,
+            "the Sentinels know the offset of the former primary",
+            s_bound);
+        second.Kill();
+
+        var third = servers.Redis[await servers.Redis.WaitForPrimaryOtherThanAsync(second.Node)];
+        Assert.Equal($"{acknowledged}", await third.ExecuteAsync(default, "GET", "acknowledged"));
     }
 
     /// <summary>

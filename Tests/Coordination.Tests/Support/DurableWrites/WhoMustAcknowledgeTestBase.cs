@@ -1,6 +1,6 @@
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Support;
 
@@ -51,7 +51,7 @@ public abstract class WhoMustAcknowledgeTestBase(SentinelFixture redis) : IAsync
             }
             else
             {
-                Assert.Equal(1, Promotable(client));
+                Assert.Contains(Reported(client, lost), replica => replica.State == ReplicaState.Down);
             }
         }
 
@@ -71,19 +71,21 @@ public abstract class WhoMustAcknowledgeTestBase(SentinelFixture redis) : IAsync
     private protected static async Task<int> CountAsync(DurableWriter writer)
         => (int)await writer.EvaluateAsync(s_count, ["acknowledged"], [], Durability.Replica, default);
 
-    /// <summary>
-    /// Returns the number of promotable replicas, assuming that the nodes in <paramref name="seen"/> have not replicated for a long time.
-    /// </summary>
-    private protected static int Promotable(TestClient client, params string[] seen)
-        => client.Shard.Follower!.PromotableReplicasOf(client.Shard.EndPoint, seen.ToDictionary(n => n, _ => 0L)).Count;
+    /// <summary>Returns the Sentinels' latest reports about a replica.</summary>
+    private protected static List<ReportedReplica> Reported(TestClient client, RedisProcess replica)
+    {
+        var reported = client.Shard.Follower!.RecentViews().SelectMany(view => view.Replicas);
+        return [.. reported.Where(candidate => candidate.Node.Equals(replica.Node.Address.EndPoint))];
+    }
 
     private protected static Task BothMustAcknowledgeAsync(TestClient client, DurableWriter writer) => Eventually.HoldsAsync(
         async () =>
         {
             await CountAsync(writer);
-            Assert.Equal(2, Promotable(client));
+            var reported = client.Shard.Follower!.RecentViews().SelectMany(view => view.RunningReplicas);
+            Assert.Equal(3 * 2, reported.Count(replica => replica.IsCandidate));
         },
-        "both replicas count", s_bound);
+        "all Sentinels report both replicas", s_bound);
 
     private protected async Task<RedisProcess> AReplicaAsync()
     {

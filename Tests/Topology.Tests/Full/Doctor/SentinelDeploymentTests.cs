@@ -11,7 +11,7 @@ using Xunit;
 namespace AspireRedis.Topology.Tests.Full.Doctor;
 
 /// <summary>Causes one problem at a time. The <c>doctor</c> command must detect this problem, and no other.</summary>
-public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFixture<SentinelFixture>
+public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFixture<SentinelFixture>, IAsyncLifetime
 {
     private const string Service = "shop";
 
@@ -32,6 +32,8 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
             Machine = new Machine(false, 0, null),
             Info = With(With(s.Info, "maxmemory", "0"), "used_memory", $"{s.Info.Number("total_system_memory") * 6 / 10}"),
         }),
+        ["priority"] = d => d with { Servers = [d.Servers[0], WithPriority(d.Servers[1], "50"), d.Servers[2]] },
+        ["former-primary"] = d => First(d, s => WithPriority(s, "100")),
         ["low-memory"] = d => First(d, s => s with { Machine = null, Info = With(s.Info, "used_memory", s.Info["maxmemory"]) }),
         ["disk-space"] = d => Each(d, s => s with { Machine = new Machine(false, 1, new DiskSpace(1000, 2000)) }),
         ["few-sentinels"] = d => d with { Sentinels = [.. d.Sentinels.Take(2).Select(s => s with { Known = 2 })] },
@@ -41,9 +43,16 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
         },
     };
 
+    private static Server WithPriority(Server server, string priority)
+        => server with { Settings = new Dictionary<string, string>(server.Settings) { ["replica-priority"] = priority } };
+
     private LocalRedis Redis => fixture.Redis;
 
     public static TheoryData<string> Elsewhere => [.. s_elsewhere.Keys];
+
+    public Task InitializeAsync() => Redis.UpdatePrioritiesAsync();
+
+    public Task DisposeAsync() => Task.CompletedTask;
 
     [Fact]
     public async Task Doctor_tool_finds_no_problem_in_the_default_deployment()
@@ -60,7 +69,8 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     [InlineData("no-maxmemory", "maxmemory", "0")]
     [InlineData("maxmemory-too-high", "maxmemory", "100000gb")]
     [InlineData("no-append-only-file", "appendonly", "no")]
-    [InlineData("no-fsync", "appendfsync", "no")]
+    [InlineData("quick-restart", "appendfsync", "everysec")]
+    [InlineData("quick-restart no-fsync", "appendfsync", "no")]
     [InlineData("min-replicas", "min-replicas-to-write", "2")]
     [InlineData("no-candidate", "replica-priority", "0")]
     [InlineData("small-backlog", "repl-backlog-size", "1mb")]
@@ -71,13 +81,13 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     [InlineData("keep-alive", "tcp-keepalive", "0")]
     // Makes the server also listen on an address that this machine does not have. Other machines can therefore not connect to the server.
     [InlineData("no-password", "bind", "127.0.0.1 -198.51.100.1")]
-    public async Task Doctor_tool_reports_a_wrong_server_setting(string id, string setting, string value)
+    public async Task Doctor_tool_reports_a_wrong_server_setting(string ids, string setting, string value)
     {
         var before = (string)((object?[])(await Redis[Redis.Topology.Primary].ExecuteAsync(default, "CONFIG", "GET", setting))!)[1]!;
         await SetAsync(setting, value);
         try
         {
-            Assert.Equal([id], await Examination.OfAsync(fixture.ConnectionString));
+            Assert.Equal(ids.Split(' '), await Examination.OfAsync(fixture.ConnectionString));
         }
         finally
         {

@@ -76,7 +76,6 @@ internal sealed class ClusterFollower : IAsyncDisposable
         TimeProvider clock)
     {
         Clock = clock;
-        Replicas = new ClusterReplicas(clock);
         _startedAt = clock.GetTimestamp();
         _claims = new SlotClaims(clock);
         _options = options;
@@ -116,7 +115,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
         }
     }
 
-    public ClusterReplicas Replicas { get; }
+    public ClusterReplicas Replicas { get; } = new();
 
     public TimeProvider Clock { get; }
 
@@ -294,7 +293,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
             {
                 _logger.LogError(
                     "Could not read the state of the cluster: {Refusal}. "
-                    + "The user needs permission for CLUSTER NODES and INFO, see docs/cluster.md.",
+                    + "The user needs permission for CLUSTER NODES, TIME and INFO, see docs/cluster.md.",
                     text);
             }
 

@@ -62,7 +62,7 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
             var refreshRequested = _cluster.RefreshRequested;
             try
             {
-                var view = await ClusterView.ReadAsync(_link, stopping).ConfigureAwait(false);
+                var view = await ClusterView.ReadWithTimesAsync(_link, _cluster.Clock, stopping).ConfigureAwait(false);
                 Volatile.Write(ref _answeredAt, _cluster.Clock.GetTimestamp());
                 _isAnswering = true;
                 _lastProblem = null;

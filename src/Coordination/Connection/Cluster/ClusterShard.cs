@@ -94,11 +94,8 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
         => Task.FromResult(Route.Primary!);
 
     /// <inheritdoc/>
-    public PromotableCount PromotableReplicasOf(EndPoint primary, IReadOnlyDictionary<string, long> followers)
-        => _cluster.Replicas.Of(_ids.GetValueOrDefault(primary, _primaryId), followers);
-
-    /// <inheritdoc/>
-    public bool IsCurrent(in PromotableCount count) => _cluster.Replicas.IsCurrent(count);
+    public ReplicaEvidence EvidenceAbout(EndPoint primary)
+        => _cluster.Replicas.About(_ids.GetValueOrDefault(primary, _primaryId));
 
     /// <inheritdoc/>
     public void Refresh() => _cluster.Refresh();

@@ -21,18 +21,8 @@ internal interface IPrimarySource
     /// <exception cref="TimeoutException">The primary was not found within <paramref name="bound"/>.</exception>
     Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken);
 
-    /// <summary>
-    /// Returns how many replicas of a primary could be promoted. A write survives any failover only if all of them have
-    /// it.
-    /// </summary>
-    /// <param name="primary">The primary.</param>
-    /// <param name="followers">
-    /// The replicas that were seen replicating from the primary, each with the time of the last observation.
-    /// </param>
-    PromotableCount PromotableReplicasOf(EndPoint primary, IReadOnlyDictionary<string, long> followers);
-
-    /// <summary>Returns true if a count is still valid because nothing has changed since.</summary>
-    bool IsCurrent(in PromotableCount count);
+    /// <summary>Returns the latest reports about the replicas of a primary, which may be a former one.</summary>
+    ReplicaEvidence EvidenceAbout(EndPoint primary);
 
     /// <summary>
     /// Looks for the primary immediately. Call this when a node reports that another node serves the key.

@@ -8,6 +8,12 @@ namespace AspireRedis.Coordination.Connection;
 /// <param name="Nodes">All nodes that the reporting node knows, including itself.</param>
 internal sealed record ClusterView(string ReporterId, IReadOnlyList<ClusterNodeState> Nodes)
 {
+    /// <summary>Gets the time at which this process requested the report, as a timestamp of its clock.</summary>
+    public long At { get; init; }
+
+    /// <summary>Gets the time on the reporting node's clock, in milliseconds since 1970.</summary>
+    public long ReporterTime { get; init; }
+
     /// <summary>Gets the node that sent the report.</summary>
     public ClusterNodeState Self => Nodes.First(node => node.IsSelf);
 
@@ -22,6 +28,28 @@ internal sealed record ClusterView(string ReporterId, IReadOnlyList<ClusterNodeS
         var reply = await node.ExecuteAsync(cancellationToken, "CLUSTER", "NODES").ConfigureAwait(false);
         return Parse((string)reply!, node.Node);
     }
+
+    /// <summary>Reads a node's report together with the times that show how recent its knowledge is.</summary>
+    public static async Task<ClusterView> ReadWithTimesAsync(
+        NodeLink node,
+        TimeProvider clock,
+        CancellationToken cancellationToken)
+    {
+        var at = clock.GetTimestamp();
+        var replies = await node.PipelineAsync(cancellationToken, ["CLUSTER", "NODES"], ["TIME"]).ConfigureAwait(false);
+        if (replies is not [string nodes, object?[] and [string seconds, string microseconds]])
+        {
+            throw new FormatException("The replies to CLUSTER NODES and TIME have an unknown format.");
+        }
+
+        var time = long.Parse(seconds, CultureInfo.InvariantCulture) * 1000;
+        time += long.Parse(microseconds, CultureInfo.InvariantCulture) / 1000;
+        return Parse(nodes, node.Node) with { At = at, ReporterTime = time };
+    }
+
+    /// <summary>Returns the time since a node last answered, as far as the reporting node knows.</summary>
+    public TimeSpan TimeSinceReplyOf(ClusterNodeState node)
+        => node.IsSelf ? TimeSpan.Zero : TimeSpan.FromMilliseconds(Math.Max(0, ReporterTime - node.LastReplyTime));
 
     /// <summary>Parses a reply to <c>CLUSTER NODES</c>.</summary>
     /// <param name="text">The reply.</param>
@@ -70,12 +98,18 @@ internal sealed record ClusterNodeState(
     /// </summary>
     public IReadOnlyList<int> MovingSlots { get; init; } = [];
 
+    /// <summary>Gets the time of the node's last reply, in milliseconds since 1970; 0 if there was none.</summary>
+    public long LastReplyTime { get; init; }
+
     public bool IsSelf => Has("myself");
 
     public bool IsPrimary => Has("master");
 
     /// <summary>Gets a value indicating whether a majority of the primaries considers the node down.</summary>
     public bool IsFailed => Has("fail");
+
+    /// <summary>Gets a value indicating whether at least the reporting node considers the node down.</summary>
+    public bool IsSuspected => IsFailed || Has("fail?");
 
     /// <summary>
     /// Gets a value indicating whether the node is still joining the cluster or has no known address.
@@ -117,6 +151,7 @@ internal sealed record ClusterNodeState(
         return new ClusterNodeState(words[0], address, flags, primaryId, epoch, [.. slots])
         {
             IsConnected = words[7] == "connected",
+            LastReplyTime = long.TryParse(words[5], NumberStyles.None, CultureInfo.InvariantCulture, out var time) ? time : 0,
             MovingSlots = [.. movingSlots],
         };
     }

@@ -53,7 +53,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private readonly ConcurrentDictionary<EndPoint, string> _refusedBy = new();
     private readonly Lock _lock = new();
     private readonly TaskCompletionSource _primaryKnown = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly PromotableReplicas _promotable;
+    private readonly SentinelReplicas _replicas = new();
     private readonly SentinelRoster _roster = new();
     private ConfigurationOptions? _options;
     private PrimaryTunnel? _tunnel;
@@ -67,7 +67,6 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     {
         ArgumentNullException.ThrowIfNull(logger);
         _logger = logger;
-        _promotable = new(clock);
         _watching = new(this, WatchAsync);
         Route = new PrimaryRoute(new FailoverObserver(logger, clock), clock);
     }
@@ -137,11 +136,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     }
 
     /// <inheritdoc/>
-    public PromotableCount PromotableReplicasOf(EndPoint primary, IReadOnlyDictionary<string, long> followers)
-        => _promotable.Of(primary, followers, _roster.Majority);
-
-    /// <inheritdoc/>
-    public bool IsCurrent(in PromotableCount count) => _promotable.IsCurrent(count, _roster.Majority);
+    public ReplicaEvidence EvidenceAbout(EndPoint primary) => _replicas.About(primary);
 
     /// <summary>Does nothing, because Sentinels announce every change.</summary>
     public void Refresh()
@@ -160,10 +155,14 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             return null;
         }
 
-        var replicas = views.SelectMany(view => view.Replicas).ToList();
-        var areAllExcluded = replicas.Count > 0 && replicas.TrueForAll(replica => replica.IsExcluded);
+        var replicas = views.SelectMany(view => view.RunningReplicas).ToList();
+        var areAllExcluded = replicas.Count > 0 && !replicas.Exists(replica => replica.IsCandidate);
         return !areAllExcluded && views.Exists(view => view.Obstacle is null);
     }
+
+    /// <summary>Returns the reports of the Sentinels that answered within the last three seconds.</summary>
+    public IEnumerable<SentinelView> RecentViews()
+        => RecentAnswers().Select(answer => answer.View).DistinctBy(view => view.Id);
 
     /// <summary>Called when the deployment's region becomes active or stops being active.</summary>
     /// <remarks>
@@ -194,7 +193,6 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
         else if (Route.Primary is { } primary)
         {
-            _promotable.Reset(primary);
             Route.Follow(primary, planned: false);
             _ = new ConnectionMigration(Route, planned: false, _logger, renew: true).RunAsync();
         }
@@ -274,7 +272,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     {
         foreach (var id in _roster.Refresh([.. RecentAnswers()], Route.Clock.GetElapsedTime(_startedAt)))
         {
-            _promotable.RemoveSentinel(id);
+            _replicas.RemoveSentinel(id);
             _logger.LogInformation(
                 "Sentinel {Sentinel} does not answer, and the other Sentinels no longer list it. "
                 + "It is no longer counted.",
@@ -352,10 +350,9 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 }
                 break;
 
-            // The Sentinel has found another replica, which must acknowledge writes from now on. Do not wait for the
-            // next poll.
+            // These messages change which replicas a durable write waits for. Do not wait for the next poll.
             case "+slave":
-            case "-sdown" when words[0] == "slave":
+            case "+sdown" or "-sdown" when words[0] is "slave" or "master":
             // The Sentinels of a standby region monitor no primary. They send +monitor when the region becomes active.
             case "+switch-master" or "+promoted-slave" or "+config-update-from" or "+failover-end" or "+monitor":
                 _ = RefreshAsync(monitor, _watching.Stopping);
@@ -414,7 +411,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         if (view is not null && !stopping.IsCancellationRequested)
         {
             _refusedBy.TryRemove(monitor.Node, out _);
-            _promotable.Apply(view);
+            _replicas.Apply(view);
             await FollowIfNewerAsync(view).ConfigureAwait(false);
         }
         else if (monitor.Refusal is { } refusal)
@@ -549,9 +546,6 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
     }
 
-    private IEnumerable<SentinelView> RecentViews()
-        => RecentAnswers().Select(answer => answer.View).DistinctBy(view => view.Id);
-
     private IEnumerable<(EndPoint At, SentinelView View)> RecentAnswers()
     {
         foreach (var monitor in _monitors.Values)
@@ -604,7 +598,6 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             var switchover = (string?)await probe.ExecuteAsync(_watching.Stopping, "GET", SwitchoverKey)
                 .ConfigureAwait(false);
             var planned = switchover?.Split(' ')[0] == EndPointCollection.ToString(former);
-            _promotable.Reset(node);
             ConnectionMigration.Begin(Route, former, node, planned, _logger);
         }
         finally

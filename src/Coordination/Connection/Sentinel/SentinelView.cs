@@ -13,16 +13,16 @@ namespace AspireRedis.Coordination.Connection;
 /// <c>master</c>, followed by any problems, such as <c>s_down</c>, <c>o_down</c> or <c>failover_in_progress</c>.
 /// </param>
 /// <param name="Quorum">The number of Sentinels that must consider the primary down before a failover starts.</param>
-/// <param name="Replicas">The replicas that the Sentinel does not consider down.</param>
+/// <param name="Replicas">All servers except the primary, including any that the Sentinel considers down.</param>
 /// <param name="Others">All other Sentinels that this one knows, including any that it considers down.</param>
-/// <param name="At">The time of the report, as a timestamp of the clock.</param>
+/// <param name="At">The time at which this process requested the report, as a timestamp of the clock.</param>
 internal sealed record SentinelView(
     string Id,
     EndPoint Primary,
     long Epoch,
     string Flags,
     int Quorum,
-    IReadOnlyList<SentinelReplicaView> Replicas,
+    IReadOnlyList<ReportedReplica> Replicas,
     IReadOnlyList<(string Id, EndPoint Node)> Others,
     long At)
 {
@@ -33,6 +33,19 @@ internal sealed record SentinelView(
 
     /// <summary>Gets the time after which the Sentinel considers an unresponsive primary down.</summary>
     public TimeSpan DownAfter { get; init; }
+
+    /// <summary>
+    /// Gets the time since the primary last answered the Sentinel; null if the Sentinel considers the primary down, or
+    /// is about to replace it.
+    /// </summary>
+    public TimeSpan? SinceReply { get; init; }
+
+    /// <summary>Gets the servers that answer the Sentinel as replicas.</summary>
+    public IEnumerable<ReportedReplica> RunningReplicas
+        => Replicas.Where(replica => replica.State == ReplicaState.Running);
+
+    /// <summary>Gets the number of Sentinels that a failover needs, among those that this one knows.</summary>
+    public int Majority => Math.Max(((Others.Count + 1) / 2) + 1, Quorum);
 
     /// <summary>Gets the reason why the Sentinel cannot start a failover; null if it can.</summary>
     public string? Obstacle { get; init; }
@@ -51,6 +64,7 @@ internal sealed record SentinelView(
         // primary changes in the meantime, the report contains the new address with the old epoch. The follower then
         // ignores the report until the next poll. In the reverse order, the report would contain the old address with
         // the new epoch, and the follower would accept it.
+        var at = clock.GetTimestamp();
         var replies = await sentinel.PipelineAsync(
             cancellationToken,
             ["SENTINEL", "MYID"],
@@ -58,7 +72,7 @@ internal sealed record SentinelView(
             ["SENTINEL", "REPLICAS", service],
             ["SENTINEL", "SENTINELS", service],
             ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", service]).ConfigureAwait(false);
-        return Of(replies, clock) with { Obstacle = obstacle };
+        return Of(replies, at) with { Obstacle = obstacle };
     }
 
     /// <summary>
@@ -69,7 +83,7 @@ internal sealed record SentinelView(
 
     /// <summary>Parses the replies that <see cref="ReadAsync"/> receives.</summary>
     /// <exception cref="IOException">A reply has another format, or lacks a field.</exception>
-    public static SentinelView Of(IReadOnlyList<object?> replies, TimeProvider clock)
+    public static SentinelView Of(IReadOnlyList<object?> replies, long at)
     {
         if (replies is not [string id, var state, object?[] replicaReplies, object?[] otherReplies, object?[] address]
             || address is not [string host, string port]
@@ -81,9 +95,12 @@ internal sealed record SentinelView(
         var master = NodeFields.OfReply(state);
         var replicas = Array.ConvertAll(replicaReplies, NodeFields.OfReply);
         var others = Array.ConvertAll(otherReplies, NodeFields.OfReply);
-        var liveReplicas = replicas
-            .Where(replica => !IsDown(replica))
-            .Select(replica => ParseReplica(replica, clock));
+
+        // Until its failover has ended, a Sentinel lists the promoted server as a replica, and the former primary as
+        // the primary.
+        var servers = replicas.Prepend(master).Where(server => server.Address is not null).ToList();
+        var current = servers.Find(server => primary.Equals(server.Address)) ?? master;
+        var otherServers = servers.Where(server => server != current).Select(ParseReplica);
         var otherSentinels = others
             .Where(other => other.Address is not null)
             .Select(other => (other["runid"], other.Address!));
@@ -94,10 +111,11 @@ internal sealed record SentinelView(
             master.Number("config-epoch"),
             master["flags"],
             (int)master.Number("quorum"),
-            [.. liveReplicas],
+            [.. otherServers],
             [.. otherSentinels],
-            clock.GetTimestamp())
+            at)
         {
+            SinceReply = TimeSinceReplyOf(current),
             Listed = [.. replicas.Concat(others).Select(node => (node.Address, node["flags"]))],
             DownAfter = TimeSpan.FromMilliseconds((int)master.Number("down-after-milliseconds")),
         };
@@ -122,43 +140,38 @@ internal sealed record SentinelView(
         }
     }
 
-    private static bool IsDown(NodeFields node)
-        => node["flags"].Split(',').Any(flag => flag is "s_down" or "o_down" or "disconnected");
-
-    private static SentinelReplicaView ParseReplica(NodeFields fields, TimeProvider clock)
+    private static TimeSpan? TimeSinceReplyOf(NodeFields primary)
     {
-        // A former primary may be available again but not demoted yet. It does not replicate, so it cannot acknowledge
-        // writes.
-        var isReplica = fields.Find("role-reported") == "slave";
-        var isLinked = fields.Find("master-link-status") == "ok";
-        var ageMilliseconds = fields.FindNumber("info-refresh") ?? 0;
+        if (HasFlag(primary, "s_down") || HasFlag(primary, "failover_in_progress"))
+        {
+            return null;
+        }
 
-        return new SentinelReplicaView(
-            fields["name"],
-            IsInSync: isReplica && isLinked,
-            IsOutOfSync: isReplica && !isLinked,
-            AskedAt: clock.GetTimestamp() - (ageMilliseconds * clock.TimestampFrequency / 1000),
-            IsExcluded: fields.FindNumber("slave-priority") == 0);
+        return TimeSpan.FromMilliseconds((uint)primary.Number("last-ok-ping-reply"));
     }
-}
 
-/// <summary>One Sentinel's report about a replica.</summary>
-/// <param name="Name">The address of the replica.</param>
-/// <param name="IsInSync">true if the replica is connected to its primary.</param>
-/// <param name="IsOutOfSync">
-/// true if the replica is not connected to its primary. Both values are false if the node is not a replica.
-/// </param>
-/// <param name="AskedAt">
-/// The time at which the Sentinel last queried the replica. It does so every 10 seconds, or every second while the
-/// replica is not connected to its primary.
-/// </param>
-/// <param name="IsExcluded">
-/// true if the replica has <c>replica-priority 0</c>, for example because it is about to be restarted. It is then never
-/// promoted.
-/// </param>
-internal readonly record struct SentinelReplicaView(
-    string Name,
-    bool IsInSync,
-    bool IsOutOfSync,
-    long AskedAt,
-    bool IsExcluded = false);
+    private static ReportedReplica ParseReplica(NodeFields server)
+    {
+        var priority = server.FindNumber("slave-priority") ?? ReportedReplica.DefaultPriority;
+        var offset = server.FindNumber("slave-repl-offset") ?? 0;
+        return new ReportedReplica(server.Address!, StateOf(server), priority, offset);
+    }
+
+    private static ReplicaState StateOf(NodeFields server)
+    {
+        if (HasFlag(server, "s_down"))
+        {
+            return ReplicaState.Down;
+        }
+
+        // After each failover, a Sentinel forgets which primary each server replicates from.
+        if (server.Find("master-host") is null or "?")
+        {
+            return ReplicaState.Unseen;
+        }
+
+        return server.Find("role-reported") == "slave" ? ReplicaState.Running : ReplicaState.Promoted;
+    }
+
+    private static bool HasFlag(NodeFields node, string flag) => node["flags"].Split(',').Contains(flag);
+}

@@ -65,6 +65,7 @@ internal sealed record Server(
             var reading = new ServerReading(node: null, Info, before: null, DateTimeOffset.UtcNow)
             {
                 FreeDisk = Machine?.Disk?.Free,
+                AppendFsync = Setting("appendfsync"),
             };
             var limits = new ServerHealthOptions
             {

@@ -15,11 +15,13 @@ internal static class ServerReader
         "appendfsync",
         "bind",
         "client-output-buffer-limit",
+        "cluster-replica-validity-factor",
         "cluster-require-full-coverage",
         "maxmemory",
         "min-replicas-to-write",
         "repl-backlog-size",
         "repl-diskless-sync-delay",
+        "replica-priority",
         "tcp-keepalive",
         "timeout",
     ];

@@ -25,6 +25,14 @@ internal static class ClusterRules
                 s => s.Measure("cluster_enabled") == 1 && s.Setting("cluster-require-full-coverage") == "yes",
                 _ => "cluster-require-full-coverage is yes")),
         new(
+            "stale-candidate",
+            Severity.Error,
+            "A replica can be promoted however old its data is, and so can a former primary that has not caught up.",
+            "CONFIG SET cluster-replica-validity-factor 10",
+            Rule.Servers(
+                s => s.Measure("cluster_enabled") == 1 && s.Number("cluster-replica-validity-factor") == 0,
+                _ => "cluster-replica-validity-factor is 0")),
+        new(
             "shard-without-replica",
             Severity.Error,
             "The shop rejects orders in this shard, because no replica can acknowledge them. "

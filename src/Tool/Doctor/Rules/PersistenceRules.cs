@@ -16,9 +16,15 @@ internal static class PersistenceRules
         new(
             "no-fsync",
             Severity.Warning,
-            "When the machine fails, up to 30 s of writes are lost. With everysec it is 1 s.",
-            "CONFIG SET appendfsync everysec",
+            "When the machine fails, up to 30 s of writes are lost.",
+            "CONFIG SET appendfsync always",
             Rule.Servers(s => s.Setting("appendfsync") == "no", _ => "appendfsync is no")),
+        new(
+            "quick-restart",
+            Severity.Error,
+            "A primary that restarts before a failover can lack acknowledged writes. Its replicas then copy its data.",
+            "CONFIG SET appendfsync always",
+            Rule.Shared(ServerRule.Fsync)),
         new(
             "disk-space",
             Severity.Error,
