@@ -324,6 +324,12 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
 
         await RestoreSettingsAsync(primary.Link, cancellationToken).ConfigureAwait(false);
+        if (primary.IsPromotable)
+        {
+            // After a failover, the Sentinels must not promote this server again before it is in sync.
+            await primary.Link.TryAsync(cancellationToken, RegionServers.Priority(isPromotable: false)).ConfigureAwait(false);
+        }
+
         if (nodes.Sentinels.Any(s => s.IsIdle))
         {
             await Promotion.MonitorAsync(primary.Link, cancellationToken).ConfigureAwait(false);

@@ -45,8 +45,7 @@ internal sealed class RegionPromotion(
         if (!head.IsPrimary || head.Settings["masteruser"] == RegionStandby.User)
         {
             // The permit cannot be part of this transaction, because a replica rejects transactions with writes.
-            object[][] commands =
-                [["REPLICAOF", "NO", "ONE"], own.OwnCredentials(), RegionServers.Priority(isPromotable: true)];
+            object[][] commands = [["REPLICAOF", "NO", "ONE"], own.OwnCredentials()];
             await RegionServers.ReconfigureAsync(head.Link, lease.Epoch, commands, cancellationToken)
                 .ConfigureAwait(false);
         }

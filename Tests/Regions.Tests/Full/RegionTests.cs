@@ -45,6 +45,29 @@ public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegi
     }
 
     [Fact]
+    public async Task Acknowledgement_of_the_standby_does_not_replace_that_of_a_local_replica()
+    {
+        var (active, _) = await shared.ReadyAsync();
+        await Eventually.HoldsAsync(() => active.WriteAsync(Durability.Region), "a write is acknowledged");
+        var servers = shared.Regions[active.Region];
+        var primary = await servers.CurrentPrimaryAsync();
+        var replica = servers[servers.Topology.Servers.Single(server => server != primary)];
+
+        replica.Freeze();
+        try
+        {
+            await Assert.ThrowsAsync<NotDurableException>(() => active.WriteAsync(Durability.Replica));
+            await Assert.ThrowsAsync<NotDurableException>(() => active.WriteAsync(Durability.Region));
+        }
+        finally
+        {
+            replica.Thaw();
+        }
+
+        await Eventually.HoldsAsync(() => active.WriteAsync(Durability.Region), "a write is acknowledged again");
+    }
+
+    [Fact]
     public async Task Standby_replaces_a_lost_region_and_failback_saves_its_unreplicated_writes()
     {
         var (active, standby) = await shared.ReadyAsync();

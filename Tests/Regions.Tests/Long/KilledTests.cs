@@ -163,12 +163,21 @@ public sealed class KilledTests : IAsyncLifetime
             foreach (var server in Regions[region].Topology.Servers)
             {
                 Assert.Equal("10", await SettingAsync(region, server, "repl-ping-replica-period"));
-                Assert.True(region != active || await SettingAsync(region, server, "replica-priority") == "100");
             }
         }
+        await AssertOnlyReplicaIsPromotableAsync(active);
         var status = await Regions.CreateOperator(active).StatusAsync();
         Assert.Equal((active, active), (status.ActiveRegion, status.LeaseHolder));
         Assert.All(status.Regions, r => Assert.Equal(r.Name == active ? 3 : 0, r.SentinelsMonitoring));
+    }
+
+    private async Task AssertOnlyReplicaIsPromotableAsync(string region)
+    {
+        var primary = await Regions[region].CurrentPrimaryAsync();
+        foreach (var server in Regions[region].Topology.Servers)
+        {
+            Assert.Equal(server == primary ? "0" : "100", await SettingAsync(region, server, "replica-priority"));
+        }
     }
 
     private async Task AssertPromotedAsync(RegionClient b)
@@ -181,10 +190,7 @@ public sealed class KilledTests : IAsyncLifetime
                 var status = await looking.StatusAsync();
                 var report = Assert.Single(status.Regions, r => r.Name == "b");
                 Assert.Equal(("b", "b", 3), (status.ActiveRegion, status.LeaseHolder, report.SentinelsMonitoring));
-                foreach (var server in Regions[TwoRegions.B].Topology.Servers)
-                {
-                    Assert.Equal("100", await SettingAsync(TwoRegions.B, server, "replica-priority"));
-                }
+                await AssertOnlyReplicaIsPromotableAsync(TwoRegions.B);
             },
             "the promotion is complete", s_bound);
         await Regions[TwoRegions.B].WaitUntilCompleteAsync();
