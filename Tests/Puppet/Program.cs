@@ -47,12 +47,14 @@ switch (args)
         break;
     case ["region-operator", .. var rest]:
         return await RegionCommands.OperateAsync(rest);
+    case ["region-stalling-switch", .. var rest]:
+        return await RegionCommands.StallInSwitchAsync(rest);
     case ["region-agent", .. var rest]:
         await RegionCommands.AgentAsync(rest);
         break;
     default:
         Console.Error.WriteLine("lease | queue | permits | consume | child | port | bank | contend | stream-worker | partitions | job | "
-            + "tenants | region-operator | region-agent");
+            + "tenants | region-operator | region-stalling-switch | region-agent");
         return 2;
 }
 return 0;

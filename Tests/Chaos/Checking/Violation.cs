@@ -57,6 +57,9 @@ internal enum ViolationKind
     /// <summary>A region accepted orders after another region had replaced it.</summary>
     TwoActiveRegions,
 
+    /// <summary>An acknowledged increment of a counter was lost or overwritten.</summary>
+    CounterWentBack,
+
     /// <summary>After a fault ended, the shop did not become healthy or did not accept orders.</summary>
     NotRecovered,
 

@@ -25,10 +25,13 @@ internal sealed class DrillOperations(TwoRegionShop shop, string directory, Text
     private int _failbacks;
 
     /// <summary>Creates a client for an operator in the given region.</summary>
-    public RegionOperator OperatorIn(RegionSite region)
+    /// <param name="region">The region.</param>
+    /// <param name="witnesses">The connection string of the witnesses, or null to connect to them directly.</param>
+    public RegionOperator OperatorIn(RegionSite region, string? witnesses = null)
     {
         var regions = new RegionOptions();
         regions.Bind(new ConfigurationBuilder().AddInMemoryCollection(shop.Regions.ConfigurationOf(region.Name, control: true)).Build());
+        regions.Witnesses = witnesses ?? regions.Witnesses;
         return new RegionOperator(regions);
     }
 

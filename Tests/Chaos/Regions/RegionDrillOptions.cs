@@ -38,8 +38,9 @@ internal sealed record RegionDrillOptions(
                           region is promoted: by its agent or by an operator, in turns.
           --switches N    The number of planned switches before the losses, from 0 to 1000. Default: half the number of losses, or 0 with
                           --without-permission-check.
-          --faults N      The number of other faults, from 1 to 1000, such as frozen regions, cut links, lost witnesses, and operators that
-                          are killed during an operation. Each kind occurs once before any kind occurs again.
+          --faults N      The number of other faults, from 1 to 1000, such as frozen regions, cut links, failovers, power loss, replaced
+                          witnesses, and operators that stall or are killed. Each kind occurs once before any kind occurs again. The drill
+                          checks the orders, and that acknowledged counters never go back.
           --only KIND     The kinds of faults, such as FreezeRegion,KillInSwitch. Default: all.
           --backup-orders N
                           Places N orders, from 1 to 1000000, backs up the standby, restores the backup into an empty system, and checks the

@@ -10,7 +10,13 @@ namespace AspireRedis.Chaos.Regions;
 /// </summary>
 internal sealed class RegionLines(LocalRegions regions, IReadOnlyList<string> names) : IAsyncDisposable
 {
-    private readonly Dictionary<string, RegionLink[]> _witnesses = names.ToDictionary(n => n,
+    /// <summary>The name of a place outside both regions, which has its own links to the witnesses.</summary>
+    public const string Operator = "operator";
+
+    /// <summary>The index of the witness outside both regions.</summary>
+    public const int OuterWitness = 2;
+
+    private readonly Dictionary<string, RegionLink[]> _witnesses = names.Append(Operator).ToDictionary(n => n,
         _ => regions.Witnesses.Topology.LockNodes.Select(_ => new RegionLink()).ToArray());
 
     private readonly Dictionary<string, RegionLink> _customers = names.ToDictionary(n => n, _ => new RegionLink());
@@ -31,6 +37,9 @@ internal sealed class RegionLines(LocalRegions regions, IReadOnlyList<string> na
 
     /// <summary>Cuts a region off from all witnesses until the result is disposed.</summary>
     public IDisposable CutFromWitnesses(string region) => new Cutting(_witnesses[region]);
+
+    /// <summary>Cuts a region off from the witness outside both regions until the result is disposed.</summary>
+    public IDisposable CutFromOuterWitness(string region) => new Cutting([_witnesses[region][OuterWitness]]);
 
     /// <summary>Cuts customers off from a region until the result is disposed.</summary>
     public IDisposable CutFromCustomers(string region) => new Cutting([_customers[region]]);

@@ -13,11 +13,21 @@ internal static class RegionCommands
 {
     /// <summary>Runs an operation. Arguments: <c>CONFIGURATION STEP switch|promote|failback REGION [FILE]</c>.</summary>
     /// <returns>0 if the operation completed without reaching the step; 1 if it was rejected. Prints the reason for a rejection.</returns>
-    public static async Task<int> OperateAsync(string[] arguments)
+    public static Task<int> OperateAsync(string[] arguments) => OperateAsync(arguments, DieBehind(arguments[1]));
+
+    /// <summary>
+    /// Runs a switch that prints <c>stalls</c> and suspends its process with SIGSTOP after a step. Arguments:
+    /// <c>CONFIGURATION STEP REGION</c>.
+    /// </summary>
+    /// <returns>0 if the switch completed; 1 if it failed.</returns>
+    public static Task<int> StallInSwitchAsync(string[] arguments)
+        => OperateAsync([arguments[0], arguments[1], "switch", arguments[2]], StallBehind(arguments[1]));
+
+    private static async Task<int> OperateAsync(string[] arguments, Action<string> stepDone)
     {
         await using var operation = new RegionOperator(Read(arguments[0]), TimeProvider.System, NullLogger.Instance)
         {
-            StepDone = DieBehind(arguments[1]),
+            StepDone = stepDone,
         };
         try
         {
@@ -54,6 +64,16 @@ internal static class RegionCommands
             self.Kill();
             // SIGKILL may take effect slightly later. This thread must not continue until then.
             Thread.Sleep(Timeout.Infinite);
+        }
+    };
+
+    private static Action<string> StallBehind(string step) => done =>
+    {
+        if (done == step)
+        {
+            Console.WriteLine("stalls");
+            using var kill = Process.Start("sh", ["-c", $"kill -STOP {Environment.ProcessId}"]);
+            kill.WaitForExit();
         }
     };
 

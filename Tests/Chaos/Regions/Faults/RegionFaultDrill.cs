@@ -28,6 +28,7 @@ internal sealed class RegionFaultDrill
     private readonly List<RegionFaultRecord> _records = [];
     private readonly List<Violation> _violations = [];
     private readonly TwoRegionShop _shop;
+    private readonly RegionCounters _counters;
     private readonly RegionDrillOptions _options;
     private readonly TextWriter _progress;
     private readonly IReadOnlyList<RegionFault> _plan;
@@ -36,15 +37,15 @@ internal sealed class RegionFaultDrill
     private readonly DrillOperations _operations;
     private readonly RegionFaultInjector _injector;
 
-    private RegionFaultDrill(TwoRegionShop shop, RegionDrillOptions options, string directory, TextWriter progress)
+    private RegionFaultDrill(TwoRegionShop shop, RegionCounters counters, RegionDrillOptions options, string directory, TextWriter progress)
     {
-        (_shop, _options, _progress) = (shop, options, progress);
+        (_shop, _counters, _options, _progress) = (shop, counters, options, progress);
         _plan = RegionFault.Plan(options.Seed, options.Faults, options.FaultKinds);
         _assortment = new Assortment(_plan.Count + 1, options.Rate);
         _doors = shop.Sites.ToDictionary(s => s.Name, s => shop.Lines.DoorOf(s.Name, s.Orders.Address));
         _operations = new DrillOperations(shop, directory, progress);
         // At durability level Region, a region without a standby does not accept orders, so the injector must not wait for an order.
-        _injector = new RegionFaultInjector(shop, _operations, directory,
+        _injector = new RegionFaultInjector(shop, _operations, counters, directory,
             options.Durability == Durability.Region ? null : (site, since) => _history.HasAccepted(_doors[site.Name], since));
     }
 
@@ -56,7 +57,8 @@ internal sealed class RegionFaultDrill
         await progress.WriteLineAsync("Starting two regions.");
         await using var shop = await TwoRegionShop.StartAsync(directory, options.Latency, options.Durability, automatic: true,
             cancellationToken, isChecked: !options.WithoutPermissionCheck);
-        return await new RegionFaultDrill(shop, options, directory, progress).RunAsync(cancellationToken);
+        await using var counters = new RegionCounters(shop);
+        return await new RegionFaultDrill(shop, counters, options, directory, progress).RunAsync(cancellationToken);
     }
 
     private async Task<RegionFaultResult> RunAsync(CancellationToken cancellationToken)
@@ -79,15 +81,17 @@ internal sealed class RegionFaultDrill
         await buying.WaitAsync(cancellationToken);
         await _progress.WriteLineAsync("No more orders. Waiting until the services have finished their work.");
         _violations.AddRange(await _operations.CheckAsync(active, _history, _assortment, _gone, cancellationToken));
-        return new RegionFaultResult(_records, _history.Accepted.Count, _violations);
+        return new RegionFaultResult(_records, _history.Accepted.Count, _counters.AtReplica.Count + _counters.AtRegion.Count,
+            _violations);
     }
 
     /// <returns>The region that is active after the fault.</returns>
     private async Task<RegionSite> DoAsync(RegionFault fault, RegionSite active, CancellationToken cancellationToken)
     {
         var standby = _shop.Sites.First(s => s != active);
-        // For this fault, an operator promotes the region and is killed, so the agent must not promote the region first.
-        await standby.SetAutomaticAsync(fault.Kind != RegionFaultKind.KillInPromotion);
+        // In these faults, an operator promotes the region, so the agent must not promote it first.
+        await standby.SetAutomaticAsync(fault.Kind is not (RegionFaultKind.KillInPromotion or RegionFaultKind.EarlyReturn
+            or RegionFaultKind.PowerLoss or RegionFaultKind.EmptyReturn));
         await _shop.WaitUntilWholeAsync(cancellationToken);
         await _operations.UntilInSyncAsync(standby, cancellationToken);
         await using var lag = new LagWatch(standby.Agent.Address, _clock);
@@ -111,12 +115,16 @@ internal sealed class RegionFaultDrill
             }
             var end = _clock.GetUtcNow();
             await DrillOperations.UntilAsync(() => _history.HasAccepted(_doors[now.Name], end), $"{now.Name} accepts orders", cancellationToken);
+            await DrillOperations.UntilAsync(
+                () => _counters.AtReplica.HasAcknowledged(now.Name, end) && _counters.AtRegion.HasAcknowledged(now.Name, end),
+                $"{now.Name} increments both counters", cancellationToken);
         }
         catch (Exception e) when (e is TimeoutException or RegionException)
         {
             _violations.Add(new Violation(ViolationKind.NotRecovered, $"after {fault.Kind} of {active.Name} {course.What}: {e.Message}"));
         }
         var record = await CountAsync(fault, course, begin, active, now, lag, cancellationToken);
+        CheckCounters(fault, course, active, standby, lag);
         _records.Add(record);
         await _progress.WriteLineAsync(string.Create(CultureInfo.InvariantCulture,
             $"{_records.Count,3} {record.Kind} ({record.What}): {record.ActiveAfter} is active; no orders for {record.Silence.TotalSeconds:0.00} s; {record.Lost} orders lost, {record.LostBeyondLag} of them already replicated; {record.StaleAccepted} orders accepted by a replaced region"));
@@ -132,9 +140,16 @@ internal sealed class RegionFaultDrill
         var there = await DrillOperations.OrdersAsync(now, cancellationToken);
         var gone = told.Where(a => !there.Contains(a.Key)).ToList();
         _gone.UnionWith(gone.Select(a => a.Key));
+        if (course.LostAt is not null)
+        {
+            // The lost region may have sent an email about an order before the customer received a response.
+            var mails = await StateReader.MailsAsync(_shop.MailDirectory);
+            _gone.UnionWith(mails.Select(m => m.OrderId).Where(id => !there.Contains(id) && !_history.Accepted.ContainsKey(id)));
+        }
         // Counts only requests that were sent after the region had come back, because the response to an older request may arrive late.
         var stale = gone.Count(a => a.Value.By == _doors[before.Name] && a.Value.AskedAt > course.BackAt);
         var complete = course.LostAt is { } lost && _options.Durability != Durability.Region ? lag.CompleteAsOf(lost)
+            : course.IsFailover && _options.Durability == Durability.Memory ? begin - s_recent
             : DateTimeOffset.MaxValue;
         var record = new RegionFaultRecord(fault.Kind, course.What, before.Name, now.Name, silence, gone.Count - stale,
             gone.Count(a => a.Value.At < complete && !(a.Value.AskedAt > course.BackAt)), stale);
@@ -146,7 +161,7 @@ internal sealed class RegionFaultDrill
         {
             _violations.Add(new Violation(ViolationKind.LostOrder, $"{fault.Kind} lost {record.LostBeyondLag} orders that were already replicated"));
         }
-        if (course.LostAt is not null && !await _operations.AreKeptAsync(gone.Select(a => a.Key), cancellationToken))
+        if (course is { LostAt: not null, IsDiskLost: false } && !await _operations.AreKeptAsync(gone.Select(a => a.Key), cancellationToken))
         {
             _violations.Add(new Violation(ViolationKind.LostOrder, $"orders that were lost with {before.Name} are missing from the failback files"));
         }
@@ -156,6 +171,27 @@ internal sealed class RegionFaultDrill
                 $"no order was accepted for {silence.TotalSeconds:0.0} s during {fault.Kind}")));
         }
         return record;
+    }
+
+    private void CheckCounters(RegionFault fault, RegionFaultCourse course, RegionSite before, RegionSite standby, LagWatch lag)
+    {
+        if (course is { LostAt: { } lost, BackAt: { } back })
+        {
+            // The values can miss this, because the replaced region's counter may have overtaken the other one.
+            if (_counters.AtReplica.HasAcknowledged(standby.Name, lost) && _counters.AtReplica.HasAcknowledged(before.Name, back))
+            {
+                _violations.Add(new Violation(ViolationKind.TwoActiveRegions, $"{before.Name} accepted writes after it was replaced"));
+            }
+            // The reported lag can be too low by the duration of the request for it.
+            _counters.AtReplica.AllowLoss(before.Name, lag.CompleteAsOf(lost) - s_recent, back);
+        }
+        foreach (var (level, counter) in new[] { (Durability.Replica, _counters.AtReplica), (Durability.Region, _counters.AtRegion) })
+        {
+            if (counter.FindStepBack() is { } step)
+            {
+                _violations.Add(new Violation(ViolationKind.CounterWentBack, $"{fault.Kind}, level {level}: {step}"));
+            }
+        }
     }
 
     private async Task<RegionSite> ActiveAsync(CancellationToken cancellationToken)

@@ -12,21 +12,33 @@ namespace AspireRedis.Chaos.Regions.Faults;
 /// The time at which a region was lost, or null if none was. Writes that had not been replicated by then may be lost.
 /// </param>
 /// <param name="BackAt">The time at which the lost region came back. It must not accept orders afterwards.</param>
-internal readonly record struct RegionFaultCourse(string What, DateTimeOffset? LostAt = null, DateTimeOffset? BackAt = null);
+internal readonly record struct RegionFaultCourse(string What, DateTimeOffset? LostAt = null, DateTimeOffset? BackAt = null)
+{
+    /// <summary>Gets whether a primary was replaced within its region, which may lose writes at level Memory.</summary>
+    public bool IsFailover { get; init; }
+
+    /// <summary>Gets whether the lost region's files lack writes, so that a failback cannot save them.</summary>
+    public bool IsDiskLost { get; init; }
+}
 
 /// <summary>Injects faults into two regions, reacts to them as operators would, and undoes the faults.</summary>
 /// <param name="shop">The shop under test.</param>
 /// <param name="operations">The operators' tasks.</param>
+/// <param name="counters">The counters, which show when a region accepts writes.</param>
 /// <param name="directory">The directory for the configuration files of operator processes.</param>
 /// <param name="hasSold">
 /// Returns whether a region has accepted an order after the given time. Null if regions accept orders only while they have a standby.
 /// </param>
-internal sealed class RegionFaultInjector(
-    TwoRegionShop shop, DrillOperations operations, string directory, Func<RegionSite, DateTimeOffset, bool>? hasSold)
+internal sealed partial class RegionFaultInjector(
+    TwoRegionShop shop, DrillOperations operations, RegionCounters counters, string directory,
+    Func<RegionSite, DateTimeOffset, bool>? hasSold)
 {
     // The time for which a returning region runs without its agent. During this time, only the expired write permit prevents it from
     // accepting orders.
     private static readonly TimeSpan s_withoutAgent = TimeSpan.FromSeconds(4);
+
+    // Longer than every time limit of a switch.
+    private static readonly TimeSpan s_stall = TimeSpan.FromSeconds(13);
 
     private static readonly string[] s_stepsOfSwitch =
         ["announced", "forgotten", "held", "caught up", "handed over", "promoted", "permitted", "monitored"];
@@ -112,6 +124,16 @@ internal sealed class RegionFaultInjector(
                 return await LoseAsync(fault, active, standby, cancellationToken);
             case RegionFaultKind.TwoOperators:
                 return await SwitchTwiceAsync(active, standby, cancellationToken);
+            case RegionFaultKind.FailOver or RegionFaultKind.FailOverBehindStandby:
+                return await FailOverAsync(fault, active, cancellationToken);
+            case RegionFaultKind.EarlyReturn or RegionFaultKind.PowerLoss or RegionFaultKind.EmptyReturn:
+                return await ReturnEarlyAsync(fault, active, standby, cancellationToken);
+            case RegionFaultKind.StallInSwitch:
+                return await StallInSwitchAsync(fault.Pick(s_stepsOfSwitch), standby, cancellationToken);
+            case RegionFaultKind.DelayInSwitch:
+                return await DelayInSwitchAsync(standby, cancellationToken);
+            case RegionFaultKind.ReplaceWitness:
+                return await ReplaceWitnessAsync(active, standby, cancellationToken);
             default:
                 throw new InvalidOperationException($"Unsupported fault {fault.Kind}.");
         }
@@ -150,7 +172,46 @@ internal sealed class RegionFaultInjector(
         }
         await Task.Delay(fault.Duration, cancellationToken);
         await primary.StartAsync(cancellationToken: cancellationToken);
-        return new RegionFaultCourse($"{active.Name} {primary.Node.Name} after step '{step}', {outcome}");
+        return new RegionFaultCourse($"{active.Name} {primary.Node.Name} after step '{step}', {outcome}") { IsFailover = true };
+    }
+
+    private async Task<RegionFaultCourse> StallInSwitchAsync(string step, RegionSite standby, CancellationToken cancellationToken)
+    {
+        var configuration = await WriteConfigurationAsync(standby, cancellationToken);
+        await using var person = PuppetProcess.Start("region-stalling-switch", [configuration, step, standby.Name]);
+        await person.WaitForOutputAsync("stalls", DrillOperations.Bound, cancellationToken);
+        await Task.Delay(s_stall, cancellationToken);
+        person.Thaw();
+        var outcome = await person.WaitForExitAsync(DrillOperations.Bound, cancellationToken) switch
+        {
+            0 => "switched",
+            1 => "failed",
+            _ => throw new RegionException($"The operator's process crashed: {person.Output}"),
+        };
+        return new RegionFaultCourse($"after step '{step}', {outcome}");
+    }
+
+    private async Task<RegionFaultCourse> DelayInSwitchAsync(RegionSite standby, CancellationToken cancellationToken)
+    {
+        await using var person = operations.OperatorIn(standby, shop.Lines.WitnessesOf(RegionLines.Operator));
+        IDisposable? cut = null;
+        person.StepDone = done => cut ??= done == "caught up" ? shop.Lines.CutFromWitnesses(RegionLines.Operator) : null;
+        try
+        {
+            await person.SwitchAsync(standby.Name, cancellationToken);
+            throw new InvalidOperationException("The switch succeeded without the witnesses.");
+        }
+        catch (RegionException) when (cut is not null)
+        {
+            await Task.Delay(s_stall, cancellationToken);
+        }
+        finally
+        {
+            cut?.Dispose();
+        }
+        // If the late packets made the standby active, both regions would accept writes during this time.
+        await Task.Delay(s_withoutAgent, cancellationToken);
+        return new RegionFaultCourse("after step 'caught up'");
     }
 
     private async Task<RegionFaultCourse> LoseAsync(
@@ -165,7 +226,7 @@ internal sealed class RegionFaultInjector(
             step = await KillBehindAsync(fault.Pick(s_stepsOfPromotion), "promote", standby, cancellationToken);
             standby.Agent.Kill();
             await standby.StartAsync(cancellationToken);
-            await PromoteUnlessDecidedAsync(standby, cancellationToken);
+            await PromoteUnlessDecidedAsync(standby, acceptLoss: false, cancellationToken);
         }
         await UntilActiveAsync(standby, lost, cancellationToken);
         var back = _clock.GetUtcNow();
@@ -182,10 +243,10 @@ internal sealed class RegionFaultInjector(
     }
 
     /// <summary>
-    /// Repeats a promotion whose operator was killed. If the region already holds the lease, only waits, because the agent must then
+    /// Tries to promote a region until it succeeds. Does nothing once the witnesses name the region, because the agent must then
     /// complete the promotion.
     /// </summary>
-    private async Task PromoteUnlessDecidedAsync(RegionSite region, CancellationToken cancellationToken)
+    private async Task PromoteUnlessDecidedAsync(RegionSite region, bool acceptLoss, CancellationToken cancellationToken)
     {
         await using var person = operations.OperatorIn(region);
         await DrillOperations.UntilAsync(
@@ -193,7 +254,7 @@ internal sealed class RegionFaultInjector(
             {
                 if ((await person.StatusAsync(cancellationToken)).ActiveRegion != region.Name)
                 {
-                    await person.PromoteAsync(region.Name, acceptLoss: false, cancellationToken);
+                    await person.PromoteAsync(region.Name, acceptLoss, cancellationToken);
                 }
                 return true;
             },
@@ -241,9 +302,7 @@ internal sealed class RegionFaultInjector(
     /// <returns>The description for progress reports.</returns>
     private async Task<string> KillBehindAsync(string step, string operation, RegionSite region, CancellationToken cancellationToken)
     {
-        var configuration = Path.Combine(directory, $"{region.Name}.json");
-        await File.WriteAllTextAsync(configuration, JsonSerializer.Serialize(shop.Regions.ConfigurationOf(region.Name, control: true)),
-            cancellationToken);
+        var configuration = await WriteConfigurationAsync(region, cancellationToken);
         await Poll.UntilAsync(
             async token =>
             {
@@ -255,5 +314,14 @@ internal sealed class RegionFaultInjector(
             },
             DrillOperations.Bound, $"{operation} is killed after step '{step}'", cancellationToken);
         return $"{operation} after step '{step}'";
+    }
+
+    /// <returns>The path of the configuration file for an operator's process.</returns>
+    private async Task<string> WriteConfigurationAsync(RegionSite region, CancellationToken cancellationToken)
+    {
+        var path = Path.Combine(directory, $"{region.Name}.json");
+        var settings = shop.Regions.ConfigurationOf(region.Name, control: true);
+        await File.WriteAllTextAsync(path, JsonSerializer.Serialize(settings), cancellationToken);
+        return path;
     }
 }

@@ -40,4 +40,28 @@ internal enum RegionFaultKind
 
     /// <summary>Two operators switch regions at the same time.</summary>
     TwoOperators,
+
+    /// <summary>Kills the active region's primary, and restarts it after the failover.</summary>
+    FailOver,
+
+    /// <summary>Causes a failover to a replica that has fewer writes than the standby region.</summary>
+    FailOverBehindStandby,
+
+    /// <summary>Kills the active region, and restarts it with all its data before the standby is promoted.</summary>
+    EarlyReturn,
+
+    /// <summary>Like <see cref="EarlyReturn"/>, but the latest writes are missing from the append-only files.</summary>
+    PowerLoss,
+
+    /// <summary>Like <see cref="EarlyReturn"/>, but the servers have no data.</summary>
+    EmptyReturn,
+
+    /// <summary>Suspends the operator's process during a switch, until the pause and all leases have expired.</summary>
+    StallInSwitch,
+
+    /// <summary>Delays the operator's packets to the witnesses during a switch, until the switch has failed.</summary>
+    DelayInSwitch,
+
+    /// <summary>Replaces a witness with an empty one, which only the replaced region reaches at first.</summary>
+    ReplaceWitness,
 }

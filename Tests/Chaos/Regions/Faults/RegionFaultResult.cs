@@ -20,9 +20,10 @@ internal sealed record RegionFaultRecord(
 /// <summary>The result of a region drill with faults.</summary>
 /// <param name="Faults">The faults in chronological order.</param>
 /// <param name="Acknowledged">The number of acknowledged orders.</param>
+/// <param name="Increments">The number of acknowledged increments of the counters.</param>
 /// <param name="Violations">The broken guarantees. Does not include orders lost because of replication lag, which are expected.</param>
 internal sealed partial record RegionFaultResult(
-    IReadOnlyList<RegionFaultRecord> Faults, int Acknowledged, IReadOnlyList<Violation> Violations)
+    IReadOnlyList<RegionFaultRecord> Faults, int Acknowledged, int Increments, IReadOnlyList<Violation> Violations)
 {
     public bool IsGood => Violations.Count == 0;
 
@@ -31,10 +32,10 @@ internal sealed partial record RegionFaultResult(
             [.. Faults.Select(f => new FaultJson($"{f.Kind}", f.What, f.ActiveBefore, f.ActiveAfter, Math.Round(f.Silence.TotalSeconds, 3),
                 f.Lost, f.LostBeyondLag, f.StaleAccepted))],
             options.Rate, (int)options.Latency.TotalMilliseconds, options.Durability.ToString().ToLowerInvariant(), options.Seed,
-            Acknowledged, [.. Violations.Select(v => $"{v.Kind}: {v.Detail}")]), Context.Default.ResultJson);
+            Acknowledged, Increments, [.. Violations.Select(v => $"{v.Kind}: {v.Detail}")]), Context.Default.ResultJson);
 
     internal sealed record ResultJson(
-        IReadOnlyList<FaultJson> Faults, int Rate, int LatencyMs, string Durability, int Seed, int Acknowledged,
+        IReadOnlyList<FaultJson> Faults, int Rate, int LatencyMs, string Durability, int Seed, int Acknowledged, int Increments,
         IReadOnlyList<string> Violations);
 
     internal sealed record FaultJson(
