@@ -246,6 +246,10 @@ public sealed class RegionOperator : IAsyncDisposable
         return result;
     }
 
+    /// <inheritdoc cref="RegionRestore.ResumeAsync"/>
+    internal Task<bool> ResumeAsync(string region, CancellationToken cancellationToken = default)
+        => new RegionRestore(Servers(region), Other(region), _logger).ResumeAsync(cancellationToken);
+
     /// <summary>Closes all connections.</summary>
     public async ValueTask DisposeAsync()
     {

@@ -34,6 +34,12 @@ internal readonly record struct RegionPermit(string Region, long Epoch)
     /// </summary>
     public const string ActiveKey = "redis:region:active";
 
+    /// <summary>
+    /// The key that exists while the data is only a part of a backup. A server with this key gets no permit. The key
+    /// does not expire, so a restore that fails keeps the region closed. The value is the restore's client ID.
+    /// </summary>
+    public const string RestoringKey = "redis:region:restoring";
+
     /// <summary>Parses a permit. Returns null if the text has another format.</summary>
     public static RegionPermit? Parse(string? text)
     {
@@ -94,7 +100,11 @@ internal sealed class PermitWriter(TimeProvider clock)
 
     private static object[] Command(ServerState primary, RegionPermit permit, string action, object argument)
     {
-        string[] keys = [RegionPermit.Key, RegionPermit.LastKey, RegionPermit.FormerKey, RegionPermit.HandOverKey];
+        string[] keys =
+        [
+            RegionPermit.Key, RegionPermit.LastKey, RegionPermit.FormerKey, RegionPermit.HandOverKey,
+            RegionPermit.RestoringKey,
+        ];
         return ["EVAL", s_grant, keys.Length, .. keys, permit, primary.RunId, action, argument];
     }
 

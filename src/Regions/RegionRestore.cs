@@ -13,8 +13,9 @@ namespace AspireRedis.Regions;
 /// The region's replicas and the standby receive the keys as normal writes, so no server restarts or changes its role.
 /// </summary>
 /// <remarks>
-/// Services cannot write during the restore. This class deletes the write permit and sets <see cref="RegionPermit.HandOverKey"/>, which
-/// prevents the agent from granting a new one. If this process dies, that key expires.
+/// Services cannot write during the restore. This class deletes the write permit and sets
+/// <see cref="RegionPermit.RestoringKey"/>, which prevents the agent from granting a new one. Only a complete restore
+/// deletes that key. Jobs and consumer groups then still wait for an operator; see <see cref="RestoreHold"/>.
 /// </remarks>
 internal sealed partial class RegionRestore(RegionServers region, RegionServers other, ILogger logger)
 {
@@ -24,9 +25,13 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     // The maximum number of unacknowledged bytes. Redis disconnects a replica whose output buffer exceeds its limit.
     private const long MaxUnacknowledgedBytes = 16 << 20;
 
-    private static readonly TimeSpan s_blockTtl = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan s_copyTimeout = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan s_maxTtlOfIgnoredKeys = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan s_replicaTimeout = TimeSpan.FromSeconds(20);
+    private static readonly string s_listRepeats = RedisScript.Read(typeof(RegionRestore), "list-repeats");
+
+    // A consumer reads the state of its group every 5 s, and its last read of the stream may still be waiting.
+    private static readonly TimeSpan s_consumersStopAfter = TimeSpan.FromSeconds(7);
 
     /// <param name="active">The active region's write permit.</param>
     /// <param name="loaded">A connection to the server that has loaded the backup.</param>
@@ -40,49 +45,127 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
         IProgress<RegionProgress>? progress,
         CancellationToken cancellationToken)
     {
-        var primary = await region.FindPrimaryAsync(cancellationToken).ConfigureAwait(false)
-            ?? throw new RegionException($"The primary of region '{region.Name}' cannot be reached.");
+        var primary = await FindPrimaryAsync(cancellationToken).ConfigureAwait(false);
         var started = Stopwatch.GetTimestamp();
-        var areWritesBlocked = false;
-        var hasWritten = false;
+        var target = primary.Copy(s_copyTimeout);
+        await using var targetScope = target.ConfigureAwait(false);
+        var isChanged = false;
         try
         {
-            await RequireEmptyAsync(cancellationToken).ConfigureAwait(false);
-            areWritesBlocked = true;
-            await BlockWritesAsync(primary.Link, active, cancellationToken).ConfigureAwait(false);
+            var repeats = await loaded.ReadArrayAsync(cancellationToken, "EVAL", s_listRepeats, 0)
+                .ConfigureAwait(false);
+            var earlier = await target.ReadTextAsync(cancellationToken, "GET", RegionPermit.RestoringKey)
+                .ConfigureAwait(false);
+            if (earlier is null)
+            {
+                await RequireEmptyAsync(cancellationToken).ConfigureAwait(false);
+            }
 
-            // A service may have written data before the permit was deleted.
-            await RequireEmptyAsync(cancellationToken).ConfigureAwait(false);
-            cancellationToken.ThrowIfCancellationRequested();
-
-            var target = primary.Link.Copy(s_blockTtl);
-            await using var targetScope = target.ConfigureAwait(false);
-            // The link connects with its first command. If that fails, nothing was written.
-            await target.ExecuteAsync(cancellationToken, "PING").ConfigureAwait(false);
-            hasWritten = true;
-            var keys = await CopyAsync(loaded, target, primary.Link, active, progress).ConfigureAwait(false);
+            isChanged = true;
+            var prepared = earlier is null ? CloseAsync(target, cancellationToken) : StartOverAsync(target, earlier);
+            await prepared.ConfigureAwait(false);
+            var keys = await CopyAsync(loaded, target, progress).ConfigureAwait(false);
             var replicas = await WaitForReplicasAsync(target).ConfigureAwait(false);
+
+            // This command follows the data on the same connection, so no server opens without all the data.
+            await target.PipelineAsync(CancellationToken.None, ["SELECT", 0], ["DEL", RegionPermit.RestoringKey])
+                .ConfigureAwait(false);
             logger.LogInformation(
                 "Restored {Keys} keys into region {Region}. {Replicas} replicas have acknowledged them.",
                 keys,
                 region.Name,
                 replicas);
             var duration = Stopwatch.GetElapsedTime(started);
-            return new RegionRestoreResult(region.Name, active.Epoch, keys, replicas, duration);
+            return new(region.Name, active.Epoch, keys, replicas, duration, [.. repeats.Cast<string>()]);
         }
         catch (Exception e) when (e.IsNodeFailure(CancellationToken.None))
         {
-            var message = hasWritten
-                ? $"Only a part of the backup was restored. Empty both regions before the next attempt. {e.Message}"
-                : $"A Redis node failed during the operation: {e.Message}";
-            throw new RegionException(message, hasWritten, e);
+            var message = isChanged
+                ? "Only a part of the backup was restored. Services cannot write until you repeat the restore."
+                : "A Redis node failed during the operation:";
+            throw new RegionException($"{message} {e.Message}", isChanged, e);
         }
-        finally
+    }
+
+    /// <summary>Lets jobs and consumer groups run after a restore. Returns false if they were not waiting.</summary>
+    public async Task<bool> ResumeAsync(CancellationToken cancellationToken)
+    {
+        var primary = await FindPrimaryAsync(cancellationToken).ConfigureAwait(false);
+        try
         {
-            if (areWritesBlocked)
+            if (await ExistsAsync(primary, RegionPermit.RestoringKey).ConfigureAwait(false))
             {
-                // The agent then grants a new permit at its next check.
-                await primary.Link.TryAsync(CancellationToken.None, ["DEL", RegionPermit.HandOverKey])
+                throw new RegionException($"Region '{region.Name}' has only a part of a backup. Repeat the restore.");
+            }
+
+            return await primary.ExecuteAsync(cancellationToken, "DEL", RestoreHold.Key).ConfigureAwait(false) is 1L;
+        }
+        catch (Exception e) when (e.IsNodeFailure(cancellationToken))
+        {
+            throw new RegionException($"{primary.Name} failed. Repeat the command. {e.Message}", isChanged: true, e);
+        }
+    }
+
+    private async Task<NodeLink> FindPrimaryAsync(CancellationToken cancellationToken)
+    {
+        var primary = await region.FindPrimaryAsync(cancellationToken).ConfigureAwait(false);
+        return primary?.Link ?? throw new RegionException($"The primary of region '{region.Name}' cannot be reached.");
+    }
+
+    private static async Task<bool> ExistsAsync(NodeLink server, string key)
+        => await server.ExecuteAsync(CancellationToken.None, "EXISTS", key).ConfigureAwait(false) is 1L;
+
+    /// <summary>Stops the consumers and then all writes. Undoes this if the region is no longer empty.</summary>
+    private async Task CloseAsync(NodeLink target, CancellationToken cancellationToken)
+    {
+        var none = CancellationToken.None;
+        try
+        {
+            await target.ExecuteAsync(none, "SET", RestoreHold.Key, 1).ConfigureAwait(false);
+            if (await ExistsAsync(target, InstanceReporter.Key).ConfigureAwait(false))
+            {
+                // Consumers do not read the key in a closed region.
+                await Task.Delay(s_consumersStopAfter, cancellationToken).ConfigureAwait(false);
+            }
+
+            // Checks before the region is marked, because a repeated restore deletes the data of a marked region.
+            await RequireEmptyAsync(cancellationToken).ConfigureAwait(false);
+            await MarkAsync(target).ConfigureAwait(false);
+
+            // A service may have written data before the permit was deleted.
+            await RequireEmptyAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception e) when (e is RegionException or OperationCanceledException)
+        {
+            await target.ExecuteAsync(none, "DEL", RegionPermit.RestoringKey, RestoreHold.Key).ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    private static async Task MarkAsync(NodeLink target)
+    {
+        var none = CancellationToken.None;
+        var client = await target.ExecuteAsync(none, "CLIENT", "ID").ConfigureAwait(false);
+        await target.PipelineAsync(
+            none,
+            ["MSET", RegionPermit.RestoringKey, client!, RestoreHold.Key, 1],
+            ["DEL", RegionPermit.Key]).ConfigureAwait(false);
+    }
+
+    /// <summary>Ends an earlier restore and deletes its keys, which may be from another backup.</summary>
+    private static async Task StartOverAsync(NodeLink target, string earlierClient)
+    {
+        var none = CancellationToken.None;
+
+        // If the earlier restore has only stalled, it would overwrite newer data after the region has opened.
+        await target.ExecuteAsync(none, "CLIENT", "KILL", "ID", earlierClient).ConfigureAwait(false);
+        await MarkAsync(target).ConfigureAwait(false);
+        foreach (var (number, _) in await ReadDatabasesAsync(target, none).ConfigureAwait(false))
+        {
+            await target.ExecuteAsync(none, "SELECT", number).ConfigureAwait(false);
+            await foreach (var keys in ScanAsync(target, none).ConfigureAwait(false))
+            {
+                await target.PipelineAsync(none, [.. keys.Select(key => new object[] { "UNLINK", key })])
                     .ConfigureAwait(false);
             }
         }
@@ -175,7 +258,7 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
             var page = await server.ReadArrayAsync(token, "SCAN", cursor, "COUNT", KeysPerPage).ConfigureAwait(false);
             cursor = (string)page[0]!;
             var keys = (object?[])page[1]!;
-            yield return [.. keys.Cast<string>().Distinct().Where(key => !IsOfRegions(key))];
+            yield return [.. keys.Cast<string>().Distinct().Where(key => !IsOfDeployment(key))];
         }
         while (cursor != "0");
     }
@@ -183,39 +266,28 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     [GeneratedRegex(@"^db(\d+):keys=(\d+)", RegexOptions.Multiline)]
     private static partial Regex Database();
 
-    /// <summary>Matches the keys for the receipts of commits, recurring jobs, partition counts, and a group's handlers.</summary>
+    /// <summary>
+    /// Matches the library's reports, and the keys for the receipts of commits, recurring jobs, partition counts, and a
+    /// group's handlers.
+    /// </summary>
     [GeneratedRegex(
-        @"^commit:\{[^{}]+\}:[0-9a-f]{32}$|^(index:)?recurring-job-[a-z]+:|:partitions$|\}:handler:[^:]+:[^:]+$")]
+        @"^redis:|^commit:\{[^{}]+\}:[0-9a-f]{32}$|^(index:)?recurring-job-[a-z]+:|:partitions$|\}:handler:[^:]+:[^:]+$")]
     private static partial Regex Bookkeeping();
 
-    private static bool IsOfRegions(string key)
-        => key == RegionPermit.Key || key.StartsWith(RegionPermit.Key + ":", StringComparison.Ordinal);
-
-    private static Task<IReadOnlyList<object?>> BlockWritesAsync(
-        NodeLink primary,
-        RegionPermit active,
-        CancellationToken cancellationToken)
-        => primary.PipelineAsync(
-            cancellationToken,
-            ["MULTI"],
-            ["SET", RegionPermit.HandOverKey, active, "PX", (long)s_blockTtl.TotalMilliseconds],
-            ["DEL", RegionPermit.Key],
-            ["EXEC"]);
+    /// <summary>Returns true for a key that describes the running deployment, so that a backup must not replace it.</summary>
+    private static bool IsOfDeployment(string key)
+        => key is RegionPermit.Key or RestoreHold.Key or InstanceReporter.Key
+            || key.StartsWith(RegionPermit.Key + ":", StringComparison.Ordinal);
 
     /// <returns>The number of keys that were written.</returns>
-    private static async Task<long> CopyAsync(
-        NodeLink loaded,
-        NodeLink target,
-        NodeLink primary,
-        RegionPermit active,
-        IProgress<RegionProgress>? progress)
+    private static async Task<long> CopyAsync(NodeLink loaded, NodeLink target, IProgress<RegionProgress>? progress)
     {
         var none = CancellationToken.None;
         var functions = await loaded.PipelineAsync(none, ["FUNCTION", "LIST"], ["FUNCTION", "DUMP"])
             .ConfigureAwait(false);
         if (functions is [object?[] { Length: > 0 }, string dump])
         {
-            await target.ExecuteAsync(none, "FUNCTION", "RESTORE", dump).ConfigureAwait(false);
+            await target.ExecuteAsync(none, "FUNCTION", "RESTORE", dump, "REPLACE").ConfigureAwait(false);
         }
 
         var written = 0L;
@@ -269,7 +341,6 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
         {
             await target.PipelineAsync(none, [.. batch]).ConfigureAwait(false);
             batch.Clear();
-            await BlockWritesAsync(primary, active, none).ConfigureAwait(false);
         }
     }
 

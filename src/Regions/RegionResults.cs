@@ -106,7 +106,14 @@ public sealed record RegionFailbackResult(
 /// <param name="Keys">The number of restored keys.</param>
 /// <param name="Replicas">The number of replicas that have acknowledged the keys, including the standby's main replica.</param>
 /// <param name="Duration">The duration of the restore. Services could not write during this time.</param>
-internal sealed record RegionRestoreResult(string Region, long Epoch, long Keys, int Replicas, TimeSpan Duration);
+/// <param name="Repeats">Describes each job and consumer group that has work, which it may have done already.</param>
+internal sealed record RegionRestoreResult(
+    string Region,
+    long Epoch,
+    long Keys,
+    int Replicas,
+    TimeSpan Duration,
+    IReadOnlyList<string> Repeats);
 
 /// <summary>Describes the progress of a backup in bytes, or of a restore in keys. Immutable.</summary>
 /// <param name="Done">The number of bytes or keys processed so far.</param>

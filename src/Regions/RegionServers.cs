@@ -241,6 +241,9 @@ internal sealed record ServerState(NodeLink Link, NodeFields Fields, NodeFields 
 
     public string RunId => Fields["run_id"];
 
+    /// <summary>Gets the time in µs by the server's clock.</summary>
+    public long Time => Fields.Number("server_time_usec");
+
     public bool IsPrimary => Info.IsPrimary;
 
     public bool IsPromotable => Settings["replica-priority"] != "0";

@@ -50,6 +50,7 @@ internal sealed class BackupDrill(RegionDrillOptions options, string directory, 
         await using var empty = await StartAsync("after", cancellationToken);
         var restored = await ToolAsync(empty, ["restore", "--from", folder], cancellationToken);
         var again = await ToolAsync(empty, ["restore", "--from", folder], cancellationToken);
+        var resumed = await ToolAsync(empty, ["resume"], cancellationToken);
         await using var reader = await ReaderAsync(empty, cancellationToken);
         mails.AddRange(await StateReader.MailsAsync(empty.MailDirectory));
         var orders = await reader.OrdersAsync();
@@ -57,8 +58,9 @@ internal sealed class BackupDrill(RegionDrillOptions options, string directory, 
             mails);
         IEnumerable<string> violations =
         [
-            .. restored.TryGetProperty("violations", out var found) ? found.EnumerateArray().Select(v => v.GetString()!)
-                : [$"The restore failed: {restored}"],
+            .. restored.TryGetProperty("repeats", out _) ? Array.Empty<string>() : [$"The restore failed: {restored}"],
+            .. resumed.TryGetProperty("violations", out var found) ? found.EnumerateArray().Select(v => v.GetString()!)
+                : [$"The services were not resumed: {resumed}"],
             .. again.TryGetProperty("changed", out var changed) && !changed.GetBoolean() ? Array.Empty<string>()
                 : [$"A second restore was not rejected: {again}"],
             // Lists these last, because a failed restore causes a large number of them.

@@ -40,6 +40,7 @@ internal sealed class JobScheduler(
         using var unavailableAlarm = alarms.Create(job.Name, LogLevel.Warning);
         using var overdueAlarm = alarms.Create(job.Name, LogLevel.Warning);
         using var conflictAlarm = alarms.Create(job.Name, LogLevel.Error);
+        using var restoreAlarm = alarms.Create(job.Name, LogLevel.Warning);
 
         while (!stopping.IsCancellationRequested)
         {
@@ -49,7 +50,8 @@ internal sealed class JobScheduler(
             var delay = RecurringJobState.CheckInterval;
             try
             {
-                delay = await PollAsync(overdueAlarm, conflictAlarm, stopping, abort.Token).ConfigureAwait(false);
+                delay = await PollAsync(overdueAlarm, conflictAlarm, restoreAlarm, stopping, abort.Token)
+                    .ConfigureAwait(false);
                 unavailableAlarm.Clear();
             }
             catch (Exception) when (stopping.IsCancellationRequested)
@@ -96,6 +98,7 @@ internal sealed class JobScheduler(
     private async Task<TimeSpan> PollAsync(
         JobAlarms.Alarm overdueAlarm,
         JobAlarms.Alarm conflictAlarm,
+        JobAlarms.Alarm restoreAlarm,
         CancellationToken stopping,
         CancellationToken abort)
     {
@@ -108,7 +111,15 @@ internal sealed class JobScheduler(
 
         var count = job.Options.MaxConcurrency * CandidatesPerRun;
         var due = await store.ListEarliestAsync(job.Name, JobStore.Due, count, stopping).ConfigureAwait(false);
-        Start(GetIdsDueBy(now, due), stopping, abort);
+        var dueIds = GetIdsDueBy(now, due);
+        if (dueIds.Length > 0 && await region.IsHeldAfterRestoreAsync(stopping).ConfigureAwait(false))
+        {
+            restoreAlarm.Raise($"The job {job.Name} waits. {RestoreHold.Reason}");
+            return RecurringJobState.CheckInterval;
+        }
+
+        restoreAlarm.Clear();
+        Start(dueIds, stopping, abort);
 
         var late = await store.ListEarliestAsync(job.Name, JobStore.Overdue, MaxNamedInAlarm, stopping).ConfigureAwait(false);
         UpdateOverdueAlarm(overdueAlarm, GetIdsDueBy(now, late));

@@ -97,6 +97,8 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
         {
             _from,
         }.Runs(RestoreAsync),
+        new Command("resume", "Lets the jobs and consumer groups run, which wait after a restore.")
+            .Runs(ResumeAsync),
     };
 
     private async Task<int> StatusAsync(ParseResult parse, CancellationToken cancellationToken)
@@ -228,7 +230,6 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
         var started = Stopwatch.GetTimestamp();
         var result = await RestoreKeysAsync(parse, cancellationToken);
         var duration = ToSeconds(Stopwatch.GetElapsedTime(started));
-        var violations = await CheckDataAsync(result.Region, parse, cancellationToken);
 
         var json = new
         {
@@ -238,17 +239,32 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
             result.Replicas,
             RefusedSeconds = ToSeconds(result.Duration),
             DurationSeconds = duration,
-            violations,
+            result.Repeats,
         };
+        var text = $"Restored {result.Keys} keys to {result.Region} and its {result.Replicas} replicas "
+            + $"within {duration} s. Services could not write for {ToSeconds(result.Duration)} s.\n"
+            + $"Jobs and consumer groups that may repeat work: {result.Repeats.Count}\n"
+            + string.Concat(result.Repeats.Select(line => $"  {line}\n"))
+            + "All jobs and groups wait. Pause those that must not run, and then run 'region resume'.";
+        parse.Write(json, text);
+        return ExitCode.Success;
+    }
+
+    private async Task<int> ResumeAsync(ParseResult parse, CancellationToken cancellationToken)
+    {
+        var region = await FindActiveAsync(parse, cancellationToken);
+        await using var regions = OperatorIn(region, parse);
+        var wereWaiting = await regions.ResumeAsync(region, cancellationToken);
+        var violations = await CheckDataAsync(region, parse, cancellationToken);
+
         var verdict = violations switch
         {
             null => "The data was not checked.",
             [] => "The data is consistent.",
             _ => $"The data is inconsistent:\n  {string.Join("\n  ", violations)}",
         };
-        var text = $"Restored {result.Keys} keys to {result.Region} and its {result.Replicas} replicas "
-            + $"within {duration} s. Services could not write for {ToSeconds(result.Duration)} s.\n{verdict}";
-        parse.Write(json, text);
+        var text = wereWaiting ? "Jobs and consumer groups run again." : "No job or consumer group was waiting.";
+        parse.Write(new { region, wereWaiting, violations }, $"{text}\n{verdict}");
         return violations is { Count: > 0 } ? ExitCode.ProblemsFound : ExitCode.Success;
     }
 
@@ -261,11 +277,16 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
         await using var snapshot = new SnapshotServer(Path.Combine(folder, RegionBackup.DataFile));
         var loaded = await snapshot.LoadAsync(cancellationToken);
 
-        var status = await ReadStatusAsync(parse, cancellationToken);
-        var active = status.ActiveRegion
-            ?? throw new RegionException("No region is active. Wait for an agent to activate one, or promote one.");
+        var active = await FindActiveAsync(parse, cancellationToken);
         await using var regions = OperatorIn(active, parse);
         return await regions.RestoreAsync(loaded, CreateProgressWriter(parse, "keys"), cancellationToken);
+    }
+
+    private async Task<string> FindActiveAsync(ParseResult parse, CancellationToken cancellationToken)
+    {
+        var status = await ReadStatusAsync(parse, cancellationToken);
+        return status.ActiveRegion
+            ?? throw new RegionException("No region is active. Wait for an agent to activate one, or promote one.");
     }
 
     /// <summary>Returns the inconsistencies in the restored data; null if there is no check.</summary>
@@ -286,7 +307,7 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
         catch (Exception e) when (e is RedisException or TimeoutException or OperationCanceledException)
         {
             throw new RegionException(
-                $"The backup was restored to {region}, but its data could not be checked: {e.Message}",
+                $"Jobs and consumer groups run in {region}, but the data could not be checked: {e.Message}",
                 isChanged: true,
                 e);
         }

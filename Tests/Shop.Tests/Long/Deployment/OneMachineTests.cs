@@ -123,7 +123,8 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
             cli ping | grep -x PONG
             flock . bash -c '! ./shop rotate'
             file=$(./shop backup) && cli set precious 1 && echo BACKUP_DIR=/missing >>.env || exit 1
-            ./shop restore $file && ./shop restore $file && grep -r precious ../redis/replaced
+            ./shop restore $file && ./shop restore $file && grep -r precious ../redis/replaced || exit 1
+            eventually ./shop resume
             """);
 
         await _shop.ReadOperatorKeyAsync();
@@ -143,7 +144,8 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
             printf XXXXXXXX | dd of=$(ls appendonlydir/*.rdb) bs=1 seek=200 conv=notrunc
             tar -czf damaged.tgz appendonlydir
             refuses ./shop restore damaged.tgz
-            docker compose cp redis:/data data && tar -czf volume.tgz data && ./shop restore volume.tgz
+            docker compose cp redis:/data data && tar -czf volume.tgz data && ./shop restore volume.tgz || exit 1
+            eventually ./shop resume
             """);
 
         await _shop.AssertNoOrderIsLostAsync();
@@ -162,6 +164,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
             other=$folder/shop-2020-01-01T00-00-00Z.1.tar.gz
             touch $other $folder/shop-2020-01-{01..20}T{00..02}-{00,30}-00Z.$(cli get redis:data-set).tar.gz
             file=$(./shop backup) && [ $(ls $folder | wc -l) = 34 ] && [ -e $other ] && ./shop restore $file @$time || exit 1
+            eventually ./shop resume
             echo BACKUP_DIR=$(docker info --format '{{.DockerRootDir}}') >>.env && ! ./shop backup
             """);
 

@@ -130,6 +130,8 @@ public sealed class ThreeHostsTests(ITestOutputHelper output) : IAsyncLifetime
             on $leader ./shop restore $file
             docker start $(nodes $stale $current)
             eventually is_whole
+            ask $leader exists redis:restored | grep -x 1
+            on $leader ./shop resume
             for host in 1 2 3; do ask $host exists later | grep -x 0; done
             """);
 

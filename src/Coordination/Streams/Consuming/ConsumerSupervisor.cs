@@ -140,6 +140,12 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
         await group.Hold.RefreshAsync(() => ReadAsync(database => database.KeyTimeToLiveAsync(_holdKey, Flags)))
             .ConfigureAwait(false);
 
+        if (await RestoreHold.IsActiveAsync(group.Deployment, cancellationToken).ConfigureAwait(false))
+        {
+            group.Report(Consuming, new InvalidOperationException(RestoreHold.Reason), LogLevel.Warning);
+            return null;
+        }
+
         var mayYield = !group.IsFair && group.Fence is null;
         if (mayYield && await ReadAsync(database => database.KeyExistsAsync(_fairKey, Flags)).ConfigureAwait(false))
         {

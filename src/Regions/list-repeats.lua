@@ -1,0 +1,47 @@
+-- Runs on a temporary server that has loaded a backup. No KEYS or ARGV. Returns one line for each consumer group, schedule and job that
+-- has work to do. The services may have done this work after the backup, and then repeat it.
+local time = redis.call('TIME')
+local now = time[1] .. '000'
+local lines = {}
+
+local function each_key(pattern, kind, action)
+  local cursor = '0'
+  repeat
+    local page = redis.call('SCAN', cursor, 'MATCH', pattern, 'COUNT', 1000, 'TYPE', kind)
+    cursor = page[1]
+    for _, key in ipairs(page[2]) do action(key) end
+  until cursor == '0'
+end
+
+-- Counts the entries, because the lag that Redis reports can be unknown or wrong.
+local function count_after(stream, id)
+  local count = 0
+  repeat
+    local entries = redis.call('XRANGE', stream, '(' .. id, '+', 'COUNT', 100)
+    count = count + #entries
+    id = #entries > 0 and entries[#entries][1]
+  until not id
+  return count
+end
+
+each_key('*', 'stream', function(stream)
+  for _, reply in ipairs(redis.call('XINFO', 'GROUPS', stream)) do
+    local group = {}
+    for i = 1, #reply, 2 do group[reply[i]] = reply[i + 1] end
+    local count = group['pending'] + count_after(stream, group['last-delivered-id'])
+    if count > 0 then lines[#lines + 1] = 'group ' .. group['name'] .. ' of ' .. stream .. ', unfinished events: ' .. count end
+  end
+end)
+
+each_key('*:schedule', 'zset', function(schedule)
+  local count = redis.call('ZCOUNT', schedule, '-inf', now)
+  local stream = string.sub(schedule, 1, -10)
+  if count > 0 then lines[#lines + 1] = 'all groups of ' .. stream .. ', scheduled events that are due: ' .. count end
+end)
+
+each_key('index:recurring-job-state:*:due', 'zset', function(index)
+  for _, job in ipairs(redis.call('ZRANGE', index, '-inf', now, 'BYSCORE')) do lines[#lines + 1] = 'job ' .. job .. ' is due' end
+end)
+
+table.sort(lines)
+return lines
