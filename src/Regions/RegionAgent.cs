@@ -25,12 +25,15 @@ namespace AspireRedis.Regions;
 /// </remarks>
 internal sealed class RegionAgent : IHostedService, IAsyncDisposable
 {
+    private static readonly TimeSpan s_maxClockLag = TimeSpan.FromSeconds(1);
+
     private readonly RegionOptions _options;
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
     private readonly RegionOperator _operator;
     private readonly RegionStandby _standby;
     private readonly ReplicationLag _lag = new();
+    private readonly RegionAgentProgress _progress;
     private readonly BackgroundWork _running;
     private RegionLease? _lease;
 
@@ -58,6 +61,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         _logger = logger ?? NullLogger<RegionAgent>.Instance;
         _operator = new RegionOperator(options, _clock, _logger);
         _options = options;
+        _progress = new RegionAgentProgress(options, _clock);
         _running = new(this, RunAsync);
         _standby = _operator.StandbyOf(options.Name);
         _lastSeen = _clock.GetTimestamp();
@@ -76,6 +80,9 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     /// active region does not have.
     /// </summary>
     public string? Attention { get; private set; }
+
+    /// <inheritdoc cref="RegionAgentProgress.Problem"/>
+    public string? Problem => _progress.Problem;
 
     /// <summary>Gets the standby's last measured replication lag in bytes; null if the region is not a standby.</summary>
     public long? LagBytes { get; private set; }
@@ -134,6 +141,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
 
     private async Task AdmitWitnessesAsync(CancellationToken stopping)
     {
+        RegionMetrics.MissingWitnesses.Record(Witnesses.Count - Witnesses.Ready, RegionMetrics.Of(_options.Name));
         foreach (var witness in await Witnesses.AdmitAsync(stopping).ConfigureAwait(false))
         {
             _logger.LogWarning("The witness {Witness} was empty. It now has the record of the others, and votes.", witness);
@@ -151,7 +159,13 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         {
             await using var leaseScope = agentLease.ConfigureAwait(false);
             await ManageAsync(agentLease, stopping).ConfigureAwait(false);
+            return;
         }
+
+        // Otherwise, a wrong password would show only when this agent has to take over.
+        await Witnesses.ReadAsync(stopping).ConfigureAwait(false);
+        var servers = await Own.ReadServersAsync(stopping).ConfigureAwait(false);
+        _progress.Record(servers.Count > 0 ? null : "no server in the region responds");
     }
 
     private async Task ManageAsync(ILease agentLease, CancellationToken stopping)
@@ -182,6 +196,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         finally
         {
             IsWorking = false;
+            Attention = null;
             _lease = null;
         }
     }
@@ -253,6 +268,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
         else if (server is null || MayOperationBeRunning(server, last))
         {
+            _progress.Record("the region has no primary that may get the write permit");
             await RenewAsync(record, record.Stamp, cancellationToken).ConfigureAwait(false);
         }
         else
@@ -336,6 +352,41 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
 
         await Promotion.JoinAsync(primary.Link, primary.Epoch, nodes, cancellationToken).ConfigureAwait(false);
+        _progress.Record(FindActiveProblem(primary, nodes));
+    }
+
+    private static string? FindActiveProblem(ServerState primary, RegionNodes nodes)
+    {
+        if (primary.IsRestoring)
+        {
+            return "the region has only a part of a backup. If the restore has ended, repeat it";
+        }
+
+        var idle = nodes.Sentinels.FirstOrDefault(s => s.IsIdle);
+        return idle is null ? null : $"the Sentinel {idle.Link.Name} does not monitor the region";
+    }
+
+    private string? FindStandbyProblem(ServerState? primary, IReadOnlyList<ServerState> servers, WitnessRecord record)
+    {
+        var head = Own.HeadOf(servers)!;
+        if (primary is null)
+        {
+            return $"region '{Other.Name}' has no primary with a write permit that can be reached";
+        }
+
+        if (!head.Info.IsLinked || !Own.ReplicatesFromOtherRegion(head))
+        {
+            return $"{head.Link.Name} does not replicate from {primary.Link.Name}";
+        }
+
+        // The current permit expires within LeaseTtl. Any further time would delay a promotion.
+        var clockLag = record.TimeUntilExpiry(head) - _options.LeaseTtl;
+        if (clockLag > s_maxClockLag)
+        {
+            return $"the clock of {head.Link.Name} is {clockLag.TotalSeconds:0} s behind that of the active region";
+        }
+
+        return Attention ?? _standby.FindSyncProblem(servers, record);
     }
 
     /// <summary>Cleans up after an interrupted switch, once for each server.</summary>
@@ -395,6 +446,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
 
         RecordLag(measuredAt, primary, head);
+        _progress.Record(FindStandbyProblem(primary, servers, record));
         if (_options.PromoteAutomatically && primary is null && record.Holder is null)
         {
             await PromoteIfLostAsync(servers, record, cancellationToken).ConfigureAwait(false);
@@ -477,6 +529,11 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     /// <summary>Logs a new problem once, instead of at every check.</summary>
     private void Report(string? problem)
     {
+        if (problem is not null)
+        {
+            _progress.Record(problem);
+        }
+
         // Ignores digits, because the numbers in a message can change while the problem stays the same.
         var kind = problem is null ? null : string.Concat(problem.Where(c => !char.IsAsciiDigit(c)));
         if (kind is not null && kind != _lastProblem)

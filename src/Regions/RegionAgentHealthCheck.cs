@@ -4,7 +4,8 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 namespace AspireRedis.Regions;
 
 /// <summary>
-/// Reports the agent's state. The result is degraded if an operator must solve a problem. An agent that waits to take over is healthy.
+/// Reports the agent's state. The result is degraded if the agent cannot do its job, or if an operator must solve a
+/// problem. It is never unhealthy, because a restart would not help.
 /// </summary>
 internal sealed class RegionAgentHealthCheck(RegionAgent agent, RegionOptions options) : IHealthCheck
 {
@@ -33,11 +34,16 @@ internal sealed class RegionAgentHealthCheck(RegionAgent agent, RegionOptions op
             return Task.FromResult(HealthCheckResult.Degraded(problem, data: data));
         }
 
+        if (agent.Problem is { } reason)
+        {
+            var failure = $"The agent of {options.Name} cannot do its job: {reason}";
+            return Task.FromResult(HealthCheckResult.Degraded(failure, data: data));
+        }
+
         var description = agent.IsActive ? $"{options.Name} is active." : $"{options.Name} is a standby.";
         if (!agent.IsWorking)
         {
-            description =
-                $"This agent is waiting: another one manages {options.Name}, or the witnesses are unavailable.";
+            description = $"This agent is waiting, because another one manages {options.Name}.";
         }
 
         return Task.FromResult(HealthCheckResult.Healthy(description, data));

@@ -23,5 +23,11 @@ internal static class RegionMetrics
     public static readonly Counter<long> Rejected = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.region.rejected_writes", "{write}", "Writes that were rejected because their region is not active.");
 
+    public static readonly Counter<long> AgentSuccesses = CoordinationDiagnostics.Meter.CreateCounter<long>(
+        "redis.region.agent.successes", "{check}", "Checks in which an agent has done its job, or was ready to take over.");
+
+    public static readonly Gauge<long> MissingWitnesses = CoordinationDiagnostics.Meter.CreateGauge<long>(
+        "redis.region.witnesses.missing", "{witness}", "Witnesses that are unavailable to an agent, or cannot vote.");
+
     public static KeyValuePair<string, object?> Of(string region) => new("redis.region", region);
 }

@@ -43,8 +43,8 @@ public sealed class RegionOperator : IAsyncDisposable
         _options = options;
         _clock = clock;
         _logger = logger;
-        Permits = new PermitWriter(_clock);
         Witnesses = new RegionWitnesses(options, _clock);
+        Permits = new PermitWriter(_clock, Witnesses.RecordExpiryAsync);
         _regions = options.Regions.ToDictionary(
             region => region.Name,
             region => new RegionServers(region, fromOutside: region.Name != options.Name, options.NodeTimeout));
@@ -342,6 +342,14 @@ public sealed class RegionOperator : IAsyncDisposable
         }
 
         var head = await ChooseServerAsync(region, record, acceptLoss, cancellationToken).ConfigureAwait(false);
+        var behind = record.TimeUntilExpiry(head);
+        if (behind > TimeSpan.Zero)
+        {
+            throw new RegionException(
+                $"The clock of {head.Link.Name} is behind that of the last primary, so fencing tokens could go back. "
+                + $"Correct the clock, or try again in {Math.Ceiling(behind.TotalSeconds)} s.");
+        }
+
         if (record.Last is null)
         {
             // The other region may have a write permit from before the witnesses lost their data.

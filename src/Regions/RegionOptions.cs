@@ -5,8 +5,8 @@ namespace AspireRedis.Regions;
 
 /// <summary>Options for a process that uses two regions, of which only the active one accepts writes.</summary>
 /// <remarks>
-/// The clocks of servers, witnesses and agents must run at the same speed, within 1%. The clocks do not have to show the same time. Do not
-/// set a server's clock back while its region is active.
+/// The clocks of servers, witnesses and agents must run at the same speed, within 1%. If the standby's clock is behind, its promotion
+/// is refused for that much longer. Do not set a server's clock back while its region is active.
 /// </remarks>
 public sealed class RegionOptions
 {

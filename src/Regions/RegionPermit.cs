@@ -61,7 +61,9 @@ internal readonly record struct RegionPermit(string Region, long Epoch)
 /// server's time and calculates an absolute expiry time. If a server freezes and runs the command late, the permit has therefore already
 /// expired.
 /// </remarks>
-internal sealed class PermitWriter(TimeProvider clock)
+/// <param name="clock">The clock that measures the lease.</param>
+/// <param name="recordExpiryAsync">Stores the expiry time; see <see cref="WitnessRecord.PermitExpiry"/>.</param>
+internal sealed class PermitWriter(TimeProvider clock, Func<long, CancellationToken, Task> recordExpiryAsync)
 {
     private static readonly string s_grant = RedisScript.Read(typeof(PermitWriter), "grant-permit");
 
@@ -73,7 +75,9 @@ internal sealed class PermitWriter(TimeProvider clock)
         // The server's reply is slightly old, so the permit may expire too early, but never too late.
         var remaining = clock.GetElapsedTime(clock.GetTimestamp(), lease.ValidUntil);
         var serverNow = (ParseNumber(time[0]) * 1000) + (ParseNumber(time[1]) / 1000);
-        var grant = Command(primary, lease.Permit, "until", serverNow + (long)remaining.TotalMilliseconds);
+        var expiresAt = serverNow + (long)remaining.TotalMilliseconds;
+        await recordExpiryAsync(expiresAt, cancellationToken).ConfigureAwait(false);
+        var grant = Command(primary, lease.Permit, "until", expiresAt);
 
         // In one pipeline, the grant runs before the writes that an undone switch has paused.
         object[][] commands = primary.Stamp.IsClosed ? [["CLIENT", "UNPAUSE"], grant] : [grant];

@@ -44,7 +44,7 @@ internal sealed class RegionServers : IAsyncDisposable
             ["INFO", "server", "replication"],
             ["CONFIG", "GET", "*append*", "replica-priority", "masteruser", "masterauth"],
             ["ROLE"],
-            ["MGET", RegionPermit.LastKey, RegionPermit.FormerKey, RegionPermit.HandOverKey],
+            ["MGET", RegionPermit.LastKey, RegionPermit.FormerKey, RegionPermit.HandOverKey, RegionPermit.RestoringKey],
             ["DBSIZE"]).ConfigureAwait(false);
         if (replies is not [string info, var settings, object?[] role, object?[] keys, long size])
         {
@@ -57,6 +57,7 @@ internal sealed class RegionServers : IAsyncDisposable
             Stamp = RegionStamp.Parse(keys[0] as string),
             Former = RegionStamp.Parse(keys[1] as string),
             HandOver = RegionPermit.Parse(keys[2] as string),
+            IsRestoring = keys[3] is not null,
             IsEmpty = size == 0,
         };
     }
@@ -236,6 +237,9 @@ internal sealed record ServerState(NodeLink Link, NodeFields Fields, NodeFields 
 
     /// <summary>Gets the write permit that is being handed over to the other region; null if there is none.</summary>
     public required RegionPermit? HandOver { get; init; }
+
+    /// <summary>Gets a value indicating whether the server has only a part of a backup.</summary>
+    public bool IsRestoring { get; init; }
 
     public required bool IsEmpty { get; init; }
 

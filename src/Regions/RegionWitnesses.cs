@@ -17,7 +17,10 @@ namespace AspireRedis.Regions;
 internal sealed class RegionWitnesses : IAsyncDisposable
 {
     private static readonly RedisKey[] s_keys =
-        ["active-region", "active-region:record", "active-region:promised", "active-region:empty-since"];
+    [
+        "active-region", "active-region:record", "active-region:promised", "active-region:empty-since",
+        "active-region:permit-expiry",
+    ];
 
     private static readonly string s_script = RedisScript.Read(typeof(RegionWitnesses), "witness");
 
@@ -75,7 +78,12 @@ internal sealed class RegionWitnesses : IAsyncDisposable
 
         var holder = records.Select(record => record.Holder).OfType<string>().CountBy(name => name)
             .FirstOrDefault(votes => votes.Value >= Majority).Key;
-        return newest with { Holder = holder, Promised = records.Max(record => record.Promised) };
+        return newest with
+        {
+            Holder = holder,
+            Promised = records.Max(record => record.Promised),
+            PermitExpiry = records.Max(record => record.PermitExpiry),
+        };
     }
 
     /// <summary>
@@ -122,6 +130,14 @@ internal sealed class RegionWitnesses : IAsyncDisposable
     /// <exception cref="RegionException">Too few witnesses can vote.</exception>
     public Task<RegionLease?> HandOverAsync(RegionPermit successor, RegionStamp closed)
         => LeaseAsync("hand-over", successor, closed, CancellationToken.None);
+
+    /// <summary>Raises <see cref="WitnessRecord.PermitExpiry"/> on a majority.</summary>
+    /// <exception cref="RegionException">Too few witnesses can vote.</exception>
+    public async Task RecordExpiryAsync(long expiresAt, CancellationToken cancellationToken)
+    {
+        var request = new Request("expiry", WitnessRecord.None with { PermitExpiry = expiresAt });
+        RequireQuorum(await SendToAllAsync(request, Majority, cancellationToken).ConfigureAwait(false));
+    }
 
     /// <summary>Copies the record of a majority to each empty witness, which can then vote.</summary>
     /// <returns>The names of the witnesses that were admitted.</returns>
@@ -241,7 +257,8 @@ internal sealed class RegionWitnesses : IAsyncDisposable
 
         var record = $"{request.Record?.Last} {request.Record?.Stamp}";
         var ttl = (long)_options.LeaseTtl.TotalMilliseconds;
-        RedisValue[] arguments = [request.Action, record, ttl, request.Epoch, request.Detail];
+        var expiry = request.Record?.PermitExpiry ?? 0;
+        RedisValue[] arguments = [request.Action, record, ttl, request.Epoch, request.Detail, expiry];
         RedisResult result;
         try
         {
@@ -266,6 +283,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
         {
             Stamp = RegionStamp.Parse(text.Split(' ', 3)[^1]),
             Promised = (long)result[2],
+            PermitExpiry = (long?)result[4] ?? 0,
         };
         return new Reply(node, IsAccepted: (int)result[0] == 1, stored);
     }
@@ -295,6 +313,15 @@ internal sealed record WitnessRecord(RegionPermit? Last, string? Holder)
 
     /// <summary>Gets the highest epoch that has started. The witnesses grant no lease under a lower one.</summary>
     public long Promised { get; init; }
+
+    /// <summary>
+    /// Gets the latest expiry time of any write permit, in ms by the clock of its primary. Fencing tokens come from
+    /// that clock, so even those that were never replicated are lower.
+    /// </summary>
+    public long PermitExpiry { get; init; }
+
+    /// <summary>Returns the time until a server's clock passes <see cref="PermitExpiry"/>; negative if it has.</summary>
+    public TimeSpan TimeUntilExpiry(ServerState server) => TimeSpan.FromMilliseconds(PermitExpiry - (server.Time / 1000));
 }
 
 /// <summary>The lease that allows a region to accept writes.</summary>

@@ -1,10 +1,12 @@
 -- Runs one action on a witness. The epochs work like the ballots of Paxos: 'promise' is its first phase, and 'lease' is its second.
--- KEYS: lease, record ('REGION EPOCH STAMP'), highest promised epoch, time in µs since which the witness is empty.
--- ARGV: action, record, TTL of the lease in ms, epoch to promise, and the caller's region for 'promise' or the time of KEYS[4] for 'admit'.
--- Returns {1 if the action was accepted, record, promised epoch, lease holder}, or {0, false, time of KEYS[4], its age in ms} if the
--- witness is empty.
+-- KEYS: lease, record ('REGION EPOCH STAMP'), highest promised epoch, time in µs since which the witness is empty, latest
+-- expiry time of any write permit in ms by the clock of its primary.
+-- ARGV: action, record, TTL of the lease in ms, epoch to promise, and the caller's region for 'promise' or the time of KEYS[4] for 'admit',
+-- and an expiry time for KEYS[5].
+-- Returns {1 if the action was accepted, record, promised epoch, lease holder, expiry time}, or {0, false, time of KEYS[4], its age in
+-- ms} if the witness is empty.
 local action, proposed, ttl, promise = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
-local record, promised, holder = unpack(redis.call('MGET', KEYS[2], KEYS[3], KEYS[1]))
+local record, promised, holder, expiry = unpack(redis.call('MGET', KEYS[2], KEYS[3], KEYS[1], KEYS[5]))
 local region = string.match(proposed, '^%S+')
 
 -- An empty witness may have forgotten a promise or a promotion, so it does not vote. The time identifies this loss of data. Without it, a
@@ -15,9 +17,14 @@ if not record then
   local since = redis.call('SET', KEYS[4], now, 'NX', 'GET') or now
   if action ~= 'admit' or since ~= ARGV[5] then return { 0, false, since, math.floor((now - since) / 1000) } end
   redis.call('DEL', KEYS[4])
-  redis.call('MSET', KEYS[2], proposed, KEYS[3], promise)
+  redis.call('MSET', KEYS[2], proposed, KEYS[3], promise, KEYS[5], ARGV[6])
   redis.call('SET', KEYS[1], region, 'PX', ttl)
-  return { 1, proposed, promise, region }
+  return { 1, proposed, promise, region, ARGV[6] }
+end
+
+if action == 'expiry' then
+  if tonumber(ARGV[6]) > tonumber(expiry or 0) then redis.call('SET', KEYS[5], ARGV[6]) end
+  return { 1, record, promised, holder, expiry }
 end
 
 -- Compares records by their epoch, then by the epoch and time of their stamp.
@@ -42,4 +49,4 @@ if accepted and action ~= 'read' then
   if tonumber(promise) > tonumber(promised) then redis.call('SET', KEYS[3], promise) end
   if action ~= 'promise' and is_newer(proposed, record) then redis.call('SET', KEYS[2], proposed) end
 end
-return { accepted and 1 or 0, record, promised, holder }
+return { accepted and 1 or 0, record, promised, holder, expiry }

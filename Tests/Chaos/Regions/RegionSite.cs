@@ -1,3 +1,5 @@
+using System.Net.Http.Json;
+using System.Text.Json;
 using AspireRedis.Chaos.Shop;
 using AspireRedis.Contracts;
 using AspireRedis.Harness;
@@ -44,6 +46,7 @@ internal sealed class RegionSite : IAsyncDisposable
         Agent.OwnSettings.SetAll(agentSettings);
         // The health endpoint reports the standby's lag only for requests with the operator key.
         Agent.OwnSettings["Authentication__OperatorKey"] = ShopKeys.Operator;
+        Agent.OwnSettings["Metrics__Endpoint"] = "true";
         // No telemetry collector runs in the tests.
         Agent.OwnSettings["OTEL_EXPORTER_OTLP_ENDPOINT"] = null;
     }
@@ -126,6 +129,15 @@ internal sealed class RegionSite : IAsyncDisposable
     /// <returns>Null if all processes are healthy; otherwise, a description of the problem.</returns>
     public Task<string?> MissingAsync(CancellationToken cancellationToken)
         => ShopUnderTest.MissingAsync(Redis, Services.Append(Agent), cancellationToken);
+
+    /// <summary>Waits until the agent reports that it does its job. A degraded agent also responds with status 200.</summary>
+    public Task UntilAgentIsHealthyAsync(CancellationToken cancellationToken) => Poll.UntilAsync(
+        async token =>
+        {
+            var health = await Agent.Http.GetFromJsonAsync<JsonElement>("/health", token);
+            return health.GetProperty("status").GetString() == "Healthy" ? null : $"{health}";
+        },
+        DrillOperations.Bound, $"the agent of {Name} is healthy", cancellationToken);
 
     public async ValueTask DisposeAsync()
     {

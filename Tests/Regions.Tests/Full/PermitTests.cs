@@ -16,7 +16,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
 {
     private static readonly RedisScript s_add = RedisScript.Load<RegionClient>("add");
     private static readonly RedisScript s_slow = RedisScript.Load<RegionClient>("slow");
-    private static readonly PermitWriter s_permits = new(TimeProvider.System);
+    private static readonly PermitWriter s_permits = new(TimeProvider.System, (_, _) => Task.CompletedTask);
 
     private RegionMonitor? _monitor;
     private RedisDeployment? _redis;

@@ -1,5 +1,9 @@
+using System.Collections.Concurrent;
+using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace AspireRedis.Regions.Tests.Full;
@@ -56,6 +60,115 @@ public sealed class RestoreTests
             ["STRLEN", "large"], ["GET", Binary], ["PEXPIRETIME", Binary], ["FCALL", "one", 0], ["SELECT", 3], ["DBSIZE"]));
     }
 
+    [Fact]
+    public async Task Restored_jobs_and_events_are_listed_and_wait_until_an_operator_resumes_them()
+    {
+        await using var empty = await OwnServers.StartAsync();
+        await using var backup = await OwnServers.StartAsync();
+        await using var loaded = backup.Server.Node.Address.Link(null, backup.Redis.Topology.Tls);
+        using (var before = CreateService(backup, []))
+        {
+            // The host never starts, so its work stays undone.
+            await before.Services.GetRequiredService<IConsumerGroups>().CreateAsync("events:sale", "mail", StartPosition.Beginning);
+            await before.Services.GetRequiredService<IConsumerGroups>().CreateAsync("events:sale", "stock", StartPosition.Beginning);
+            await before.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Sale(1));
+            await before.Services.GetRequiredService<IRecurringJobs>().RunNowAsync("payout");
+        }
+        await loaded.ExecuteAsync(default, "ZADD", "events:late:{default}:schedule", 1, "due", long.MaxValue, "not due");
+        ConcurrentQueue<string> done = [];
+        using var service = CreateService(empty, done);
+        await service.StartAsync();
+        await Eventually.TrueAsync(
+            async () => await empty.Server.ExecuteAsync(default, "EXISTS", InstanceReporter.Key) is 1L, "the service has reported");
+        await using var region = Servers(empty);
+        await using var other = Servers("b");
+        var restore = new RegionRestore(region, other, NullLogger.Instance);
+
+        var result = await restore.RunAsync(new("a", 1), loaded, null, default);
+
+        Assert.Equal(
+            [
+                "all groups of events:late:{default}, scheduled events that are due: 1",
+                "group mail of events:sale:{default}, unfinished events: 1",
+                "group stock of events:sale:{default}, unfinished events: 1",
+                "job payout is due",
+            ],
+            result.Repeats);
+        var reporter = service.Services.GetServices<IHostedService>().OfType<InstanceReporter>().Single();
+        await Eventually.TrueAsync(
+            () => reporter.Describe().FailedChecks.Count(check => check.Description!.Contains(RestoreHold.Key, StringComparison.Ordinal)) == 3,
+            "both groups and the job report that they wait");
+        Assert.Empty(done);
+
+        var groups = service.Services.GetRequiredService<IConsumerGroups>();
+        await groups.PauseAsync("events:sale", "mail");
+        Assert.True(await restore.ResumeAsync(default));
+
+        await Eventually.TrueAsync(() => done.Count >= 2, "the job and a group run");
+        Assert.Equal(["payout", "stock"], done.Order());
+        Assert.Equal(1, (await groups.DescribeAsync("events:sale", "mail"))!.Lag);
+        await service.StopAsync();
+    }
+
+    [Fact]
+    public async Task Stalled_restore_cannot_overwrite_data_after_it_was_repeated()
+    {
+        await using var empty = await OwnServers.StartAsync();
+        await using var backup = await OwnServers.StartAsync();
+        await using var loaded = backup.Server.Node.Address.Link(null, backup.Redis.Topology.Tls);
+        await loaded.PipelineAsync(default, [.. Enumerable.Range(0, 2000).Select(i => new object[] { "SET", i, i })]);
+        await using var region = Servers(empty);
+        await using var other = Servers("b");
+        var restore = new RegionRestore(region, other, NullLogger.Instance);
+        var stalled = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        using var woken = new ManualResetEventSlim();
+        var stall = new AfterEachPage(() =>
+        {
+            stalled.TrySetResult();
+            woken.Wait(Eventually.DefaultBound);
+        });
+        var first = Task.Run(() => restore.RunAsync(new("a", 1), loaded, stall, default));
+        await stalled.Task.WaitAsync(Eventually.DefaultBound);
+        await restore.RunAsync(new("a", 1), loaded, null, default);
+        await empty.Server.ExecuteAsync(default, "FLUSHALL");
+
+        woken.Set();
+
+        await Assert.ThrowsAsync<RegionException>(() => first);
+        Assert.Equal(0L, await empty.Server.ExecuteAsync(default, "DBSIZE"));
+    }
+
+    [Fact]
+    public async Task Restore_into_a_region_with_data_changes_nothing()
+    {
+        await using var used = await OwnServers.StartAsync();
+        await using var backup = await OwnServers.StartAsync();
+        await using var loaded = backup.Server.Node.Address.Link(null, backup.Redis.Topology.Tls);
+        await used.Server.ExecuteAsync(default, "SET", "order", "1");
+        await using var region = Servers(used);
+        await using var other = Servers("b");
+
+        var refused = await Assert.ThrowsAsync<RegionException>(
+            () => new RegionRestore(region, other, NullLogger.Instance).RunAsync(new("a", 1), loaded, null, default));
+
+        Assert.False(refused.IsChanged);
+        Assert.Equal(1L, await used.Server.ExecuteAsync(default, "DBSIZE"));
+    }
+
+    private static IHost CreateService(OwnServers servers, ConcurrentQueue<string> done)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration["ConnectionStrings:redis"] = servers.ConnectionString;
+        builder.Services.AddSingleton(done).AddRedisCoordinationCore()
+            .AddHandler<Sale, Worker>("mail")
+            .AddHandler<Sale, Worker>("stock")
+            .AddRecurringJob<Worker>("payout", "0 0 29 2 *");
+        return builder.Build();
+    }
+
+    private static RegionServers Servers(OwnServers own)
+        => Servers("a", own.Redis.Topology.Tls?.Suffix ?? "", $"{Inside}:6379={own.Server.Node.Address}");
+
     private static RegionServers Servers(string name, string tls = "", string map = "")
     {
         var region = new RegionDefinition
@@ -65,5 +178,26 @@ public sealed class RestoreTests
         };
         region.Validate();
         return new(region, fromOutside: false, TimeSpan.FromSeconds(5));
+    }
+
+    /// <summary>Runs an action on the restore's own thread.</summary>
+    internal sealed class AfterEachPage(Action action) : IProgress<RegionProgress>
+    {
+        public void Report(RegionProgress value) => action();
+    }
+
+    internal sealed record Sale(int Number);
+
+    private sealed class Worker(ConcurrentQueue<string> done) : IEventHandler<Sale>, IRecurringJob
+    {
+        public Task HandleAsync(Sale message, EventContext context, CancellationToken cancellationToken) => RecordAsync(context.Group);
+
+        public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken) => RecordAsync(context.Name);
+
+        private Task RecordAsync(string name)
+        {
+            done.Enqueue(name);
+            return Task.CompletedTask;
+        }
     }
 }

@@ -49,7 +49,8 @@ public sealed class StandbyConsumerTests(RedisFixture redis) : IClassFixture<Red
         var options = ConfigurationOptions.Parse(redis.ConnectionString);
         await using var link = new NodeLink(options.EndPoints[0], options.EndPoints[0], options, Eventually.DefaultBound);
         var lease = new RegionLease("eu", 8, Stopwatch.GetTimestamp() + (600 * Stopwatch.Frequency));
-        await new PermitWriter(TimeProvider.System).GrantAsync((await RegionServers.ReadServerAsync(link, default))!, lease, default);
+        await new PermitWriter(TimeProvider.System, (_, _) => Task.CompletedTask)
+            .GrantAsync((await RegionServers.ReadServerAsync(link, default))!, lease, default);
         await Eventually.TrueAsync(() => !inStandby.Handled.IsEmpty, "the promoted region's consumers start");
 
         await Task.WhenAll(waiting.StopAsync(), running.StopAsync());

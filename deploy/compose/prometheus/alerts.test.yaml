@@ -48,3 +48,22 @@ tests:
         exp_samples:
           - {labels: '{redis_deployment="managed"}', value: 1}
           - {labels: '{redis_deployment="sentinels"}', value: 1}
+
+  # Both regions work for ten minutes. Then us loses its permit and a witness, and all processes of eu stop.
+  - interval: 15s
+    input_series:
+      - {series: 'redis_region_active{redis_region="us"}', values: 1x40 0x40}
+      - {series: 'redis_region_active{redis_region="eu"}', values: 0x40 stale}
+      - {series: 'redis_region_agent_successes_total{redis_region="us", instance="1"}', values: 0+60x40 2400x40}
+      - {series: 'redis_region_agent_successes_total{redis_region="us", instance="2"}', values: 0+3x81}
+      - {series: 'redis_region_witnesses_missing{redis_region="us"}', values: 0x40 1x40}
+      - {series: 'redis_region_witnesses_missing{redis_region="eu"}', values: 0x40 stale}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 10m, exp_samples: []}
+      - expr: count by (alertname, redis_region, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="RegionNotActive"}', value: 1}
+          - {labels: '{alertname="RegionAgentFailing", redis_region="us", instance="1"}', value: 1}
+          - {labels: '{alertname="RegionAgentMissing", redis_region="eu"}', value: 1}
+          - {labels: '{alertname="RegionWitnessMissing", redis_region="us"}', value: 1}

@@ -80,6 +80,41 @@ groups:
           summary: The stream {{ $labels.messaging_destination_name }} has dead letters.
           runbook: docs/runbooks.md#dead-letters
 
+      # The alerts for regions need the metrics of both regions in one Prometheus.
+      - alert: RegionNotActive
+        expr: max(redis_region_active) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: No region accepts writes.
+          runbook: docs/runbooks.md#no-active-region
+
+      - alert: RegionAgentFailing
+        expr: increase(redis_region_agent_successes_total[1m]) == 0
+        labels: {severity: critical}
+        annotations:
+          summary: The agent {{ $labels.instance }} of {{ $labels.redis_region }} has not done its job for a minute.
+          runbook: docs/runbooks.md#agent-failing
+
+      # Every agent reports the witnesses. The range also finds a region whose processes have all stopped.
+      - alert: RegionAgentMissing
+        expr: >
+          count by (redis_region) (last_over_time(redis_region_active[1d]))
+          unless count by (redis_region) (redis_region_witnesses_missing)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No agent of {{ $labels.redis_region }} is running.
+          runbook: docs/runbooks.md#agent-missing
+
+      - alert: RegionWitnessMissing
+        expr: max by (redis_region) (redis_region_witnesses_missing) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A witness cannot vote for {{ $labels.redis_region }}.
+          runbook: docs/runbooks.md#witness-missing
+
       - alert: ShopServiceMissing
         expr: max by (job) (up{job=~"orders-api|inventory-api|notifications-worker|proxy"}) == 0
         for: 1m

@@ -65,6 +65,20 @@ public sealed class RegionDrillTests : IDisposable
     }
 
     [Fact]
+    public async Task Counters_never_go_back_after_a_failover_or_a_power_loss()
+    {
+        var options = new RegionDrillOptions(Promotions: 0, Switches: 0, Rate: 10, TimeSpan.FromMilliseconds(20), Durability.Replica,
+            Seed: 1, Json: null)
+        {
+            Faults = 2, FaultKinds = [RegionFaultKind.FailOverBehindStandby, RegionFaultKind.PowerLoss],
+        };
+        var result = await RegionFaultDrill.RunAsync(options, _directory.Path, Console.Out, CancellationToken.None);
+
+        Assert.Empty(result.Violations);
+        Assert.Equal(options.FaultKinds, result.Faults.Select(f => f.Kind).Order());
+    }
+
+    [Fact]
     public async Task Backup_of_the_standby_region_restores_a_consistent_shop_into_empty_regions()
     {
         var options = new RegionDrillOptions(Promotions: 0, Switches: 0, Rate: 10, TimeSpan.FromMilliseconds(1), Durability.Replica,

@@ -48,6 +48,7 @@ public sealed class RegionShopTests : IDisposable
         }
         Assert.Equal(("eu", "us", "Healthy"), await HealthAsync(eu));
         Assert.Equal(("us", "us", "Healthy"), await HealthAsync(us));
+        await Eventually.HoldsAsync(() => ServesMetricsOfAlertsAsync(us), "the agent serves the metrics that the alerts use", s_bound);
 
         // An order with durability level "region" succeeds only while the standby is available.
         await Eventually.HoldsAsync(
@@ -162,6 +163,15 @@ public sealed class RegionShopTests : IDisposable
         using var progress = new StringWriter();
         var exit = await CommandLine.RunAsync(["region", .. arguments], null, new StringReader(input), output, progress);
         return (exit, JsonDocument.Parse(output.ToString() is { Length: > 0 } json ? json : "{}").RootElement, progress.ToString());
+    }
+
+    private static async Task ServesMetricsOfAlertsAsync(RegionSite site)
+    {
+        var alerts = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "deploy", "compose", "prometheus", "alerts.yaml"));
+        var names = alerts.Split(' ', '(', ')', '[', '\n').Where(word => word.StartsWith("redis_region_", StringComparison.Ordinal));
+        var metrics = await site.Agent.Http.GetStringAsync(new Uri("/metrics", UriKind.Relative));
+        Assert.NotEmpty(names);
+        Assert.All(names, name => Assert.Matches($"(?m)^{name}{{.*redis_region=\"{site.Name}\"", metrics));
     }
 
     /// <summary>Places an order. Repeats the request with the same idempotency key until it succeeds.</summary>

@@ -118,6 +118,7 @@ internal sealed class RegionFaultDrill
             await DrillOperations.UntilAsync(
                 () => _counters.AtReplica.HasAcknowledged(now.Name, end) && _counters.AtRegion.HasAcknowledged(now.Name, end),
                 $"{now.Name} increments both counters", cancellationToken);
+            await Task.WhenAll(_shop.Sites.Select(site => site.UntilAgentIsHealthyAsync(cancellationToken)));
         }
         catch (Exception e) when (e is TimeoutException or RegionException)
         {

@@ -14,7 +14,7 @@ internal sealed partial class RegionFaultInjector
     // The time for which only the standby region receives writes. Shorter than the time limit of a write.
     private static readonly TimeSpan s_standbyLead = TimeSpan.FromMilliseconds(400);
 
-    private async Task<RegionFaultCourse> FailOverAsync(
+    private static async Task<RegionFaultCourse> FailOverAsync(
         RegionFault fault, RegionSite active, CancellationToken cancellationToken)
     {
         var primary = active.Redis[await active.Redis.CurrentPrimaryAsync(cancellationToken)];

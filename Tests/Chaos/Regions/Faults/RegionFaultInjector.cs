@@ -41,9 +41,9 @@ internal sealed partial class RegionFaultInjector(
     private static readonly TimeSpan s_stall = TimeSpan.FromSeconds(13);
 
     private static readonly string[] s_stepsOfSwitch =
-        ["announced", "forgotten", "held", "caught up", "handed over", "promoted", "permitted", "monitored"];
+        ["announced", "forgotten", "held", "caught up", "handed over", "promoted", "permitted", "monitored", "demoted"];
 
-    private static readonly string[] s_stepsOfPromotion = ["leased", "recorded", "promoted", "permitted", "kept", "monitored"];
+    private static readonly string[] s_stepsOfPromotion = ["leased", "recorded", "promoted", "permitted", "monitored"];
     private static readonly string[] s_stepsOfFailback = ["closed", "read", "kept", "following"];
 
     private readonly TimeProvider _clock = TimeProvider.System;
@@ -150,8 +150,8 @@ internal sealed partial class RegionFaultInjector(
     private async Task<RegionFaultCourse> FailOverInSwitchAsync(
         RegionFault fault, RegionSite active, RegionSite standby, CancellationToken cancellationToken)
     {
-        // Excludes the last two steps, after which this primary already replicates from the other region.
-        var step = fault.Pick(s_stepsOfSwitch[..^2]);
+        // Excludes the last three steps, after which this primary already replicates from the other region.
+        var step = fault.Pick(s_stepsOfSwitch[..^3]);
         var primary = active.Redis[await active.Redis.CurrentPrimaryAsync(cancellationToken)];
         await using var person = operations.OperatorIn(standby);
         person.StepDone = done =>
