@@ -99,7 +99,7 @@ public sealed class RegionShopTests : IDisposable
             "the lease has expired", s_bound);
         var refused = await RunAsync(["promote", "--json"], "us\n");
         Assert.Equal((ExitCode.Failed, false), (refused.Exit, refused.Json.GetProperty("changed").GetBoolean()));
-        Assert.Contains("eu last received data from us", refused.Progress, StringComparison.Ordinal);
+        Assert.Contains("behind the last renewal of the lease of us", refused.Progress, StringComparison.Ordinal);
         await RefusesAsync(eu, "us");
 
         var promoted = await RunAsync(["promote", "--json"], "eu\n");

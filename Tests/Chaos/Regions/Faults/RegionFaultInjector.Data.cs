@@ -61,16 +61,18 @@ internal sealed partial class RegionFaultInjector
         var back = _clock.GetUtcNow();
         await active.StartAsync(cancellationToken);
 
-        var isWriting = await IsWritingWithinAsync(active, back, s_returnTimeout, cancellationToken);
-        if (!isWriting)
+        if (fault.Kind == RegionFaultKind.EarlyReturn)
         {
-            await PromoteUnlessDecidedAsync(standby, acceptLoss: true, cancellationToken);
-            await UntilActiveAsync(standby, back, cancellationToken);
+            await UntilActiveAsync(active, back, cancellationToken);
+            return new RegionFaultCourse($"{active.Name} continues without an operator");
         }
-        var what = $"{active.Name} {(isWriting ? "continues" : "is replaced by an operator")}";
-        var hasAllData = fault.Kind == RegionFaultKind.EarlyReturn;
-        return hasAllData && isWriting ? new RegionFaultCourse(what)
-            : new RegionFaultCourse(what, lost, back) { IsDiskLost = !hasAllData };
+        if (await IsWritingWithinAsync(active, back, s_returnTimeout, cancellationToken))
+        {
+            return new RegionFaultCourse($"{active.Name} continues", lost, back) { IsDiskLost = true };
+        }
+        await PromoteUnlessDecidedAsync(standby, cancellationToken);
+        await UntilActiveAsync(standby, back, cancellationToken);
+        return new RegionFaultCourse($"{active.Name} is replaced by an operator", lost, back) { IsDiskLost = true };
     }
 
     /// <summary>

@@ -226,7 +226,7 @@ internal sealed partial class RegionFaultInjector(
             step = await KillBehindAsync(fault.Pick(s_stepsOfPromotion), "promote", standby, cancellationToken);
             standby.Agent.Kill();
             await standby.StartAsync(cancellationToken);
-            await PromoteUnlessDecidedAsync(standby, acceptLoss: false, cancellationToken);
+            await PromoteUnlessDecidedAsync(standby, cancellationToken);
         }
         await UntilActiveAsync(standby, lost, cancellationToken);
         var back = _clock.GetUtcNow();
@@ -246,7 +246,7 @@ internal sealed partial class RegionFaultInjector(
     /// Tries to promote a region until it succeeds. Does nothing once the witnesses name the region, because the agent must then
     /// complete the promotion.
     /// </summary>
-    private async Task PromoteUnlessDecidedAsync(RegionSite region, bool acceptLoss, CancellationToken cancellationToken)
+    private async Task PromoteUnlessDecidedAsync(RegionSite region, CancellationToken cancellationToken)
     {
         await using var person = operations.OperatorIn(region);
         await DrillOperations.UntilAsync(
@@ -254,7 +254,7 @@ internal sealed partial class RegionFaultInjector(
             {
                 if ((await person.StatusAsync(cancellationToken)).ActiveRegion != region.Name)
                 {
-                    await person.PromoteAsync(region.Name, acceptLoss, cancellationToken);
+                    await person.PromoteAsync(region.Name, acceptLoss: false, cancellationToken);
                 }
                 return true;
             },
