@@ -49,6 +49,8 @@ public sealed class ServerHealthTests
         own.Redis[own.Redis.Topology.Replicas[0]].Kill();
         await FoundAsync("has 0 of 1 replicas");
 
+        // With "appendfsync always", the server would exit instead.
+        await SetAsync("appendfsync", "everysec");
         DiskLimit.Fill(own.Server.ProcessId);
         await database.StringSetAsync("beyond", new string('a', 100_000));
         await FoundAsync("cannot write to its disk (aof)");

@@ -40,6 +40,8 @@ public sealed class OtherDeploymentTests
         await using var own = await OwnServers.StartAsync();
         Assert.Equal(["no-replica"], await Examination.OfAsync(own.ConnectionString));
 
+        // With "appendfsync always", the server would exit instead.
+        await own.Server.ExecuteAsync(default, "CONFIG", "SET", "appendfsync", "everysec");
         DiskLimit.Fill(own.Server.ProcessId);
         await own.Server.ExecuteAsync(default, "SET", "a", new string('a', 100_000));
 

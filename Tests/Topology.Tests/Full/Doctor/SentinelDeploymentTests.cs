@@ -70,7 +70,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     [InlineData("maxmemory-too-high", "maxmemory", "100000gb")]
     [InlineData("no-append-only-file", "appendonly", "no")]
     [InlineData("quick-restart", "appendfsync", "everysec")]
-    [InlineData("quick-restart no-fsync", "appendfsync", "no")]
+    [InlineData("no-fsync quick-restart", "appendfsync", "no")]
     [InlineData("min-replicas", "min-replicas-to-write", "2")]
     [InlineData("no-candidate", "replica-priority", "0")]
     [InlineData("small-backlog", "repl-backlog-size", "1mb")]

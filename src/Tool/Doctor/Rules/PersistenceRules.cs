@@ -28,7 +28,7 @@ internal static class PersistenceRules
         new(
             "disk-space",
             Severity.Error,
-            "Redis rewrites the append-only file beside the old one. When the disk is full, Redis rejects all writes.",
+            "Redis rewrites the append-only file beside the old one. When the disk is full, Redis exits or rejects all writes.",
             "free disk space, or move the server's directory to a larger disk",
             Rule.Shared(ServerRule.DiskSpace)),
         new(
