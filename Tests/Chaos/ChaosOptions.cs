@@ -18,7 +18,7 @@ internal sealed record ChaosOptions(int Faults, int Seed, IReadOnlyList<FaultKin
 
           --faults N      The number of faults, from 1 to 10000.
           --seed S        Repeats the faults of an earlier run, with the same kinds, targets and durations.
-          --topology T    The Redis topology: sentinel (default), cluster (three primaries with one replica each), or single (one server
+          --topology T    The Redis topology: sentinel (default), cluster (three primaries with two replicas each), or single (one server
                           that syncs each write to disk, at durability level memory).
           --only KIND     The kinds of faults, such as KillPrimary,FreezeService. Default: all, except for the following.
                           SwitchOver makes a planned switchover. RollServices and RollServers restart all services or servers in turn.

@@ -86,14 +86,16 @@ internal sealed class ChaosRun(
         await buying.WaitAsync(cancellationToken);
         var end = _clock.GetUtcNow();
         progress.Settling();
-        var seen = await SettleAsync(cancellationToken);
+        var counters = await shop.EndCountingAsync();
+        var seen = await SettleAsync(cancellationToken) with { Counters = counters };
         if (watch is not null)
         {
             await watch.SettledAsync(cancellationToken);
         }
         _violations.AddRange(Checker.Check(seen));
         _violations.AddRange(_refused.Select(r => new Violation(ViolationKind.RightMissing, r)));
-        _violations.AddRange(shop.Services.Select(s => s.Crash).OfType<string>().Select(c => new Violation(ViolationKind.Crash, c)));
+        var crashes = shop.Services.Select(s => s.Crash).Concat(shop.CounterClients.Select(c => c.Crash));
+        _violations.AddRange(crashes.OfType<string>().Select(c => new Violation(ViolationKind.Crash, c)));
         return new ChaosResult(begin, end, _faults, _history.Acknowledgements, _history.Answers, seen, _violations);
     }
 
@@ -131,11 +133,13 @@ internal sealed class ChaosRun(
             await shop.WaitUntilWholeAsync(cancellationToken);
             await UntilOrdersAreTakenAsync(end, cancellationToken);
             whole = _clock.GetUtcNow();
+            await shop.UntilCountingAsync(cancellationToken);
         }
         catch (TimeoutException e)
         {
             _violations.Add(new Violation(ViolationKind.NotRecovered, $"after {plan[number].Kind} of {target}: {e.Message}"));
         }
+        await shop.StopLateCountersAsync();
         var answers = _history.AnswersSince(begin).ToList();
         var record = new FaultRecord(plan[number], target, begin, end, whole, _history.LongestSilence(begin, _clock.GetUtcNow()))
         {

@@ -1,5 +1,6 @@
 using AspireRedis.Puppet.Banking;
 using AspireRedis.Puppet.Contending;
+using AspireRedis.Puppet.Counting;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Puppet.Jobs;
 using AspireRedis.Puppet.Regions;
@@ -33,6 +34,9 @@ switch (args)
     case ["contend", .. var rest]:
         await ContendCommand.RunAsync(rest);
         break;
+    case ["count", .. var rest]:
+        await CountCommand.RunAsync(rest);
+        break;
     case ["stream-worker", .. var rest]:
         await StreamWorkerCommand.RunAsync(rest);
         break;
@@ -54,7 +58,7 @@ switch (args)
         break;
     default:
         Console.Error.WriteLine("lease | queue | permits | consume | child | port | bank | contend | stream-worker | partitions | job | "
-            + "tenants | region-operator | region-stalling-switch | region-agent");
+            + "count | tenants | region-operator | region-stalling-switch | region-agent");
         return 2;
 }
 return 0;

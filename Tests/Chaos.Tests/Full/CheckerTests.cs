@@ -126,6 +126,14 @@ public sealed class CheckerTests
     public void Checker_detects_a_duplicate_email_unless_it_has_the_same_message_id()
         => AssertKinds(WithMail(new("other@shop", "a", "anna@example.org", Confirms: true)), ViolationKind.DuplicateMail);
 
+    [Theory]
+    [InlineData(new long[] { 1, 2, 3 }, 3, false)]
+    [InlineData(new long[] { 1, 2, 3 }, 4, false)]
+    [InlineData(new long[] { 1, 2, 3 }, 2, true)]
+    [InlineData(new long[] { 1, 2, 1, 2, 3 }, 3, true)]
+    public void Checker_detects_a_counter_that_went_back_even_if_it_has_caught_up(long[] acknowledged, long stored, bool wentBack)
+        => AssertKinds(s_good with { Counters = [new("0/a", acknowledged, stored)] }, wentBack ? [ViolationKind.CounterWentBack] : []);
+
     private static Observations WithPurchase(string user, Func<Purchase, Purchase> change)
         => s_good with { Purchases = [.. s_good.Purchases.Select(p => p.UserId == user ? change(p) : p)] };
 

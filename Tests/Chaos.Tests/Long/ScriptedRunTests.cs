@@ -28,6 +28,7 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
         var result = await RunAsync([new(FaultKind.IsolatePrimary, 0, TimeSpan.FromSeconds(8)), s_frozenPrimary], Durability.Memory);
 
         Assert.Contains(result.Violations, v => v.Kind == ViolationKind.LostOrder);
+        Assert.Contains(result.Violations, v => v.Kind == ViolationKind.CounterWentBack);
     }
 
     [Fact]
@@ -45,6 +46,24 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
 
         Assert.Empty(result.Violations);
         Assert.NotEmpty(result.Acknowledgements);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(8)]
+    public async Task Counters_survive_splits_a_quick_restart_and_two_failovers(int partitions)
+    {
+        var result = await RunAsync(
+            [
+                new(FaultKind.SplitNetwork, 1, TimeSpan.FromSeconds(3)),
+                new(FaultKind.RestartPrimaryAtOnce, 0, TimeSpan.FromSeconds(1.5)),
+                new(FaultKind.SplitThenKillPrimary, 2, TimeSpan.FromSeconds(4)),
+                new(FaultKind.FailOverTwice, 1, TimeSpan.Zero),
+            ],
+            Durability.Replica, partitions);
+
+        Assert.Empty(result.Violations);
+        Assert.All(result.Observations.Counters, counter => Assert.NotEmpty(counter.Acknowledged));
     }
 
     [Fact]
@@ -86,7 +105,7 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
                 new(FaultKind.IsolatePrimary, 1, TimeSpan.FromSeconds(7)),
                 new(FaultKind.CutShortMove, 2, TimeSpan.FromSeconds(1)),
                 new(FaultKind.LoseShard, 0, TimeSpan.FromSeconds(1)),
-                // Target 4 is the replica of the second shard.
+                // Target 4 is a replica of the second shard.
                 new(FaultKind.EmptyNode, 4, TimeSpan.FromSeconds(1)),
             ],
             Durability.Replica, partitions: 8);

@@ -7,7 +7,20 @@ internal static class Checker
     private const string Rejected = "rejected";
 
     public static IReadOnlyList<Violation> Check(Observations seen)
-        => [.. Promises(seen), .. Orders(seen), .. Stock(seen), .. Mails(seen)];
+        => [.. Promises(seen), .. Orders(seen), .. Stock(seen), .. Mails(seen), .. seen.Counters.SelectMany(Losses)];
+
+    private static IEnumerable<Violation> Losses(CounterValues counter)
+    {
+        var previous = 0L;
+        foreach (var value in counter.Acknowledged.Append(counter.Stored))
+        {
+            if (value < previous)
+            {
+                yield return new(ViolationKind.CounterWentBack, $"{counter.Id} went back from {previous} to {value}");
+            }
+            previous = value;
+        }
+    }
 
     private static IEnumerable<Violation> Promises(Observations seen)
     {

@@ -8,7 +8,16 @@ internal sealed record Observations(
     IReadOnlyList<StoredOrder> Orders,
     IReadOnlyList<StoredProduct> Products,
     IReadOnlyList<HeldItems> Held,
-    IReadOnlyList<SentMail> Mails);
+    IReadOnlyList<SentMail> Mails)
+{
+    public IReadOnlyList<CounterValues> Counters { get; init; } = [];
+}
+
+/// <summary>The values of a counter that one process has incremented.</summary>
+/// <param name="Id">The ID of the counter, which ends with the name of the process.</param>
+/// <param name="Acknowledged">The result of each call that succeeded, in order.</param>
+/// <param name="Stored">The value at the end of the run.</param>
+internal sealed record CounterValues(string Id, IReadOnlyList<long> Acknowledged, long Stored);
 
 /// <summary>A customer's purchase with its idempotency key and all responses.</summary>
 /// <param name="UserId">The customer's ID. Each customer buys once, so the ID is also the idempotency key.</param>

@@ -13,6 +13,9 @@ internal sealed class ClusterFaultInjector(ShopUnderTest shop) : FaultInjector(s
 {
     private const int SlotsToMove = 60;
 
+    // One slot of each chosen shard. It is noted before the fault, because the primary may not answer afterwards.
+    private readonly Dictionary<string, int> _slots = [];
+
     private LocalCluster Cluster => Shop.Cluster;
 
     protected override async Task<(RedisNode Primary, IReadOnlyList<RedisNode> Replicas)> ChooseAsync(
@@ -23,8 +26,18 @@ internal sealed class ClusterFaultInjector(ShopUnderTest shop) : FaultInjector(s
         var reports = await Cluster.Control.ReportAsync(cancellationToken);
         var primary = RedisClusterControl.PrimaryOf(nodes.Key, reports)
             ?? throw new InvalidOperationException("The shard's primary does not respond.");
+        _slots[nodes.Key] = reports[primary]!.Cluster!.Self.Slots[0].First;
         return (primary, [.. nodes.Where(n => n != primary)]);
     }
+
+    protected override async Task<RedisNode> ChooseBystanderAsync(Fault fault, CancellationToken cancellationToken)
+    {
+        var (_, replicas) = await ChooseAsync(fault with { Target = fault.Target + 1 }, cancellationToken);
+        return replicas[0];
+    }
+
+    protected override Task<RedisNode> UntilReplacedAsync(RedisNode primary, CancellationToken cancellationToken)
+        => Cluster.WaitForPrimaryOtherThanAsync(_slots[RedisClusterTopology.ShardOf(primary)], primary, cancellationToken);
 
     protected override async Task InjectOwnAsync(Fault fault, RedisNode primary, IReadOnlyList<RedisNode> replicas, FaultActions actions)
     {

@@ -26,10 +26,23 @@ internal abstract class FaultInjector(ShopUnderTest shop)
         var actions = new FaultActions(shop, fault, onTarget, cancellationToken);
         var (primary, replicas) = await ChooseAsync(fault, cancellationToken);
         var service = actions.Pick(shop.Services);
+        var failovers = new FailoverFaults(shop, actions, UntilReplacedAsync);
         switch (fault.Kind)
         {
             case FaultKind.KillPrimary:
                 await actions.KillAsync([primary]);
+                break;
+            case FaultKind.SplitNetwork:
+                await failovers.SplitNetworkAsync(primary, Replica(), await ChooseBystanderAsync(fault, cancellationToken));
+                break;
+            case FaultKind.SplitThenKillPrimary:
+                await failovers.SplitThenKillPrimaryAsync(primary, Replica(), await ChooseBystanderAsync(fault, cancellationToken));
+                break;
+            case FaultKind.RestartPrimaryAtOnce:
+                await failovers.RestartAtOnceAsync(primary);
+                break;
+            case FaultKind.FailOverTwice:
+                await failovers.FailOverTwiceAsync(primary, firstReturns: fault.Target % 2 == 1);
                 break;
             case FaultKind.KillReplica:
                 await actions.KillAsync([Replica()]);
@@ -93,6 +106,13 @@ internal abstract class FaultInjector(ShopUnderTest shop)
     /// <summary>Returns one of the current primaries, with its replicas. In a cluster, the fault selects the shard.</summary>
     protected abstract Task<(RedisNode Primary, IReadOnlyList<RedisNode> Replicas)> ChooseAsync(
         Fault fault, CancellationToken cancellationToken);
+
+    /// <summary>Returns a node for the smaller side of a split: a Sentinel, or a replica of another shard.</summary>
+    protected abstract Task<RedisNode> ChooseBystanderAsync(Fault fault, CancellationToken cancellationToken);
+
+    /// <summary>Waits until another server has replaced a primary, and returns that server.</summary>
+    /// <exception cref="TimeoutException">The time limit elapsed.</exception>
+    protected abstract Task<RedisNode> UntilReplacedAsync(RedisNode primary, CancellationToken cancellationToken);
 
     /// <summary>Injects a fault that only this topology supports.</summary>
     protected abstract Task InjectOwnAsync(Fault fault, RedisNode primary, IReadOnlyList<RedisNode> replicas, FaultActions actions);

@@ -27,6 +27,24 @@ internal enum FaultKind
     /// <summary>Makes writes to the primary's append-only file fail, as if the disk were full.</summary>
     FillPrimaryDisk,
 
+    /// <summary>
+    /// Splits the network into two sides, which both have servers and services. The primary keeps one replica, and the other side fails
+    /// over. Then new processes start on both sides.
+    /// </summary>
+    SplitNetwork,
+
+    /// <summary>
+    /// Splits one replica and some services off, and starts new processes on both sides. Kills the primary as the network heals, so that
+    /// the failover could choose the outdated replica.
+    /// </summary>
+    SplitThenKillPrimary,
+
+    /// <summary>Kills a primary that has a <see cref="SlowDisk"/>, and restarts it before a failover can begin.</summary>
+    RestartPrimaryAtOnce,
+
+    /// <summary>Kills the primary, starts new processes, and kills the promoted replica just after its promotion.</summary>
+    FailOverTwice,
+
     KillReplica,
     FreezeReplica,
 

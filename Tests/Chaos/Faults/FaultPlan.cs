@@ -28,7 +28,7 @@ internal static class FaultPlan
     private static readonly FaultKind[] s_ofReplicas =
     [
         FaultKind.IsolatePrimary, FaultKind.KillReplica, FaultKind.FreezeReplica, FaultKind.FreezeReplicas, FaultKind.CutReplica,
-        FaultKind.FillReplicaDisk, FaultKind.SwitchOver,
+        FaultKind.FillReplicaDisk, FaultKind.SwitchOver, FaultKind.SplitNetwork, FaultKind.SplitThenKillPrimary, FaultKind.FailOverTwice,
     ];
 
     /// <summary>Returns the faults that a topology supports.</summary>
@@ -45,7 +45,7 @@ internal static class FaultPlan
 
     /// <summary>
     /// The minimum and maximum duration of each fault in seconds. The shortest faults end before Sentinel detects them (2 s), and the
-    /// longest continue well after the failover.
+    /// longest continue well after the failover. For <see cref="FailoverFaults"/>, this is the pause between two steps.
     /// </summary>
     private static readonly Dictionary<FaultKind, (double Least, double Most)> s_durations = new()
     {
@@ -55,6 +55,10 @@ internal static class FaultPlan
         [FaultKind.IsolatePrimary] = (1, 8),
         [FaultKind.CutPrimaryFromSentinels] = (1, 8),
         [FaultKind.FillPrimaryDisk] = (1, 6),
+        [FaultKind.SplitNetwork] = (3, 5),
+        [FaultKind.SplitThenKillPrimary] = (4, 7),
+        [FaultKind.RestartPrimaryAtOnce] = (1, 2),
+        [FaultKind.FailOverTwice] = (0, 0.5),
         [FaultKind.KillReplica] = (0.2, 5),
         [FaultKind.FreezeReplica] = (1, 10),
         [FaultKind.FreezeReplicas] = (1, 5),

@@ -23,6 +23,15 @@ internal sealed class SentinelFaultInjector(ShopUnderTest shop, Func<DateTimeOff
         return (primary, [.. Redis.Topology.Servers.Where(n => n != primary)]);
     }
 
+    protected override Task<RedisNode> ChooseBystanderAsync(Fault fault, CancellationToken cancellationToken)
+    {
+        var sentinels = Redis.Topology.Sentinels;
+        return Task.FromResult(sentinels[fault.Target % sentinels.Count]);
+    }
+
+    protected override Task<RedisNode> UntilReplacedAsync(RedisNode primary, CancellationToken cancellationToken)
+        => Redis.WaitForPrimaryOtherThanAsync(primary, cancellationToken);
+
     protected override async Task InjectOwnAsync(Fault fault, RedisNode primary, IReadOnlyList<RedisNode> replicas, FaultActions actions)
     {
         var sentinels = Redis.Topology.Sentinels;

@@ -26,6 +26,7 @@ internal static class ResultJson
             acknowledgedOrders = result.Acknowledgements.Count,
             storedOrders = result.Observations.Orders.Count,
             mails = result.Observations.Mails.Count,
+            acknowledgedCounterValues = result.Observations.Counters.Sum(c => c.Acknowledged.Count),
             answers = result.Answers,
             violations = Enum.GetValues<ViolationKind>().ToDictionary(k => k.ToString(), k => result.Violations.Count(v => v.Kind == k)),
             details = result.Violations.Select(v => $"{v.Kind}: {v.Detail}"),

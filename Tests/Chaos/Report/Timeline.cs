@@ -64,7 +64,8 @@ internal static class Timeline
     {
         FaultKind.KillPrimary or FaultKind.FreezePrimary or FaultKind.FreezePrimaryUnseen or FaultKind.IsolatePrimary
             or FaultKind.CutPrimaryFromSentinels or
-            FaultKind.FillPrimaryDisk or FaultKind.SwitchOver
+            FaultKind.FillPrimaryDisk or FaultKind.SwitchOver or FaultKind.SplitNetwork or FaultKind.SplitThenKillPrimary
+            or FaultKind.RestartPrimaryAtOnce or FaultKind.FailOverTwice
             => (OxyColors.OrangeRed, "primary"),
         FaultKind.RestartAllNodes => (OxyColors.Purple, "all Redis nodes"),
         FaultKind.KillReplica or FaultKind.FreezeReplica or FaultKind.FreezeReplicas or FaultKind.CutReplica or FaultKind.FillReplicaDisk

@@ -6,7 +6,7 @@ internal enum ShopTopology
     /// <summary>A primary, two replicas and three Sentinels.</summary>
     Sentinel,
 
-    /// <summary>A Redis Cluster with three primaries, each with one replica.</summary>
+    /// <summary>A Redis Cluster with three primaries, each with two replicas.</summary>
     Cluster,
 
     /// <summary>A single server that syncs each write to disk before it responds.</summary>

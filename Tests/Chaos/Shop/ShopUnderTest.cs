@@ -1,16 +1,19 @@
+using AspireRedis.Chaos.Checking;
+using AspireRedis.Chaos.Load;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Harness.Network;
 using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
+using AspireRedis.Puppet.Counting;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Shop;
 
 /// <summary>
-/// Runs the whole shop as local processes: the Redis servers of a <see cref="ShopTopology"/>, and two instances of each service. Tests can
-/// cut the network links between them.
+/// Runs the whole shop as local processes: the Redis servers of a <see cref="ShopTopology"/>, and two instances of each service. Further
+/// processes increment counters. Tests can cut the network links between all of them.
 /// </summary>
 internal sealed class ShopUnderTest : IAsyncDisposable
 {
@@ -31,14 +34,17 @@ internal sealed class ShopUnderTest : IAsyncDisposable
     {
         _directory = directory;
         Partitions = new ShopPartitions(partitions);
+        var logs = Directory.CreateDirectory(Path.Combine(directory, "logs")).FullName;
         _shop = new LocalShop("", new()
         {
             Instances = 2,
             Bind = SimulatedNetwork.Actual,
             MailDirectory = Path.Combine(directory, "mail"),
-            LogDirectory = Directory.CreateDirectory(Path.Combine(directory, "logs")).FullName,
+            LogDirectory = logs,
         });
-        AllNames = [.. nodes.Select(n => n.Name), .. Services.Select(s => s.Name)];
+        SteadyCounters = [new("counter-1", logs, partitions, durability), new("counter-2", logs, partitions, durability)];
+        LateCounters = [new("late-counter-1", logs, partitions, durability), new("late-counter-2", logs, partitions, durability)];
+        AllNames = [.. nodes.Select(n => n.Name), .. Services.Select(s => s.Name), .. CounterClients.Select(c => c.Name)];
         foreach (var node in nodes)
         {
             Network.Add(node.Name, () => _servers?[node] is { IsRunning: true } process ? process.ProcessId : null, node.Port);
@@ -50,6 +56,10 @@ internal sealed class ShopUnderTest : IAsyncDisposable
         foreach (var service in Services)
         {
             Network.Add(service.Name, () => service.ProcessId, service.Port);
+        }
+        foreach (var client in CounterClients)
+        {
+            Network.Add(client.Name, () => client.ProcessId);
         }
         _shop.Settings.SetAll(SettingsFor(durability));
         // Shorter than the default, so that a one-hour soak test shows whether killed consumers are removed from their groups.
@@ -77,6 +87,14 @@ internal sealed class ShopUnderTest : IAsyncDisposable
 
     /// <summary>Gets all service instances.</summary>
     public IReadOnlyList<ServiceInstance> Services => _shop.Services;
+
+    /// <summary>Gets the two counter clients that run during all faults.</summary>
+    public IReadOnlyList<CounterClient> SteadyCounters { get; }
+
+    /// <summary>Gets the two counter clients that some faults start.</summary>
+    public IReadOnlyList<CounterClient> LateCounters { get; }
+
+    public IReadOnlyList<CounterClient> CounterClients => [.. SteadyCounters, .. LateCounters];
 
     /// <summary>Gets the names of all processes.</summary>
     public IReadOnlyList<string> AllNames { get; }
@@ -115,6 +133,8 @@ internal sealed class ShopUnderTest : IAsyncDisposable
                 Host = SimulatedNetwork.Announced,
                 Bind = SimulatedNetwork.Actual,
                 ServerSettings = s_serverSettings,
+                // With one replica, no split could leave a primary and a replica on one side and fail over on the other.
+                ReplicasPerPrimary = 2,
             }.ForShop());
             return await StartAsync(
                 new ShopUnderTest(directory, cluster.Nodes, cluster.BusPortOf, durability, partitions),
@@ -139,7 +159,9 @@ internal sealed class ShopUnderTest : IAsyncDisposable
         try
         {
             shop._servers = await startAsync(Path.Combine(shop._directory, "redis"));
+            shop.Start(shop.SteadyCounters);
             await shop.WaitUntilWholeAsync(cancellationToken);
+            await shop.UntilCountingAsync(cancellationToken);
             return shop;
         }
         catch
@@ -162,7 +184,29 @@ internal sealed class ShopUnderTest : IAsyncDisposable
         },
         reset, cancellationToken);
 
-    /// <summary>Starts all processes that are not running.</summary>
+    public void StartLateCounters() => Start(LateCounters);
+
+    /// <summary>Waits until each running counter client has incremented each of its counters again.</summary>
+    /// <exception cref="TimeoutException">The time limit elapsed.</exception>
+    public Task UntilCountingAsync(CancellationToken cancellationToken)
+        => Task.WhenAll(CounterClients.Select(client => client.UntilCountingAsync(cancellationToken)));
+
+    public Task StopLateCountersAsync() => Task.WhenAll(LateCounters.Select(client => client.StopAsync()));
+
+    /// <summary>Stops all counter clients, and returns the history of each counter.</summary>
+    public async Task<IReadOnlyList<CounterValues>> EndCountingAsync()
+    {
+        await using var stored = await Counters.StartAsync(Servers.ConnectionString, Partitions.Orders.Count, Durability.Memory);
+        List<CounterValues> histories = [];
+        foreach (var client in CounterClients)
+        {
+            await client.StopAsync();
+            histories.AddRange(await client.ReadHistoriesAsync(stored));
+        }
+        return histories;
+    }
+
+    /// <summary>Starts all servers and services that are not running.</summary>
     public async Task StartMissingAsync(CancellationToken cancellationToken)
     {
         await Servers.StartMissingAsync(cancellationToken);
@@ -206,6 +250,7 @@ internal sealed class ShopUnderTest : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
+        await Task.WhenAll(CounterClients.Select(client => client.StopAsync()));
         await _shop.DisposeAsync();
         await (_servers?.DisposeAsync() ?? default);
         await Network.DisposeAsync();
@@ -227,6 +272,14 @@ internal sealed class ShopUnderTest : IAsyncDisposable
         catch (Exception e) when (e is IOException or InvalidOperationException or FormatException)
         {
             return e.Message;
+        }
+    }
+
+    private void Start(IEnumerable<CounterClient> clients)
+    {
+        foreach (var client in clients)
+        {
+            client.Start(Servers.ConnectionString);
         }
     }
 }

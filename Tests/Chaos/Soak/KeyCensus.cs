@@ -36,6 +36,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("recurring job", false, $"(job|(index:)?recurring-job-[a-z]+):{Tag}:delete-old-orders.*"),
         new("instances of a consumer group", false, $"{Stream}:(instances|handler|state):.+"),
         new("reports of the instances", false, "redis:instances"),
+        new("counter of the run", false, $"counter:{Tag}:.+"),
         new("last fencing token of a lock", false, $"{Lock}:fence"),
         new("lease or its queue", true, Lock),
         new("rate limit", true, "ratelimit:.+"),

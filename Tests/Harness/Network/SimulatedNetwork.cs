@@ -147,8 +147,8 @@ public sealed class SimulatedNetwork : IAsyncDisposable
     }
 
     /// <summary>
-    /// Identifies all new connections to one target in a single scan. If many clients reconnect while a link is cut, a separate scan for
-    /// each client would occupy all threads and stall every link.
+    /// Identifies all new connections in a single scan. Many clients reconnect while a link is cut. With a scan for each client or each
+    /// target, a new connection on a healthy link would wait for seconds, and Sentinel would consider its server down.
     /// </summary>
     private async Task IdentifyNewConnectionsAsync(ProxiedConnection connection, CancellationToken cancellationToken)
     {
@@ -158,7 +158,7 @@ public sealed class SimulatedNetwork : IAsyncDisposable
             List<ProxiedConnection> concerned;
             lock (_gate)
             {
-                concerned = connection.Source is null ? [.. _connections.Where(c => c.Target == connection.Target)] : [];
+                concerned = connection.Source is null ? [.. _connections] : [];
             }
 
             Identify(concerned);

@@ -6,6 +6,7 @@ namespace AspireRedis.Harness.Network;
 internal static class SocketOwner
 {
     private const string SocketLink = "socket:[";
+    private const string ClosedInode = "0";
 
     private static readonly string[] s_tables = ["/proc/net/tcp", "/proc/net/tcp6"];
 
@@ -16,26 +17,26 @@ internal static class SocketOwner
     public static Dictionary<(int From, int To), int> Find(IReadOnlySet<(int From, int To)> connections, IEnumerable<int> candidates)
     {
         var wanted = new Dictionary<string, (int From, int To)>();
-        foreach (var table in s_tables.Where(File.Exists))
+        Span<Range> fields = stackalloc Range[11];
+        foreach (var line in s_tables.Where(File.Exists).SelectMany(table => File.ReadLines(table).Skip(1)))
         {
-            foreach (var line in File.ReadLines(table).Skip(1))
+            // Columns: sl, local address, remote address, state, queues, timer, retransmits, uid, timeout, inode. Addresses are
+            // hexadecimal. On the loopback interface, the two ports are enough to identify a connection.
+            var text = line.AsSpan();
+            text.Split(fields, ' ', StringSplitOptions.RemoveEmptyEntries);
+            var connection = (Port(text[fields[1]]), Port(text[fields[2]]));
+            if (connections.Contains(connection) && text[fields[9]] is not ClosedInode)
             {
-                // Columns: sl, local address, remote address, state, queues, timer, retransmits, uid, timeout, inode. Addresses are
-                // hexadecimal. On the loopback interface, the two ports are enough to identify a connection.
-                var fields = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
-                if (fields.Length > 9 && connections.Contains((Port(fields[1]), Port(fields[2]))))
-                {
-                    wanted.TryAdd($"{SocketLink}{fields[9]}]", (Port(fields[1]), Port(fields[2])));
-                }
+                wanted.TryAdd($"{SocketLink}{text[fields[9]]}]", connection);
             }
         }
 
         var owners = new Dictionary<(int From, int To), int>();
-        foreach (var process in candidates)
+        foreach (var process in candidates.TakeWhile(_ => wanted.Count > 0))
         {
             foreach (var link in OpenSockets(process))
             {
-                if (wanted.TryGetValue(link, out var connection))
+                if (wanted.Remove(link, out var connection))
                 {
                     owners[connection] = process;
                 }
@@ -45,8 +46,8 @@ internal static class SocketOwner
         return owners;
     }
 
-    private static int Port(string address) => int.Parse(address.AsSpan(address.IndexOf(':', StringComparison.Ordinal) + 1),
-        NumberStyles.HexNumber, CultureInfo.InvariantCulture);
+    private static int Port(ReadOnlySpan<char> address)
+        => int.Parse(address[(address.IndexOf(':') + 1)..], NumberStyles.HexNumber, CultureInfo.InvariantCulture);
 
     private static IEnumerable<string> OpenSockets(int process)
     {
