@@ -6,8 +6,8 @@ namespace AspireRedis.Chaos.Faults;
 
 /// <summary>Injects the faults in which a failover or a restart could discard acknowledged writes.</summary>
 /// <remarks>
-/// Each fault stays within the assumptions of docs/guarantees.md: whenever a replica is promoted, the Sentinels or the
-/// cluster can reach a server that has all acknowledged writes.
+/// During each failover, the Sentinels or the cluster can reach a server that has all acknowledged writes, as
+/// docs/guarantees.md assumes.
 /// </remarks>
 /// <param name="shop">The shop under test.</param>
 /// <param name="actions">The actions of the fault.</param>
@@ -64,7 +64,7 @@ internal sealed class FailoverFaults(
     /// <param name="firstReturns">true to restart the first primary before the second failover, which could then choose it.</param>
     public async Task FailOverTwiceAsync(RedisNode primary, bool firstReturns)
     {
-        actions.Target(firstReturns ? $"{primary.Name}, which returns" : primary.Name);
+        actions.Target(primary.Name);
         shop.Servers[primary].Kill();
         shop.StartLateCounters();
         var second = await untilReplaced(primary, CancellationToken);

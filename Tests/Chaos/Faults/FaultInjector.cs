@@ -41,8 +41,8 @@ internal abstract class FaultInjector(ShopUnderTest shop)
             case FaultKind.RestartPrimaryAtOnce:
                 await failovers.RestartAtOnceAsync(primary);
                 break;
-            case FaultKind.FailOverTwice:
-                await failovers.FailOverTwiceAsync(primary, firstReturns: fault.Target % 2 == 1);
+            case FaultKind.FailOverTwice or FaultKind.FailOverTwiceAndReturn:
+                await failovers.FailOverTwiceAsync(primary, firstReturns: fault.Kind == FaultKind.FailOverTwiceAndReturn);
                 break;
             case FaultKind.KillReplica:
                 await actions.KillAsync([Replica()]);

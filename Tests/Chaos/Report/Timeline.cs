@@ -65,7 +65,7 @@ internal static class Timeline
         FaultKind.KillPrimary or FaultKind.FreezePrimary or FaultKind.FreezePrimaryUnseen or FaultKind.IsolatePrimary
             or FaultKind.CutPrimaryFromSentinels or
             FaultKind.FillPrimaryDisk or FaultKind.SwitchOver or FaultKind.SplitNetwork or FaultKind.SplitThenKillPrimary
-            or FaultKind.RestartPrimaryAtOnce or FaultKind.FailOverTwice
+            or FaultKind.RestartPrimaryAtOnce or FaultKind.FailOverTwice or FaultKind.FailOverTwiceAndReturn
             => (OxyColors.OrangeRed, "primary"),
         FaultKind.RestartAllNodes => (OxyColors.Purple, "all Redis nodes"),
         FaultKind.KillReplica or FaultKind.FreezeReplica or FaultKind.FreezeReplicas or FaultKind.CutReplica or FaultKind.FillReplicaDisk
