@@ -144,7 +144,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         RegionMetrics.MissingWitnesses.Record(Witnesses.Count - Witnesses.Ready, RegionMetrics.Of(_options.Name));
         foreach (var witness in await Witnesses.AdmitAsync(stopping).ConfigureAwait(false))
         {
-            _logger.LogWarning("The witness {Witness} was empty. It now has the record of the others, and votes.", witness);
+            _logger.LogWarning("The witness {Witness} was empty. It now has the record and votes.", witness);
         }
     }
 
@@ -231,7 +231,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         if (servers.Count < Own.Servers.Count + Other.Servers.Count)
         {
             throw new RegionException(
-                "the witnesses are empty, so all servers of both regions must respond to show which region was last active");
+                "the witnesses are empty, and only all servers of both regions can show which region was last active");
         }
 
         var newest = servers.Select(s => s.Stamp).MaxBy(stamp => (stamp.Epoch, stamp.Time))!;
@@ -343,7 +343,8 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         if (primary.IsPromotable)
         {
             // After a failover, the Sentinels must not promote this server again before it is in sync.
-            await primary.Link.TryAsync(cancellationToken, RegionServers.Priority(isPromotable: false)).ConfigureAwait(false);
+            await primary.Link.TryAsync(cancellationToken, RegionServers.Priority(isPromotable: false))
+                .ConfigureAwait(false);
         }
 
         if (nodes.Sentinels.Any(s => s.IsIdle))
@@ -399,7 +400,10 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
     }
 
-    private async Task<RegionLease?> RenewAsync(WitnessRecord record, RegionStamp stamp, CancellationToken cancellationToken)
+    private async Task<RegionLease?> RenewAsync(
+        WitnessRecord record,
+        RegionStamp stamp,
+        CancellationToken cancellationToken)
     {
         var permit = record.Last!.Value;
         if (_lease is { } held
@@ -414,7 +418,10 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         return _lease;
     }
 
-    private async Task<RegionLease> AcquireAsync(WitnessRecord record, RegionStamp stamp, CancellationToken cancellationToken)
+    private async Task<RegionLease> AcquireAsync(
+        WitnessRecord record,
+        RegionStamp stamp,
+        CancellationToken cancellationToken)
     {
         _lease = await Witnesses.AcquireAsync(_options.Name, record, stamp, cancellationToken).ConfigureAwait(false)
             ?? throw new RegionException("the witnesses did not grant a new epoch");
@@ -422,7 +429,10 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         return _lease;
     }
 
-    private async Task ReconcileStandbyAsync(WitnessRecord record, RegionPermit active, CancellationToken cancellationToken)
+    private async Task ReconcileStandbyAsync(
+        WitnessRecord record,
+        RegionPermit active,
+        CancellationToken cancellationToken)
     {
         var started = _clock.GetTimestamp();
         var measuredAt = Stopwatch.GetTimestamp();
@@ -513,7 +523,8 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
 
         if (_standby.FindSyncProblem(servers, record) is { } problem)
         {
-            Attention = $"The active region is lost, but this region is not in sync: {problem}. An operator must promote it.";
+            Attention = $"The active region is lost, but this region is not in sync: {problem}. "
+                + "An operator must promote it.";
             throw new RegionException(Attention);
         }
 

@@ -32,7 +32,7 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
         var primary = await active.FindPrimaryAsync(cancellationToken).ConfigureAwait(false);
         if (primary is null || primary.Stamp.Region != active.Name)
         {
-            throw new RegionException($"Region '{active.Name}' has no primary with a write permit that can be reached.");
+            throw new RegionException($"No primary of region '{active.Name}' with a write permit can be reached.");
         }
 
         var servers = await lost.ReadServersAsync(cancellationToken).ConfigureAwait(false);
@@ -59,13 +59,14 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
 
             operation.Step("read");
             var missing = lost.Servers.Except(servers.Select(s => s.Link))
-                .Select(server => $"{server.Name} did not respond. If it has further writes, its agent asks for another failback.")
+                .Select(server => $"{server.Name} did not respond. When it returns, it may need another failback.")
                 .ToList();
             if (snapshot is not null)
             {
                 var copy = Path.GetFullPath(file + Path.GetExtension(snapshot));
                 await CopyAsync(snapshot, copy, cancellationToken).ConfigureAwait(false);
-                missing.Add($"{former.Name} has rewritten its append-only file. Earlier writes are only in the snapshot {copy}.");
+                missing.Add($"{former.Name} has rewritten its append-only file. "
+                    + $"Earlier writes are only in the snapshot {copy}.");
             }
 
             await SaveAsync(file, state, writes, cancellationToken).ConfigureAwait(false);
@@ -74,7 +75,8 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
             // Both changes are in one transaction. If this process died between them, the region would reject all writes after its next
             // promotion.
             object[][] commands = [allowWrites, .. standby.FollowActive(primary.Link)];
-            await RegionServers.ReconfigureAsync(former, state.Epoch, commands, cancellationToken).ConfigureAwait(false);
+            await RegionServers.ReconfigureAsync(former, state.Epoch, commands, cancellationToken)
+                .ConfigureAwait(false);
             operation.Step("following");
             logger.LogInformation(
                 "Region {Region} is a standby again. {Count} writes that region {Active} does not have are in {File}.",
@@ -149,7 +151,8 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
         }
 
         bool IsMarker(string[] command)
-            => command is [_, RegionPermit.LastKey, var stamp, ..] && !lastReplicated.IsBefore(RegionStamp.Parse(stamp));
+            => command is [_, RegionPermit.LastKey, var stamp, ..]
+                && !lastReplicated.IsBefore(RegionStamp.Parse(stamp));
     }
 
     /// <summary>Creates a file that only its owner can read, because it contains the application's data.</summary>

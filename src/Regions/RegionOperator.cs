@@ -63,7 +63,8 @@ public sealed class RegionOperator : IAsyncDisposable
 
     internal RegionServers Other(string region) => _regions[_options.Regions.First(r => r.Name != region).Name];
 
-    internal RegionPromotion Promotion(string region) => new(Servers(region), Other(region), _options, Permits, _logger);
+    internal RegionPromotion Promotion(string region)
+        => new(Servers(region), Other(region), _options, Permits, _logger);
 
     /// <summary>Returns the state of both regions, without changing anything.</summary>
     /// <exception cref="RegionException">Too few witnesses are available.</exception>
@@ -318,7 +319,7 @@ public sealed class RegionOperator : IAsyncDisposable
                 + "Promote the standby instead of switching.");
         }
 
-        var plannedSwitch = new RegionSwitch(Servers(active.Region), Servers(region), this, _options, operation, _logger);
+        var plannedSwitch = new RegionSwitch(Other(region), Servers(region), this, _options, operation, _logger);
         var result = await plannedSwitch.RunAsync(record, cancellationToken).ConfigureAwait(false);
         CountPromotion(region, isPlanned: true);
         return result;
@@ -414,7 +415,8 @@ public sealed class RegionOperator : IAsyncDisposable
         }
         else if (StandbyOf(region).FindSyncProblem(servers, record) is { } problem)
         {
-            throw new RegionException($"Region '{region}' is not in sync: {problem}. To promote it anyway, pass --accept-loss.");
+            throw new RegionException(
+                $"Region '{region}' is not in sync: {problem}. To promote it anyway, pass --accept-loss.");
         }
 
         return head;

@@ -90,7 +90,8 @@ internal sealed class RegionPromotion(
 
         foreach (var server in nodes.Servers.Where(s => s.Link != primary))
         {
-            var isFollowing = primary.Node.Equals(server.Primary) && server.Settings["masteruser"] != RegionStandby.User;
+            var hasOwnCredentials = server.Settings["masteruser"] != RegionStandby.User;
+            var isFollowing = hasOwnCredentials && primary.Node.Equals(server.Primary);
             var isStandbyReplica = !server.IsPrimary && !server.IsPromotable;
             if (!isFollowing && (server.Epoch < epoch || isStandbyReplica))
             {

@@ -120,7 +120,8 @@ internal sealed class RegionServers : IAsyncDisposable
     public EndPoint AddressForOther(NodeLink server) => Region.FromOutside(server.Node);
 
     /// <summary>Returns the commands that make a server replicate from another one in this region, as not promotable.</summary>
-    public object[][] Follow(NodeLink primary) => [OwnCredentials(), Priority(isPromotable: false), ReplicaOf(primary.Node)];
+    public object[][] Follow(NodeLink primary)
+        => [OwnCredentials(), Priority(isPromotable: false), ReplicaOf(primary.Node)];
 
     /// <summary>Returns the command that sets the credentials for replication within this region.</summary>
     public object[] OwnCredentials() => Credentials(Region.AuthUser ?? "", Region.AuthPassword ?? "");

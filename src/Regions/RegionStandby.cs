@@ -67,7 +67,8 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         }
         else if (head.Info.IsLinked)
         {
-            foreach (var server in servers.Where(s => s != head && (s.IsPromotable || !head.Link.Node.Equals(s.Primary))))
+            var misconfigured = servers.Except([head]).Where(s => s.IsPromotable || !head.Link.Node.Equals(s.Primary));
+            foreach (var server in misconfigured)
             {
                 await FollowHeadAsync(server, head, primary, cancellationToken).ConfigureAwait(false);
             }
@@ -246,7 +247,10 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         => HasPassword(server) && server.LinkState is "connecting" or "handshake";
 
     /// <summary>Returns false, and reports the problem, if the server may have writes that only a failback can save.</summary>
-    private async Task<bool> MayOverwriteAsync(ServerState server, ServerState primary, CancellationToken cancellationToken)
+    private async Task<bool> MayOverwriteAsync(
+        ServerState server,
+        ServerState primary,
+        CancellationToken cancellationToken)
     {
         // A switch, a failback or an earlier check has released the data of such a server.
         if (own.ReplicatesFromOtherRegion(server))

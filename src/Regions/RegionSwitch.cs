@@ -268,13 +268,14 @@ internal sealed class RegionSwitch(
     {
         try
         {
-            object[][] commands = [["CONFIG", "SET", PingSetting, ping], .. regions.StandbyOf(from.Name).FollowActive(head)];
+            var follow = regions.StandbyOf(from.Name).FollowActive(head);
+            object[][] commands = [["CONFIG", "SET", PingSetting, ping], .. follow];
             await RegionServers.ReconfigureAsync(former.Link, former.Epoch, commands, CancellationToken.None)
                 .ConfigureAwait(false);
         }
         catch (Exception e) when (e is RegionException || e.IsNodeFailure(CancellationToken.None))
         {
-            logger.LogWarning("The switch leaves the demotion of {Former} to its agent: {Reason}", former.Link.Name, e.Message);
+            logger.LogWarning("The switch did not demote {Former}: {Reason}", former.Link.Name, e.Message);
         }
 
         return Stopwatch.GetTimestamp();
