@@ -39,6 +39,11 @@ internal sealed partial class RegionFaultInjector
         RegionFault fault, RegionSite active, RegionSite standby, CancellationToken cancellationToken)
     {
         var servers = active.Redis.Topology.Servers.Select(s => active.Redis[s]).ToList();
+        if (fault.Kind == RegionFaultKind.PowerLoss)
+        {
+            // With 'always', a power loss would take no acknowledged write from the files.
+            await SetFsyncAsync(servers, "everysec", cancellationToken);
+        }
         var flushed = servers
             .SelectMany(s => Directory.EnumerateFiles(s.Directory, "*.incr.aof", SearchOption.AllDirectories))
             .ToDictionary(path => path, path => new FileInfo(path).Length);
@@ -66,13 +71,15 @@ internal sealed partial class RegionFaultInjector
             await UntilActiveAsync(active, back, cancellationToken);
             return new RegionFaultCourse($"{active.Name} continues without an operator");
         }
-        if (await IsWritingWithinAsync(active, back, s_returnTimeout, cancellationToken))
+        var isWriting = await IsWritingWithinAsync(active, back, s_returnTimeout, cancellationToken);
+        if (!isWriting)
         {
-            return new RegionFaultCourse($"{active.Name} continues", lost, back) { IsDiskLost = true };
+            await PromoteUnlessDecidedAsync(standby, cancellationToken);
+            await UntilActiveAsync(standby, back, cancellationToken);
         }
-        await PromoteUnlessDecidedAsync(standby, cancellationToken);
-        await UntilActiveAsync(standby, back, cancellationToken);
-        return new RegionFaultCourse($"{active.Name} is replaced by an operator", lost, back) { IsDiskLost = true };
+        await SetFsyncAsync(servers, "always", cancellationToken);
+        var outcome = isWriting ? "continues" : "is replaced by an operator";
+        return new RegionFaultCourse($"{active.Name} {outcome}", lost, back) { IsDiskLost = true };
     }
 
     /// <summary>
@@ -113,6 +120,15 @@ internal sealed partial class RegionFaultInjector
         return IsWriting();
 
         bool IsWriting() => counters.AtReplica.HasAcknowledged(region.Name, since);
+    }
+
+    private static async Task SetFsyncAsync(List<RedisProcess> servers, string policy, CancellationToken cancellationToken)
+    {
+        foreach (var server in servers)
+        {
+            await server.ExecuteAsync(cancellationToken, "CONFIG", "SET", "appendfsync", policy);
+            await server.ExecuteAsync(cancellationToken, "CONFIG", "REWRITE");
+        }
     }
 
     private static void Truncate(Dictionary<string, long> lengths)

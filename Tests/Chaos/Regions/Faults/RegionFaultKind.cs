@@ -50,7 +50,7 @@ internal enum RegionFaultKind
     /// <summary>Kills the active region, and restarts it with all its data before the standby is promoted.</summary>
     EarlyReturn,
 
-    /// <summary>Like <see cref="EarlyReturn"/>, but the latest writes are missing from the append-only files.</summary>
+    /// <summary>Like <see cref="EarlyReturn"/>, but with <c>appendfsync everysec</c>, so the files lack the latest writes.</summary>
     PowerLoss,
 
     /// <summary>Like <see cref="EarlyReturn"/>, but the servers have no data.</summary>
