@@ -30,7 +30,6 @@ public sealed class GuardedScriptTests(ReplicaFixture redis) : IClassFixture<Rep
         var running = RunAsync(client.Commands, "lost");
         await client.UntilQueuedAsync("lost", 1);
         var waiter = (await client.Database.SortedSetRangeByRankWithScoresAsync(LeaseKeys.Of("lost").Queue))[0];
-        await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
 
         // Publishes a hand-off message while another client still holds the lease on the server, as happens after a failover that lost the
         // hand-off.
@@ -38,11 +37,10 @@ public sealed class GuardedScriptTests(ReplicaFixture redis) : IClassFixture<Rep
         await client.Connection.GetSubscriber().PublishAsync(
             RedisChannel.Literal($"lease-wake:{owner[..32]}"), $"{owner} {(long)waiter.Score} 60000 lost:{{default}}");
 
+        // Either the server rejects the script, or the failed confirmation of the lease keeps the script from being sent.
         await Eventually.TrueAsync(
-            async () => ((string)(await client.Database.ExecuteAsync("INFO", "errorstats"))!)
-                .Contains("errorstat_ASPIREREDIS_LEASED:count=1"),
-            "the server rejects the script");
-        await client.UntilQueuedAsync("lost", 1);
+            async () => await client.Database.SortedSetRangeByRankAsync(LeaseKeys.Of("lost").Queue) is [var queued] && queued != owner,
+            "the call waits again, as a new owner");
         Assert.False(await client.Database.KeyExistsAsync("record:{lost}"));
         await held.DisposeAsync();
         Assert.Equal(1, (int)await running.WaitAsync(Eventually.DefaultBound));
