@@ -33,6 +33,9 @@ internal sealed class CommitConnection(
     // The primary's replication offset after the last write.
     private long _offset;
 
+    // True if the last write at level Fsync did not reach all disks in time.
+    private bool _isDiskBehind;
+
     public DedicatedConnection Dedicated => connection;
 
     public EndPoint Node => connection.Node;
@@ -48,14 +51,12 @@ internal sealed class CommitConnection(
         try
         {
             var verdict = await WaitForReplicasAsync(includesOtherWrites).ConfigureAwait(false);
-            Report(verdict);
-            if (!fsync || !verdict.IsDurable)
+            if (fsync && verdict.IsDurable)
             {
-                return new Acknowledgement(verdict);
+                _isDiskBehind = !await WaitForDisksAsync(timeout).ConfigureAwait(false);
             }
 
-            var isOnDisk = await WaitForDisksAsync().ConfigureAwait(false);
-            return new Acknowledgement(verdict, isOnDisk);
+            return new Acknowledgement(Report(verdict));
         }
         catch (Exception e)
         {
@@ -72,6 +73,11 @@ internal sealed class CommitConnection(
         try
         {
             var (_, role) = await WaitAndReadRoleAsync(replicas: 0, s_pollInterval).ConfigureAwait(false);
+            if (_isDiskBehind)
+            {
+                _isDiskBehind = !await WaitForDisksAsync(s_pollInterval).ConfigureAwait(false);
+            }
+
             Report(Decide(role));
             return true;
         }
@@ -94,7 +100,17 @@ internal sealed class CommitConnection(
         return connection.DisposeAsync();
     }
 
-    private void Report(AckVerdict verdict) => primary.FailedVerdict = verdict.IsDurable ? null : verdict;
+    /// <summary>Adds the state of the disks to a verdict, and passes it to the health check.</summary>
+    private AckVerdict Report(AckVerdict verdict)
+    {
+        if (_isDiskBehind)
+        {
+            verdict = verdict with { IsDiskBehind = true };
+        }
+
+        primary.FailedVerdict = verdict.IsDurable && !_isDiskBehind ? null : verdict;
+        return verdict;
+    }
 
     private async Task<AckVerdict> WaitForReplicasAsync(bool includesOtherWrites)
     {
@@ -186,12 +202,30 @@ internal sealed class CommitConnection(
         return new PrimaryRole((long)reply[1], replicas);
     }
 
-    private async Task<bool> WaitForDisksAsync()
+    /// <summary>
+    /// Waits until the primary and every replica that has the writes also have them on disk. <c>WAITAOF</c> only counts
+    /// disks, so with fewer, a replica that is never promoted could stand in for a required one.
+    /// </summary>
+    private async Task<bool> WaitForDisksAsync(TimeSpan limit)
     {
-        var replicas = policy.ReplicasToWaitFor;
-        var synced = await connection.Database.ExecuteAsync("WAITAOF", 1, replicas, (long)timeout.TotalMilliseconds)
-            .ConfigureAwait(false);
-        return (long)synced[0] >= 1 && (long)synced[1] >= replicas;
+        var required = policy.ReplicasToWaitFor;
+        while (true)
+        {
+            var synced = await connection.Database.ExecuteAsync("WAITAOF", 1, required, (long)limit.TotalMilliseconds)
+                .ConfigureAwait(false);
+            var disks = (long)synced[1];
+            if ((long)synced[0] == 0 || disks < required)
+            {
+                return false;
+            }
+
+            var role = await ReadRoleAsync().ConfigureAwait(false);
+            required = role.Replicas.Count(replica => replica.Offset >= _offset);
+            if (disks >= required)
+            {
+                return true;
+            }
+        }
     }
 
     /// <summary>A primary's reply to <c>ROLE</c>.</summary>
@@ -202,11 +236,8 @@ internal sealed class CommitConnection(
 
 /// <summary>The result of waiting for the replicas.</summary>
 /// <param name="Verdict">The replicas that have the writes, and those that lack them; null after a failure.</param>
-/// <param name="OnDisk">
-/// true if enough servers have the writes on disk; false if not, or if this was not requested.
-/// </param>
 /// <param name="Failure">The exception if there is no reply; otherwise, null.</param>
-internal readonly record struct Acknowledgement(AckVerdict? Verdict, bool OnDisk = false, Exception? Failure = null)
+internal readonly record struct Acknowledgement(AckVerdict? Verdict, Exception? Failure = null)
 {
     /// <summary>Gets a value indicating whether enough replicas have the writes.</summary>
     public bool IsEnough => Verdict?.IsDurable == true;

@@ -228,7 +228,7 @@ internal sealed class CommitRound(
             // the write.
             write.Fail(unknown);
         }
-        else if (acknowledgement.IsEnough && (acknowledgement.OnDisk || write.Durability != Durability.Fsync))
+        else if (acknowledgement.IsEnough && !(write.Durability == Durability.Fsync && acknowledgement.Verdict!.IsDiskBehind))
         {
             write.Succeed(result, primary.Route);
         }

@@ -32,12 +32,34 @@ public sealed class FsyncTests
             // A replica without an append-only file must not count for level Fsync, although WAIT counts it.
             await own.Redis[own.Redis.Topology.Replicas[0]].ExecuteAsync(default, "CONFIG", "SET", "appendonly", "no");
             await using var hasty = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromMilliseconds(300) });
-            await Assert.ThrowsAsync<NotDurableException>(() => hasty.EvaluateAsync(s_count, ["memory"], [], Durability.Fsync, default));
+            var late = await Assert.ThrowsAsync<NotDurableException>(
+                () => hasty.EvaluateAsync(s_count, ["memory"], [], Durability.Fsync, default));
+            Assert.Contains("append-only file", late.Message, StringComparison.Ordinal);
+            Assert.True(client.Shard.FailedVerdict?.IsDiskBehind);
             return;
         }
         var thrown = await Assert.ThrowsAsync<DurabilityNotSupportedException>(() => fsync);
         Assert.Contains("Redis 7.2", thrown.Message, StringComparison.Ordinal);
         Assert.False(await client.Database.KeyExistsAsync("fsync"));
+    }
+
+    [Fact]
+    public async Task Disk_of_a_replica_with_priority_0_does_not_stand_in_for_another_one()
+    {
+        await using var own = await OwnServers.StartAsync(new());
+        var excluded = own.Redis[own.Redis.Topology.Replicas[0]];
+        await excluded.ExecuteAsync(default, "CONFIG", "SET", "replica-priority", "0");
+        await excluded.ExecuteAsync(default, "CLIENT", "KILL", "TYPE", "normal");
+        await own.Redis[own.Redis.Topology.Replicas[1]].ExecuteAsync(default, "CONFIG", "SET", "appendonly", "no");
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        await using var writer = client.CreateWriter(new());
+        await Eventually.TrueAsync(
+            () => client.Shard.Follower!.RecentViews().Count(view => view.Replicas.Any(replica => replica.Priority == 0)) == 3,
+            "the Sentinels know the priority");
+
+        var thrown = await Record.ExceptionAsync(() => writer.EvaluateAsync(s_count, ["fsync"], [], Durability.Fsync, default));
+
+        Assert.IsType(s_supported ? typeof(NotDurableException) : typeof(DurabilityNotSupportedException), thrown);
     }
 
     [Fact]

@@ -23,6 +23,10 @@ public sealed class OtherDeploymentTests
         await cluster[primary].ExecuteAsync(default, "CONFIG", "SET", "cluster-require-full-coverage", "yes");
         Assert.Equal(["full-coverage"], await Examination.OfAsync(cluster.Topology.ConnectionString));
 
+        await cluster[replica].ExecuteAsync(
+            default, "CONFIG", "SET", "cluster-node-timeout", "15000", "cluster-replica-validity-factor", "0");
+        await FoundAsync("full-coverage", "node-timeout", "stale-candidate");
+
         cluster[replica].Kill();
         await cluster[primary].ExecuteAsync(default, "CONFIG", "SET", "cluster-require-full-coverage", "no");
         await FoundAsync("not-reached", "shard-without-replica");

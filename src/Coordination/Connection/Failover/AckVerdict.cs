@@ -12,7 +12,17 @@ internal sealed record AckVerdict(int Acknowledged, IReadOnlyList<EndPoint> Awai
 
     public int Required => Math.Max(1, Acknowledged + Awaited.Count);
 
-    /// <summary>Returns the addresses of the awaited replicas, for a message.</summary>
+    /// <summary>Gets a value indicating whether a server has not written the last write at level Fsync to disk.</summary>
+    public bool IsDiskBehind { get; init; }
+
+    /// <summary>Returns what the write is waiting for, for a message.</summary>
     public string DescribeAwaited()
-        => Awaited.Count == 0 ? "a replica" : string.Join(" and ", Awaited.Select(EndPointCollection.ToString));
+    {
+        if (Awaited.Count > 0)
+        {
+            return string.Join(" and ", Awaited.Select(EndPointCollection.ToString));
+        }
+
+        return Acknowledged == 0 ? "a replica" : "a server to write its append-only file";
+    }
 }

@@ -15,6 +15,7 @@ internal static class ServerReader
         "appendfsync",
         "bind",
         "client-output-buffer-limit",
+        "cluster-node-timeout",
         "cluster-replica-validity-factor",
         "cluster-require-full-coverage",
         "maxmemory",

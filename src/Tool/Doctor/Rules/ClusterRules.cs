@@ -7,6 +7,7 @@ namespace AspireRedis.Tool.Doctor.Rules;
 internal static class ClusterRules
 {
     private const int MinPrimaries = 3;
+    private const int MaxNodeTimeout = 2000;
 
     public static IReadOnlyList<Rule> All { get; } =
     [
@@ -32,6 +33,15 @@ internal static class ClusterRules
             Rule.Servers(
                 s => s.Measure("cluster_enabled") == 1 && s.Number("cluster-replica-validity-factor") == 0,
                 _ => "cluster-replica-validity-factor is 0")),
+        new(
+            "node-timeout",
+            Severity.Warning,
+            "Durable writes can fail for more than 5 s after a replica is lost. A replica that has lost an election "
+            + "also pauses for up to four node timeouts, so a second failover can promote one with less data.",
+            "CONFIG SET cluster-node-timeout 2000",
+            Rule.Servers(
+                s => s.Measure("cluster_enabled") == 1 && s.Number("cluster-node-timeout") > MaxNodeTimeout,
+                s => $"cluster-node-timeout is {s.Setting("cluster-node-timeout")}")),
         new(
             "shard-without-replica",
             Severity.Error,
