@@ -1,0 +1,52 @@
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+
+namespace AspireRedis.Regions.Tests.Full;
+
+/// <summary>Follows the runbook for replacing witnesses.</summary>
+public sealed class EmptyWitnessesTests : OwnRegionsTests
+{
+    [Fact]
+    public async Task Agents_restore_the_record_of_one_empty_witness_or_of_all()
+    {
+        await Regions.ActivateAsync();
+        await Regions.CreateOperator(B).SwitchAsync(B);
+        await Regions.UntilAttachedAsync(active: B, standby: A);
+
+        foreach (var count in new[] { 1, 3 })
+        {
+            await EmptyAsync(count);
+            foreach (var witness in Regions.Witnesses.Processes.Values)
+            {
+                await Eventually.HoldsAsync(
+                    async () => Assert.StartsWith(
+                        $"{B} ", (string?)await witness.ExecuteAsync(default, "GET", "active-region:record"), StringComparison.Ordinal),
+                    "the witness names region B",
+                    TwoRegions.Bound);
+            }
+        }
+
+        var b = await Regions.ConnectAsync(B);
+        await Eventually.HoldsAsync(() => b.WriteAsync(Durability.Region), "region B continues", TwoRegions.Bound);
+    }
+
+    [Fact]
+    public async Task Region_that_is_alone_with_empty_witnesses_is_promoted_only_with_consent()
+    {
+        var (a, _, _) = await Regions.ActivateAsync();
+        Regions.Kill(A);
+        await EmptyAsync(3);
+        var operation = await Regions.UntilLeaseExpiresAsync();
+
+        await Assert.ThrowsAsync<RegionException>(() => operation.PromoteAsync(B));
+        await Eventually.HoldsAsync(
+            () => operation.PromoteAsync(B, acceptLoss: true), "the old write permit has expired", TwoRegions.Bound);
+
+        var b = await Regions.ConnectAsync(B);
+        await SharedRegions.AcceptsAsync(b);
+        Assert.Empty(a.Acknowledged.Except(await b.ReadAsync()));
+    }
+
+    private Task<object?[]> EmptyAsync(int count)
+        => Task.WhenAll(Regions.Witnesses.Processes.Values.Take(count).Select(witness => witness.ExecuteAsync(default, "FLUSHALL")));
+}
