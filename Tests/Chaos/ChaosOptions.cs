@@ -23,7 +23,6 @@ internal sealed record ChaosOptions(int Faults, int Seed, IReadOnlyList<FaultKin
           --only KIND     The kinds of faults, such as KillPrimary,FreezeService. Default: all, except for the following.
                           SwitchOver makes a planned switchover. RollServices and RollServers restart all services or servers in turn.
                           ClockBehindNaiveConsumer and ReplaceSentinelsWithoutReset are control experiments that must report violations.
-                          FailOverTwiceAndReturn can lose writes with Sentinel.
           --rate N        The number of new customers per second, from 1 to 1000. Default: 20.
           --durability D  The durability level: replica (default), or memory, which loses orders in a failover.
           --partitions N  The number of partitions of the shop's keys, from 1 to 64. Default: 1, or 8 on a cluster.

@@ -146,7 +146,7 @@ inline restart(s) {
     fi
 }
 
-/* Assumption: the Sentinel that promotes a replica also informs the majority. */
+/* Assumption: the Sentinel that promotes a replica informs the majority, and makes no server follow the former primary again. */
 inline promote(s) {
     failovers++;
 

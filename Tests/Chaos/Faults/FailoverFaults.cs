@@ -72,10 +72,22 @@ internal sealed class FailoverFaults(
         shop.Servers[second].Kill();
         if (firstReturns)
         {
-            await shop.Servers[primary].StartAsync(CancellationToken);
+            await StartAsReplicaAsync(primary, second);
         }
 
         await untilReplaced(second, CancellationToken);
+    }
+
+    /// <summary>Starts a former primary like the AppHost and deploy/compose do. A cluster node finds its role by itself.</summary>
+    private async Task StartAsReplicaAsync(RedisNode former, RedisNode primary)
+    {
+        if (!shop.IsCluster)
+        {
+            var file = NodeLayout.ConfigurationPath(former, shop.Servers.Directory);
+            await File.AppendAllTextAsync(file, $"\nreplicaof {primary.Host} {primary.Port}\n", CancellationToken);
+        }
+
+        await shop.Servers[former].StartAsync(CancellationToken);
     }
 
     /// <summary>Cuts off some nodes, together with one instance of each service and one of each pair of counter clients.</summary>

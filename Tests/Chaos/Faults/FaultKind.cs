@@ -45,10 +45,7 @@ internal enum FaultKind
     /// <summary>Kills the primary, starts new processes, and kills the promoted replica just after its promotion.</summary>
     FailOverTwice,
 
-    /// <summary>
-    /// Like <see cref="FailOverTwice"/>, but the first primary returns before the second failover. Runs only if requested, because Sentinel
-    /// can then lose writes; see docs/availability.md.
-    /// </summary>
+    /// <summary>Like <see cref="FailOverTwice"/>, but the first primary returns before the second failover.</summary>
     FailOverTwiceAndReturn,
 
     KillReplica,

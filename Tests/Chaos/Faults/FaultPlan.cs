@@ -12,7 +12,7 @@ internal static class FaultPlan
     private static readonly FaultKind[] s_onlyWhenAskedFor =
     [
         FaultKind.SwitchOver, FaultKind.RollServices, FaultKind.RollServers, FaultKind.ClockBehindNaiveConsumer,
-        FaultKind.ReplaceSentinelsWithoutReset, FaultKind.FailOverTwiceAndReturn,
+        FaultKind.ReplaceSentinelsWithoutReset,
     ];
 
     private static readonly FaultKind[] s_ofClusters =
