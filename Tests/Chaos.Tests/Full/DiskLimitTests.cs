@@ -14,8 +14,9 @@ public sealed class DiskLimitTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         DiskLimit.PrepareForChildren();
-        _redis = await LocalRedis.StartAsync(RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0 }),
-            _directory.Path);
+        // With "appendfsync always", the server would exit when its disk is full.
+        var options = new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.AofEverySecond };
+        _redis = await LocalRedis.StartAsync(RedisTopology.Create(options), _directory.Path);
     }
 
     [Fact]
