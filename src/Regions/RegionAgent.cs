@@ -134,7 +134,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
             _options.LeaseTtl / 4,
             _clock,
             () => AdmitWitnessesAsync(stopping),
-            e => _logger.LogDebug(e, "Could not admit the empty witnesses."),
+            e => _logger.LogDebug(e, "Could not restore the record on the witnesses that have lost their data."),
             stopping);
         return Task.WhenAll(managing, admitting);
     }

@@ -93,7 +93,7 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
         }
     }
 
-    /// <summary>Returns the server with the most recent data, among those that the active region may not overwrite yet.</summary>
+    /// <summary>Returns the server with the most recent data, among those that are still protected from being overwritten.</summary>
     private NodeLink ChooseServer(IReadOnlyList<ServerState> servers)
     {
         if (servers.Count == 0)

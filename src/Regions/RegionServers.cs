@@ -167,7 +167,7 @@ internal sealed class RegionServers : IAsyncDisposable
             var stamp = RegionStamp.Parse(watched[^1] as string);
             if (stamp.Epoch > maxEpoch)
             {
-                throw new RegionException($"{server.Name} has received data of '{stamp.Permit}' in the meantime.");
+                throw new RegionException($"{server.Name} has received data written under permit '{stamp.Permit}' in the meantime.");
             }
 
             try

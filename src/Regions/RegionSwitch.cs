@@ -239,7 +239,7 @@ internal sealed class RegionSwitch(
             current = current?.RunId == primary.RunId ? current : null;
             if (operation.IsHeld && record.Last == primary.Last)
             {
-                // The agent may record the primary's stamp at any moment, which must not count as a change.
+                // The agent may record the primary's stamp at any moment. Ignore that update.
                 var known = record with { Stamp = current?.Stamp ?? record.Stamp };
                 lease = await regions.Witnesses.AcquireAsync(from.Name, known, known.Stamp, none).ConfigureAwait(false);
             }

@@ -96,7 +96,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
         WitnessRecord known,
         CancellationToken cancellationToken)
     {
-        // The epoch that directly follows another one is reserved for its hand-over.
+        // Epoch N + 1 is reserved for a planned switch from epoch N.
         var epoch = _tokens.Next(above: known.Promised + 1);
         var validUntil = await VoteAsync(new Request("promise", known, epoch, region), cancellationToken)
             .ConfigureAwait(false);

@@ -1,5 +1,5 @@
 -- Runs one action on a witness. The epochs work like the ballots of Paxos: 'promise' is its first phase, and 'lease' is its second.
--- KEYS: lease, record ('REGION EPOCH STAMP'), highest promised epoch, time in µs since which the witness is empty, latest
+-- KEYS: lease, record ('REGION EPOCH STAMP'), highest promised epoch, when the witness was first found empty (µs), latest
 -- expiry time of any write permit in ms by the clock of its primary.
 -- ARGV: action, record, TTL of the lease in ms, epoch to promise, and the caller's region for 'promise' or the time of KEYS[4] for 'admit',
 -- and an expiry time for KEYS[5].

@@ -16,7 +16,7 @@ internal static class RegionCommands
     public static Task<int> OperateAsync(string[] arguments) => OperateAsync(arguments, DieBehind(arguments[1]));
 
     /// <summary>
-    /// Runs a switch that prints <c>stalls</c> and suspends its process with SIGSTOP after a step. Arguments:
+    /// Runs a switch. After the given step, prints <c>stalls</c> and suspends itself with SIGSTOP. Arguments:
     /// <c>CONFIGURATION STEP REGION</c>.
     /// </summary>
     /// <returns>0 if the switch completed; 1 if it failed.</returns>

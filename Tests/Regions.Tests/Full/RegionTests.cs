@@ -135,7 +135,7 @@ public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegi
         var winner = isCompleted ? standby : active;
         await active.WriteAsync(5);
         await using var stalling = shared.Regions.CreateOperator(standby.Region);
-        // The operator continues only after the agents have decided without it, and a further write was acknowledged.
+        // The operator continues only after the agents have resolved the switch themselves, and another write was acknowledged.
         stalling.StepDone = done =>
         {
             if (done == step)

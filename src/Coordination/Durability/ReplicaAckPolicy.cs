@@ -27,7 +27,7 @@ internal sealed class ReplicaAckPolicy
     private readonly DurableWriterOptions _options;
     private readonly TimeProvider _clock;
 
-    // True from a promotion behind one address until a server has taken the place of the promoted replica.
+    // True after a failover behind one address, until a new replica has connected. One replica less counts meanwhile.
     private bool _isOneShort;
 
     /// <param name="options">The options of the <see cref="DurableWriter"/>.</param>
@@ -111,8 +111,8 @@ internal sealed class ReplicaAckPolicy
     }
 
     /// <summary>
-    /// Behind NAT, the primary sees its replicas at other addresses than the voters list. Only their number can then
-    /// be compared, so this method gives them the listed addresses.
+    /// Behind NAT, the primary sees its replicas at other addresses than the voters list. The replicas can then only
+    /// be counted, so this method assigns the listed addresses to them.
     /// </summary>
     private static IReadOnlyList<ReplicaOffset> UseListedAddresses(
         IReadOnlyList<ReplicaOffset> connected,

@@ -10,7 +10,7 @@ internal sealed class Commit
     public Durability? Durability { get; init; }
 
     /// <summary>
-    /// Gets or sets a value indicating whether a full Redis accepts the changes, because their work frees memory.
+    /// Gets or sets a value indicating whether Redis accepts the changes at its memory limit, as a cleanup needs.
     /// </summary>
     public bool MayExceedMemory { get; set; }
 

@@ -7,8 +7,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Chaos.Regions.Faults;
 
 /// <summary>
-/// Increments two counters from both regions, one at level Replica and one at level Region. Orders show only whether a
-/// write exists. A counter also shows if an old value has replaced a newer one, or if both regions accept writes.
+/// Increments two counters from both regions, one at level Replica and one at level Region. The shop's orders reveal only
+/// a lost write. A counter also shows if an old value has replaced a newer one, or if both regions accept writes.
 /// </summary>
 internal sealed class RegionCounters : IAsyncDisposable
 {

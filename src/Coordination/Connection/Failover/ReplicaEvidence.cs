@@ -68,7 +68,7 @@ internal enum ReplicaState
     /// <summary>The server has not answered as a replica since the last failover.</summary>
     Unseen,
 
-    /// <summary>The voter has replaced this server as the primary, and has not seen it as a replica since.</summary>
+    /// <summary>The server lost the role of the primary, and has not answered as a replica since.</summary>
     Replaced,
 
     /// <summary>The server was a replica, and now answers as a primary.</summary>
