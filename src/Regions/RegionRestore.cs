@@ -29,6 +29,7 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     private static readonly TimeSpan s_maxTtlOfIgnoredKeys = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan s_replicaTimeout = TimeSpan.FromSeconds(20);
     private static readonly string s_listRepeats = RedisScript.Read(typeof(RegionRestore), "list-repeats");
+    private static readonly string s_mark = RedisScript.Read(typeof(RegionRestore), "mark-restore");
 
     // A consumer reads the state of its group every 5 s, and its last read of the stream may still be waiting.
     private static readonly TimeSpan s_consumersStopAfter = TimeSpan.FromSeconds(7);
@@ -119,9 +120,10 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     private async Task CloseAsync(NodeLink target, CancellationToken cancellationToken)
     {
         var none = CancellationToken.None;
+        var id = await ReadIdAsync(target).ConfigureAwait(false);
         try
         {
-            await target.ExecuteAsync(none, "SET", RestoreHold.Key, 1).ConfigureAwait(false);
+            await target.ExecuteAsync(none, "SET", RestoreHold.Key, id, "NX").ConfigureAwait(false);
             if (await ExistsAsync(target, InstanceReporter.Key).ConfigureAwait(false))
             {
                 // Consumers do not read the key in a closed region.
@@ -130,26 +132,34 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
 
             // Checks before the region is marked, because a repeated restore deletes the data of a marked region.
             await RequireEmptyAsync(cancellationToken).ConfigureAwait(false);
-            await MarkAsync(target).ConfigureAwait(false);
+            await MarkAsync(target, "take", id, seen: "").ConfigureAwait(false);
 
             // A service may have written data before the permit was deleted.
             await RequireEmptyAsync(cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (e is RegionException or OperationCanceledException)
         {
-            await target.ExecuteAsync(none, "DEL", RegionPermit.RestoringKey, RestoreHold.Key).ConfigureAwait(false);
+            await MarkAsync(target, "release", id, seen: "").ConfigureAwait(false);
             throw;
         }
     }
 
-    private static async Task MarkAsync(NodeLink target)
+    /// <summary>Returns the id of the connection. It identifies this restore, and lets a later one end it.</summary>
+    private static async Task<long> ReadIdAsync(NodeLink target)
     {
-        var none = CancellationToken.None;
-        var client = await target.ExecuteAsync(none, "CLIENT", "ID").ConfigureAwait(false);
-        await target.PipelineAsync(
-            none,
-            ["MSET", RegionPermit.RestoringKey, client!, RestoreHold.Key, 1],
-            ["DEL", RegionPermit.Key]).ConfigureAwait(false);
+        var id = await target.ExecuteAsync(CancellationToken.None, "CLIENT", "ID").ConfigureAwait(false);
+        return (long)id!;
+    }
+
+    private static async Task MarkAsync(NodeLink target, string action, long id, string seen)
+    {
+        object[] keys = [RegionPermit.RestoringKey, RestoreHold.Key, RegionPermit.Key];
+        object[] command = ["EVAL", s_mark, keys.Length, .. keys, action, id, seen];
+        var result = await target.ExecuteAsync(CancellationToken.None, command).ConfigureAwait(false);
+        if (result is not 1L)
+        {
+            throw new RegionException("Another restore has started or finished in the meantime, so this one has stopped.");
+        }
     }
 
     /// <summary>Ends an earlier restore and deletes its keys, which may be from another backup.</summary>
@@ -159,7 +169,8 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
 
         // If the earlier restore has only stalled, it would overwrite newer data after the region has opened.
         await target.ExecuteAsync(none, "CLIENT", "KILL", "ID", earlierClient).ConfigureAwait(false);
-        await MarkAsync(target).ConfigureAwait(false);
+        var id = await ReadIdAsync(target).ConfigureAwait(false);
+        await MarkAsync(target, "take", id, earlierClient).ConfigureAwait(false);
         foreach (var (number, _) in await ReadDatabasesAsync(target, none).ConfigureAwait(false))
         {
             await target.ExecuteAsync(none, "SELECT", number).ConfigureAwait(false);

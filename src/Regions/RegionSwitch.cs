@@ -129,6 +129,15 @@ internal sealed class RegionSwitch(
                 + "but a planned switch needs it.");
         }
 
+        // The other Sentinels start again with epoch 0, so the configuration of one that returns would win.
+        var sentinels = await from.ReadSentinelsAsync(cancellationToken).ConfigureAwait(false);
+        if (Array.Find(sentinels, s => !s.IsReached) is { } silent)
+        {
+            throw new RegionException(
+                $"Sentinel {silent.Link.Name} does not respond. "
+                + "Start it before the switch, because it could later bring back a former primary.");
+        }
+
         var servers = await to.ReadServersAsync(cancellationToken).ConfigureAwait(false);
         var head = to.HeadOf(servers) ?? throw new RegionException($"No server in region '{to.Name}' responds.");
         if (!head.Info.IsLinked || head.Info.Id != primary.Info.Id)
@@ -159,11 +168,10 @@ internal sealed class RegionSwitch(
 
         await regions.StandbyOf(from.Name).StopMonitoringAsync(cancellationToken).ConfigureAwait(false);
         var sentinels = await from.ReadSentinelsAsync(cancellationToken).ConfigureAwait(false);
-        if (sentinels.Count(s => s.IsIdle) <= sentinels.Length / 2)
+        if (!Array.TrueForAll(sentinels, s => s.IsIdle))
         {
             throw new RegionException(
-                $"Too few Sentinels of region '{from.Name}' respond. "
-                + "The others could start a failover during the switch.");
+                $"A Sentinel of region '{from.Name}' still monitors it, and could start a failover during the switch.");
         }
 
         operation.Step("forgotten");

@@ -6,7 +6,9 @@
 -- Returns the server's stamp.
 local permit, run_id, is_closing = ARGV[1], ARGV[2], ARGV[3] == 'close'
 local info = redis.call('INFO', 'server', 'replication')
-if string.match(info, '\nrun_id:(%x+)') ~= run_id then return redis.error_reply('ERR The server has restarted since its data was checked.') end
+if string.match(info, '\nrun_id:(%x+)') ~= run_id then
+  return redis.error_reply('ERR The server has restarted since its data was checked.')
+end
 
 local region, epoch = string.match(permit, '^(%S+) (%d+)')
 local last = redis.call('GET', KEYS[2]) or '- 0 0 - -'

@@ -1,11 +1,14 @@
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 
 namespace AspireRedis.Regions.Tests.Full;
 
 /// <summary>Follows the runbook for replacing witnesses.</summary>
 public sealed class EmptyWitnessesTests : OwnRegionsTests
 {
+    private IEnumerable<RedisProcess> Witnesses => Regions.Witnesses.Topology.LockNodes.Select(node => Regions.Witnesses[node]);
+
     [Fact]
     public async Task Agents_restore_the_record_of_one_empty_witness_or_of_all()
     {
@@ -16,7 +19,7 @@ public sealed class EmptyWitnessesTests : OwnRegionsTests
         foreach (var count in new[] { 1, 3 })
         {
             await EmptyAsync(count);
-            foreach (var witness in Regions.Witnesses.Processes.Values)
+            foreach (var witness in Witnesses)
             {
                 await Eventually.HoldsAsync(
                     async () => Assert.StartsWith(
@@ -48,5 +51,5 @@ public sealed class EmptyWitnessesTests : OwnRegionsTests
     }
 
     private Task<object?[]> EmptyAsync(int count)
-        => Task.WhenAll(Regions.Witnesses.Processes.Values.Take(count).Select(witness => witness.ExecuteAsync(default, "FLUSHALL")));
+        => Task.WhenAll(Witnesses.Take(count).Select(witness => witness.ExecuteAsync(default, "FLUSHALL")));
 }

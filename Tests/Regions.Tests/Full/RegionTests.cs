@@ -29,6 +29,22 @@ public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegi
     }
 
     [Fact]
+    public async Task Planned_region_switch_does_not_start_while_a_Sentinel_is_unavailable()
+    {
+        var (active, standby) = await shared.ReadyAsync();
+        var servers = shared.Regions[active.Region];
+        var sentinel = servers[servers.Topology.Sentinels[0]];
+        await using var operation = shared.Regions.CreateOperator(standby.Region);
+        sentinel.Kill();
+
+        var refused = await Assert.ThrowsAsync<RegionException>(() => operation.SwitchAsync(standby.Region));
+
+        await sentinel.StartAsync();
+        Assert.Contains("Start it before the switch", refused.Message, StringComparison.Ordinal);
+        Assert.False(refused.IsChanged);
+    }
+
+    [Fact]
     public async Task Write_with_Region_durability_is_acknowledged_only_after_reaching_the_standby()
     {
         var (active, standby) = await shared.ReadyAsync();

@@ -96,7 +96,8 @@ public sealed class RestoreTests
             result.Repeats);
         var reporter = service.Services.GetServices<IHostedService>().OfType<InstanceReporter>().Single();
         await Eventually.TrueAsync(
-            () => reporter.Describe().FailedChecks.Count(check => check.Description!.Contains(RestoreHold.Key, StringComparison.Ordinal)) == 3,
+            () => reporter.Describe().FailedChecks
+                .Count(check => check.Description!.Contains(RestoreHold.Key, StringComparison.Ordinal)) == 3,
             "both groups and the job report that they wait");
         Assert.Empty(done);
 
@@ -136,6 +137,35 @@ public sealed class RestoreTests
 
         await Assert.ThrowsAsync<RegionException>(() => first);
         Assert.Equal(0L, await empty.Server.ExecuteAsync(default, "DBSIZE"));
+    }
+
+    [Fact]
+    public async Task Overtaken_restore_does_not_open_the_region_of_a_later_one()
+    {
+        await using var empty = await OwnServers.StartAsync();
+        await using var backup = await OwnServers.StartAsync();
+        await using var loaded = backup.Server.Node.Address.Link(null, backup.Redis.Topology.Tls);
+        await loaded.PipelineAsync(default, [.. Enumerable.Range(0, 2000).Select(i => new object[] { "SET", i, i })]);
+        await using var region = Servers(empty);
+        await using var other = Servers("b");
+        var restore = new RegionRestore(region, other, NullLogger.Instance);
+
+        // With this key, the first restore waits for consumers to stop. Without it, the second does not.
+        await empty.Server.ExecuteAsync(default, "HSET", InstanceReporter.Key, "instance", "{}");
+        using var cancelling = new CancellationTokenSource();
+        var first = restore.RunAsync(new("a", 1), loaded, null, cancelling.Token);
+        await Eventually.TrueAsync(
+            async () => await empty.Server.ExecuteAsync(default, "CLIENT", "LIST") is string clients
+                && clients.Contains("cmd=exists", StringComparison.Ordinal),
+            "the first restore has seen the key");
+        await empty.Server.ExecuteAsync(default, "DEL", InstanceReporter.Key);
+        var failing = new AfterEachPage(() => throw new InvalidOperationException("The second restore fails."));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => restore.RunAsync(new("a", 1), loaded, failing, default));
+
+        await cancelling.CancelAsync();
+
+        await Assert.ThrowsAnyAsync<Exception>(() => first);
+        Assert.Equal(2L, await empty.Server.ExecuteAsync(default, "EXISTS", RegionPermit.RestoringKey, RestoreHold.Key));
     }
 
     [Fact]

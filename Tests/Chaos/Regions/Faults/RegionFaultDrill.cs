@@ -162,7 +162,8 @@ internal sealed class RegionFaultDrill
         {
             _violations.Add(new Violation(ViolationKind.LostOrder, $"{fault.Kind} lost {record.LostBeyondLag} orders that were already replicated"));
         }
-        if (course is { LostAt: not null, IsDiskLost: false } && !await _operations.AreKeptAsync(gone.Select(a => a.Key), cancellationToken))
+        if (course is { LostAt: not null, IsDiskLost: false }
+            && !await _operations.AreKeptAsync(gone.Select(a => a.Key), cancellationToken))
         {
             _violations.Add(new Violation(ViolationKind.LostOrder, $"orders that were lost with {before.Name} are missing from the failback files"));
         }
