@@ -44,7 +44,11 @@ internal sealed class ChaosRun(
         IReadOnlyList<Fault> plan, int seed, int rate, Durability durability, int partitions, ShopTopology topology, string directory,
         IChaosProgress progress, CancellationToken cancellationToken, TimeSpan interval = default, IRunWatch? watch = null)
     {
-        await using var shop = await ShopUnderTest.StartAsync(directory, durability, partitions, topology, cancellationToken);
+        // These faults need a second replica that can take over.
+        var needsTwo = plan.Any(fault => fault.Kind
+            is FaultKind.SplitNetwork or FaultKind.SplitThenKillPrimary or FaultKind.FailOverTwice or FaultKind.FailOverTwiceAndReturn);
+        await using var shop = await ShopUnderTest.StartAsync(
+            directory, durability, partitions, topology, replicasPerShard: needsTwo ? 2 : 1, cancellationToken);
         return await new ChaosRun(shop, plan, seed, rate, progress, interval, watch).RunAsync(cancellationToken);
     }
 

@@ -105,7 +105,7 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
                 new(FaultKind.IsolatePrimary, 1, TimeSpan.FromSeconds(7)),
                 new(FaultKind.CutShortMove, 2, TimeSpan.FromSeconds(1)),
                 new(FaultKind.LoseShard, 0, TimeSpan.FromSeconds(1)),
-                // Target 4 is a replica of the second shard.
+                // Target 4 is the replica of the second shard.
                 new(FaultKind.EmptyNode, 4, TimeSpan.FromSeconds(1)),
             ],
             Durability.Replica, partitions: 8);
@@ -117,9 +117,13 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
     private async Task<ChaosResult> RunAsync(IReadOnlyList<Fault> plan, Durability durability, int partitions = 1)
     {
         using var directory = new TemporaryDirectory();
+
+        // Each server waits for its disk before it replies. If ./test offers a folder in memory, a busy disk cannot stall them.
+        var root = Environment.GetEnvironmentVariable("REDIS_TEMP_DIRECTORY");
+        var path = root is null ? directory.Path : Directory.CreateDirectory(Path.Combine(root, $"chaos-{Guid.NewGuid():N}")).FullName;
         var result = await ChaosRun.RunAsync(
             plan, Seed, Customers.DefaultRate, durability, partitions, partitions > 1 ? ShopTopology.Cluster : ShopTopology.Sentinel,
-            directory.Path, new Silent(), CancellationToken.None);
+            path, new Silent(), CancellationToken.None);
         using var table = new StringWriter();
         Report.ResultTable.Write(table, result);
         output.WriteLine(table.ToString());

@@ -52,6 +52,12 @@ internal sealed class ClockBehind
     public static async Task<ClockBehind> BeginAsync(RedisTopology topology, RedisNode primary, ShopPartitions partitions, bool naive)
     {
         await using var connection = await ConnectAsync(topology, primary);
+
+        // The lost events are copies of a real one. On a slow machine, the shop may not have sold anything yet.
+        var sold = new ShopStreams(partitions).ItemsSold;
+        await Eventually.TrueAsync(
+            async () => (await Task.WhenAll(sold.Select(stream => connection.GetDatabase().StreamLengthAsync(stream)))).Sum() > 0,
+            "the shop has sold an item");
         var ahead = string.Create(CultureInfo.InvariantCulture, $"{(DateTimeOffset.UtcNow + s_ahead).ToUnixTimeMilliseconds()}-0");
         foreach (var stream in new ShopStreams(partitions).All)
         {

@@ -120,9 +120,10 @@ internal sealed class ShopUnderTest : IAsyncDisposable
     /// <param name="durability">The durability level of the services.</param>
     /// <param name="partitions">The number of partitions of the shop's keys.</param>
     /// <param name="on">The topology of the Redis servers.</param>
+    /// <param name="replicasPerShard">The number of replicas of each primary in a cluster.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. Cancellation stops all started processes.</param>
     public static async Task<ShopUnderTest> StartAsync(
-        string directory, Durability durability, int partitions, ShopTopology on, CancellationToken cancellationToken)
+        string directory, Durability durability, int partitions, ShopTopology on, int replicasPerShard, CancellationToken cancellationToken)
     {
         // Must be called before any server starts, so that a later fault can simulate a full disk.
         DiskLimit.PrepareForChildren();
@@ -133,8 +134,7 @@ internal sealed class ShopUnderTest : IAsyncDisposable
                 Host = SimulatedNetwork.Announced,
                 Bind = SimulatedNetwork.Actual,
                 ServerSettings = s_serverSettings,
-                // With one replica, no split could leave a primary and a replica on one side and fail over on the other.
-                ReplicasPerPrimary = 2,
+                ReplicasPerPrimary = replicasPerShard,
             }.ForShop());
             return await StartAsync(
                 new ShopUnderTest(directory, cluster.Nodes, cluster.BusPortOf, durability, partitions),

@@ -10,8 +10,8 @@ public static class CountCommand
     public const string Acknowledged = "acknowledged";
     public const string Failed = "failed";
 
-    // All counters of a process together make at most 40 calls per second.
-    private static readonly TimeSpan s_pausePerCounter = TimeSpan.FromMilliseconds(25);
+    // All counters of a process together make at most 8 calls per second. More would starve the shop on two cores.
+    private static readonly TimeSpan s_pausePerCounter = TimeSpan.FromMilliseconds(125);
 
     /// <summary>Arguments: <c>NAME CONNECTION PARTITIONS DURABILITY</c>.</summary>
     internal static async Task RunAsync(string[] arguments)
