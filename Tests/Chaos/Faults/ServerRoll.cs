@@ -48,6 +48,7 @@ internal sealed class ServerRoll(LocalRedis redis, FaultActions actions)
     private async Task SetPriorityAsync(RedisNode replica, int priority)
     {
         await redis[replica].ExecuteAsync(actions.CancellationToken, "CONFIG", "SET", "replica-priority", $"{priority}");
+        await redis[replica].ExecuteAsync(actions.CancellationToken, "CONFIG", "REWRITE");
         await Poll.UntilAsync(
             async token =>
             {

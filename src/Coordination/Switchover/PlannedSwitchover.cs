@@ -358,6 +358,12 @@ public sealed class PlannedSwitchover
             var (host, port) = NodeAddress.HostAndPort(promoted.Node);
             await TryAsync(primary, LogLevel.Warning, "Sentinel will demote the server later.", "REPLICAOF", host, port)
                 .ConfigureAwait(false);
+
+            // Durable writes wait for the other replicas, and Sentinel would move them only about a second later.
+            var moves = replicas
+                .Where(replica => replica != promoted)
+                .Select(replica => TryAsync(replica, LogLevel.Warning, "Sentinel will move it later.", "REPLICAOF", host, port));
+            await Task.WhenAll(moves).ConfigureAwait(false);
             return (promoted, _clock.GetElapsedTime(pausedAt));
         }
         catch (Exception e) when (promoted is null)
