@@ -21,7 +21,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await using var tab = await OpenPage.SignInAsync(chromium, host);
 
         await tab.SearchAsync("order-7");
-        await tab.ShowsAsync("The search is complete.");
+        await tab.CompleteSearchAsync();
         // One row for each group, and none for the acknowledged entry of the dead letter.
         await Expect(tab.Page.Locator("tbody small")).ToHaveTextAsync(["mails → mailers", $"{Orders} → payments", $"{Orders} → sales"]);
         await tab.AssertAccessibleAsync();
@@ -94,7 +94,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
 
         await tab.ShowStoryAsync("order-7");
 
-        await tab.ShowsAsync("The search is complete.");
+        await tab.CompleteSearchAsync();
         Assert.EndsWith("#story?id=order-7", tab.Page.Url, StringComparison.Ordinal);
         await Expect(tab.Page.Locator(".record dd")).ToContainTextAsync(["confirmed", """{"holder":"Ada","number":"[hidden]"}"""]);
         await Expect(tab.Page.Locator(".outcome")).ToContainTextAsync(

@@ -30,7 +30,7 @@ public sealed class ShopOperatorTests(Chromium chromium) : IClassFixture<Chromiu
 
         await tab.ShowStoryAsync(orderId);
 
-        await tab.ShowsAsync("The search is complete.");
+        await tab.CompleteSearchAsync();
         await Expect(tab.Page.Locator(".record").First).ToContainTextAsync("confirmed");
         await Expect(tab.Page.Locator(".story td > b")).ToContainTextAsync(["order-placed", "order-paid"]);
         await Expect(tab.Page.Locator(".story").Last).ToContainTextAsync("mailers");

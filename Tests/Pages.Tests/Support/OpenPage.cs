@@ -51,6 +51,22 @@ internal sealed class OpenPage(IBrowserContext context, IPage page) : IAsyncDisp
 
     public Task ShowsAsync(string text) => Assertions.Expect(page.Locator("body")).ToContainTextAsync(text);
 
+    /// <summary>Waits for the end of a search. On a busy machine, the page stops searching after 5 s and offers to continue.</summary>
+    public async Task CompleteSearchAsync()
+    {
+        var complete = page.GetByText("The search is complete.");
+        var resume = Button("Continue search");
+        while (true)
+        {
+            await Assertions.Expect(complete.Or(resume)).ToBeVisibleAsync();
+            if (await complete.IsVisibleAsync())
+            {
+                return;
+            }
+            await resume.ClickAsync();
+        }
+    }
+
     public async Task SearchAsync(string text)
     {
         await page.GetByRole(AriaRole.Searchbox).BlurAsync();
