@@ -128,7 +128,8 @@ internal sealed class OrderSystem : IAsyncDisposable
         }
         if (inRegion)
         {
-            await Database.StringSetAsync("redis:region:last", $"{home.Name} 1 0");
+            var runId = await Database.ScriptEvaluateAsync("return string.match(redis.call('INFO', 'server'), 'run_id:(%x+)')");
+            await Database.StringSetAsync("redis:region:last", $"{home.Name} 1 0 {runId} -");
             await Database.StringSetAsync("redis:region", $"{home.Name} 1", TimeSpan.FromHours(1));
         }
         _shop.Settings["OTEL_EXPORTER_OTLP_ENDPOINT"] = telemetry ? _telemetry : null;

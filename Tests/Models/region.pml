@@ -29,6 +29,7 @@
 #define STAYS_REPLACED 3       /* Once eu has accepted a write, us accepts none. */
 #define STANDBY_KEEPS_DATA 4   /* The standby never copies a primary that has less data. */
 #define IN_SYNC 5              /* A standby that is promoted without consent has the stamp that the witnesses recorded. */
+#define WRITER_HAS_DATA 6      /* A primary that has less data than the standby accepts no write. */
 #define CHECK(property, condition) if :: !(condition) -> assert(property == 0) :: else fi
 
 /* The witnesses: the keys of witness.lua. A record of 0 means that the witness is empty. Its timer then delays its admission. */
@@ -48,7 +49,12 @@ byte leasedStamp = 1;
 hidden byte i, votes, swapped;
 byte reached;                  /* The witnesses that the current request reaches, as bits */
 
-#define WRITABLE(r) (isPrimary[r] && permit[r] > 0 && (r == EU || !isClosed))
+#ifdef NO_WRITER_CHECK
+#define IS_CHECKED true
+#else
+#define IS_CHECKED (stampWriter == runId)
+#endif
+#define WRITABLE(r) (isPrimary[r] && permit[r] > 0 && (r == EU || (!isClosed && IS_CHECKED)))   /* check-permit.lua */
 #define IS_PRIMARY_OF(e, s) (isPrimary[US] && epoch[US] == e && stampWriter == runId && !isClosed && stamp[US] >= s)
 #define NEWER(w, e, s) (record[w] > e || (record[w] == e && recordedStamp[w] > s))
 #ifdef NO_EMPTY_CHECK
@@ -327,6 +333,7 @@ init {
      }
   :: d_step {
        WRITABLE(US) -> CHECK(ONE_WRITER, !WRITABLE(EU)); CHECK(STAYS_REPLACED, !isReplaced);
+       CHECK(WRITER_HAS_DATA, stamp[US] >= stamp[EU]);
        CHECK(LOSSLESS_SWITCH, !isPlanned || !isPrimary[EU]); isBehind = isPlanned
      }
   :: d_step { WRITABLE(EU) -> isReplaced = true }

@@ -45,7 +45,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
 
     private string? _lagReplicationId;
 
-    // The time at which a server of the active region last responded.
+    // The time at which the primary of the active region last responded.
     private long _lastSeen;
 
     private string? _lastProblem;
@@ -246,20 +246,21 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         CancellationToken cancellationToken)
     {
         var nodes = await Own.ReadAsync(cancellationToken).ConfigureAwait(false);
-        if (nodes.Servers.Count > 0)
+
+        // Without Sentinels, no failover would ever start, so the agent chooses the primary.
+        var server = nodes.IsUnmonitored ? Own.HeadOf(nodes.Servers) : nodes.Primary;
+        if (server is not null)
         {
             _lastSeen = _clock.GetTimestamp();
         }
-        else if (_clock.GetElapsedTime(_lastSeen) > _options.PromoteAfter)
+        else if (_clock.GetElapsedTime(_lastSeen) > MaxTimeWithoutPrimary(nodes))
         {
             // Stops renewing the lease, so that the other region can be promoted. Does not release the lease, because a frozen server may
             // still have a write permit that is valid until the lease expires.
             _lease = null;
-            throw new RegionException("no server in the region responds, so its lease is not renewed");
+            throw new RegionException("no primary in the region responds, so its lease is not renewed");
         }
 
-        // Without Sentinels, no failover would ever start, so the agent chooses the primary.
-        var server = nodes.IsUnmonitored ? Own.HeadOf(nodes.Servers) : nodes.Primary;
         if (server is not null && server.IsPrimaryOf(record))
         {
             _unfinished = null;
@@ -275,6 +276,17 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         {
             await ActivateAsync(record, server, agentLease, cancellationToken).ConfigureAwait(false);
         }
+    }
+
+    private TimeSpan MaxTimeWithoutPrimary(RegionNodes nodes)
+    {
+        if (nodes.Servers.Count == 0)
+        {
+            return _options.PromoteAfter;
+        }
+
+        // Leaves time for two attempts at a failover. Sentinel starts the second one after twice the timeout.
+        return _options.PromoteAfter + _options.DownAfter + (3 * _options.FailoverTimeout);
     }
 
     /// <summary>
@@ -309,7 +321,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
         catch (RegionException e)
         {
-            // Lets the lease expire, so that either region can be promoted. A quick restart may have kept the old permit.
+            // Lets the lease expire, so that either region can be promoted. Without the old permit, services stop retrying.
             _lease = null;
             Attention = e.Message;
             await server.Link.TryAsync(cancellationToken, ["DEL", RegionPermit.Key]).ConfigureAwait(false);

@@ -43,6 +43,7 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
         }
 
         await standby.StopMonitoringAsync(cancellationToken).ConfigureAwait(false);
+        await standby.RequireIdleSentinelsAsync(cancellationToken).ConfigureAwait(false);
         var allowWrites = await StopWritesAsync(former, cancellationToken).ConfigureAwait(false);
         try
         {

@@ -62,6 +62,11 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
             if (await isStandby().ConfigureAwait(false)
                 && await MayOverwriteAsync(head, primary, cancellationToken).ConfigureAwait(false))
             {
+                if (head.Stamp.Region != active.Name)
+                {
+                    await RequireIdleSentinelsAsync(cancellationToken).ConfigureAwait(false);
+                }
+
                 await AttachAsync(head, primary, cancellationToken).ConfigureAwait(false);
             }
         }
@@ -116,9 +121,9 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
             return $"{head.Link.Name} lacks the writes of at least {lag.TotalSeconds:0.0} s";
         }
 
-        // Only the main replica acknowledges writes at level Region.
-        var isMainReplicaMissing = servers.Count < own.Servers.Count && !own.ReplicatesFromOtherRegion(head);
-        return isMainReplicaMissing ? $"a server that does not respond may have more data than {head.Link.Name}" : null;
+        // Only the main replica acknowledges writes at level Region, and any server may have had that role last.
+        var silent = own.Servers.Except(servers.Select(s => s.Link)).FirstOrDefault();
+        return silent is null ? null : $"{silent.Name} does not respond, and may have more data than {head.Link.Name}";
     }
 
     /// <summary>
@@ -237,6 +242,22 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
             {
                 // Another process has already done this.
             }
+        }
+    }
+
+    /// <summary>
+    /// Checks that no Sentinel remembers a primary, before the region becomes a standby. After the next promotion, the
+    /// other Sentinels start again with epoch 0, so an old configuration would win.
+    /// </summary>
+    /// <exception cref="RegionException">A Sentinel does not respond, or still monitors the region.</exception>
+    public async Task RequireIdleSentinelsAsync(CancellationToken cancellationToken)
+    {
+        var sentinels = await own.ReadSentinelsAsync(cancellationToken).ConfigureAwait(false);
+        if (Array.Find(sentinels, s => !s.IsIdle) is { } sentinel)
+        {
+            throw new RegionException(
+                $"Sentinel {sentinel.Link.Name} may still monitor region '{own.Name}', and could bring back a former "
+                + "primary. Start or replace that Sentinel, so that the region can become a standby.");
         }
     }
 

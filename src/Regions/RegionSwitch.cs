@@ -14,8 +14,8 @@ namespace AspireRedis.Regions;
 /// region needs a new epoch, and the witnesses then reject the transfer however late it arrives.
 /// </para>
 /// <para>
-/// The Sentinels stop monitoring the old primary before the switch. Otherwise, a failover could promote another server, which would accept
-/// writes.
+/// A server that the Sentinels promote in the meantime needs a new epoch too, so a failover and the transfer cannot both
+/// take effect.
 /// </para>
 /// </remarks>
 internal sealed class RegionSwitch(
@@ -166,14 +166,9 @@ internal sealed class RegionSwitch(
             ["CONFIG", "SET", PingSetting, NoPings]).ConfigureAwait(false);
         operation.Step("announced");
 
-        await regions.StandbyOf(from.Name).StopMonitoringAsync(cancellationToken).ConfigureAwait(false);
-        var sentinels = await from.ReadSentinelsAsync(cancellationToken).ConfigureAwait(false);
-        if (!Array.TrueForAll(sentinels, s => s.IsIdle))
-        {
-            throw new RegionException(
-                $"A Sentinel of region '{from.Name}' still monitors it, and could start a failover during the switch.");
-        }
-
+        var standby = regions.StandbyOf(from.Name);
+        await standby.StopMonitoringAsync(cancellationToken).ConfigureAwait(false);
+        await standby.RequireIdleSentinelsAsync(cancellationToken).ConfigureAwait(false);
         operation.Step("forgotten");
 
         // A lease cannot be released while writes are paused, and would block the other region until it expires. The delay starts when

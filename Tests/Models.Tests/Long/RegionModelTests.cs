@@ -32,6 +32,7 @@ public sealed class RegionModelTests
     [InlineData("RESTART", "NO_WITNESS_STAMP_CHECK")]
     [InlineData("RESTART", "NO_STANDBY_STAMP_CHECK")]
     [InlineData("RESTART", "NO_RUN_ID_CHECK")]
+    [InlineData("RESTART", "NO_WRITER_CHECK")]
     [InlineData("RESTART", "NO_PRIMARY_CHECK")]
     [InlineData("RESTART", "NO_PASSWORD_RUN_ID_CHECK")]
     [InlineData("RESTART", "NO_VOLATILE_PASSWORD")]

@@ -88,4 +88,52 @@ public sealed class FailoverTests : OwnRegionsTests
             Regions.CutFromWitnesses(false);
         }
     }
+
+    [Fact]
+    public async Task Failover_during_a_switch_loses_no_write_of_the_new_primary()
+    {
+        var (_, inA, _) = await Regions.ActivateAsync();
+        var primary = Regions[A].Topology.Primary;
+        var operation = Regions.CreateOperator(B);
+        RegionClient? client = null;
+        operation.StepDone = step =>
+        {
+            if (step == "announced")
+            {
+                Task.Run(FailOverAndWriteAsync).GetAwaiter().GetResult();
+            }
+        };
+
+        // Without an agent, the new primary gets no epoch that would stop the switch.
+        await inA.DisposeAsync();
+        await Regions.ExecuteAsync(A, primary, "EXPIRE", RegionPermit.Key, 600);
+        await Record.ExceptionAsync(() => operation.SwitchAsync(B));
+
+        Assert.Empty(client!.Acknowledged.Except(await Regions.NumbersAsync(B)));
+
+        async Task FailOverAndWriteAsync()
+        {
+            var sentinel = Regions[A][Regions[A].Topology.Sentinels[0]];
+            await Eventually.HoldsAsync(
+                () => sentinel.ExecuteAsync(CancellationToken.None, "SENTINEL", "FAILOVER", "shop-a"), "a failover starts");
+            await Regions[A].WaitForPrimaryOtherThanAsync(primary);
+            client = await Regions.ConnectAsync(A);
+            await Record.ExceptionAsync(() => client.WriteAsync());
+        }
+    }
+
+    [Fact]
+    public async Task Region_that_cannot_fail_over_lets_its_lease_expire()
+    {
+        var (a, _, _) = await Regions.ActivateAsync(options => options.FailoverTimeout = options.DownAfter);
+
+        foreach (var node in Regions[A].Topology.Sentinels.Append(Regions[A].Topology.Primary))
+        {
+            Regions[A][node].Kill();
+        }
+
+        var operation = await Regions.UntilLeaseExpiresAsync();
+        await operation.PromoteAsync(B);
+        Assert.Empty(a.Acknowledged.Except(await Regions.NumbersAsync(B)));
+    }
 }

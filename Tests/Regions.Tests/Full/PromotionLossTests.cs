@@ -55,4 +55,41 @@ public sealed class PromotionLossTests : OwnRegionsTests
             "the server is promotable");
         Assert.Empty(b.Acknowledged.Except(await Regions.NumbersAsync(B)));
     }
+
+    [Fact]
+    public async Task Former_main_replica_needs_consent_while_its_successor_is_down()
+    {
+        var (a, _, _) = await Regions.ActivateAsync();
+        var former = Regions[B][Regions[B].Topology.Primary];
+        former.Kill();
+        await Eventually.HoldsAsync(() => a.WriteAsync(Durability.Region), "the successor has a write", TwoRegions.Bound);
+
+        Regions.Kill(A);
+        Regions[B][Regions[B].Topology.Replicas[0]].Kill();
+        await former.StartAsync();
+
+        var operation = await Regions.UntilLeaseExpiresAsync(options => options.MaxLag = TimeSpan.FromMinutes(5));
+        var refused = await Assert.ThrowsAsync<RegionException>(() => operation.PromoteAsync(B));
+        Assert.Contains("may have more data", refused.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Lost_region_becomes_a_standby_only_when_all_its_Sentinels_are_back()
+    {
+        await Regions.ActivateAsync();
+        var sentinel = Regions[A][Regions[A].Topology.Sentinels[0]];
+        sentinel.Kill();
+        Regions.CutFromWitnesses(true);
+        var operation = await Regions.UntilLeaseExpiresAsync();
+        await operation.PromoteAsync(B);
+
+        Regions.CutFromWitnesses(false);
+
+        await Eventually.TrueAsync(
+            () => Regions.Log.Any(line => line.Contains("may still monitor", StringComparison.Ordinal)),
+            "the agent names the Sentinel", TwoRegions.Bound);
+        Assert.True((await Regions.InfoAsync(A, Regions[A].Topology.Primary)).IsPrimary);
+        await sentinel.StartAsync();
+        await Regions.UntilAttachedAsync(B, A);
+    }
 }

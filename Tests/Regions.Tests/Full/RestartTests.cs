@@ -73,6 +73,28 @@ public sealed class RestartTests : OwnRegionsTests
         Assert.Null(inA.Attention);
     }
 
+    [Fact]
+    public async Task Restarted_primary_cannot_use_its_old_write_permit()
+    {
+        var (a, inA, _) = await Regions.ActivateAsync();
+        var primary = Regions[A].Topology.Primary;
+        await inA.DisposeAsync();
+        await Regions.ExecuteAsync(A, primary, "EXPIRE", RegionPermit.Key, 600);
+        var written = await Regions.NumbersAsync(A);
+
+        Regions.Kill(A);
+        await Regions.ReviveAsync(A);
+
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                var refused = await Assert.ThrowsAsync<RedisUnavailableException>(() => a.WriteAsync());
+                Assert.Contains("has not checked", refused.ToString(), StringComparison.Ordinal);
+            },
+            "the server refuses a write", TwoRegions.Bound);
+        Assert.Equal(written, await Regions.NumbersAsync(A));
+    }
+
     private IEnumerable<string> AppendOnlyFiles() => Regions[A].Topology.Servers
         .SelectMany(server => Directory.GetFiles(Regions[A][server].Directory, "*.incr.aof", SearchOption.AllDirectories));
 }
