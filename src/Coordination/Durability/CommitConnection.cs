@@ -166,8 +166,14 @@ internal sealed class CommitConnection(
         var waiting = connection.Database.ExecuteAsync("WAIT", replicas, (long)limit.TotalMilliseconds);
         var reading = hasRole ? ReadRoleAsync() : null;
 
-        // If both fail, the reply to ROLE gives the better reason: a demoted server rejects WAIT with a plain error.
         await Task.WhenAll(waiting, reading ?? Task.CompletedTask).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (RedisFailure.IsUnblocked(waiting.Exception?.InnerException))
+        {
+            // A server that is demoted during WAIT closes the connection before it answers ROLE.
+            await waiting.ConfigureAwait(false);
+        }
+
+        // Otherwise, the reply to ROLE gives the better reason: a demoted server rejects a new WAIT with a plain error.
         var role = reading is null ? null : await reading.ConfigureAwait(false);
         var acknowledged = (int)await waiting.ConfigureAwait(false);
         if (role is not null)
