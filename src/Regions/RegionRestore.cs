@@ -144,14 +144,15 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
         }
     }
 
-    /// <summary>Returns the id of the connection. It identifies this restore, and lets a later one end it.</summary>
-    private static async Task<long> ReadIdAsync(NodeLink target)
+    /// <summary>Returns 'RUN-ID CLIENT-ID', which identifies this restore, and lets a later one end it.</summary>
+    private static async Task<string> ReadIdAsync(NodeLink target)
     {
-        var id = await target.ExecuteAsync(CancellationToken.None, "CLIENT", "ID").ConfigureAwait(false);
-        return (long)id!;
+        var replies = await target.PipelineAsync(CancellationToken.None, ["INFO", "server"], ["CLIENT", "ID"])
+            .ConfigureAwait(false);
+        return $"{NodeFields.OfInfo((string)replies[0]!)["run_id"]} {replies[1]}";
     }
 
-    private static async Task MarkAsync(NodeLink target, string action, long id, string seen)
+    private static async Task MarkAsync(NodeLink target, string action, string id, string seen)
     {
         object[] keys = [RegionPermit.RestoringKey, RestoreHold.Key, RegionPermit.Key];
         object[] command = ["EVAL", s_mark, keys.Length, .. keys, action, id, seen];
@@ -163,14 +164,19 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     }
 
     /// <summary>Ends an earlier restore and deletes its keys, which may be from another backup.</summary>
-    private static async Task StartOverAsync(NodeLink target, string earlierClient)
+    private static async Task StartOverAsync(NodeLink target, string earlier)
     {
         var none = CancellationToken.None;
-
-        // If the earlier restore has only stalled, it would overwrite newer data after the region has opened.
-        await target.ExecuteAsync(none, "CLIENT", "KILL", "ID", earlierClient).ConfigureAwait(false);
         var id = await ReadIdAsync(target).ConfigureAwait(false);
-        await MarkAsync(target, "take", id, earlierClient).ConfigureAwait(false);
+
+        // If the earlier restore has only stalled, it would overwrite newer data after the region has opened. After a
+        // failover or a restart, its client ID may belong to another client.
+        if (earlier.Split(' ') is [var runId, var client] && id.StartsWith(runId, StringComparison.Ordinal))
+        {
+            await target.ExecuteAsync(none, "CLIENT", "KILL", "ID", client).ConfigureAwait(false);
+        }
+
+        await MarkAsync(target, "take", id, earlier).ConfigureAwait(false);
         foreach (var (number, _) in await ReadDatabasesAsync(target, none).ConfigureAwait(false))
         {
             await target.ExecuteAsync(none, "SELECT", number).ConfigureAwait(false);
