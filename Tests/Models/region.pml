@@ -10,6 +10,8 @@
  * Each definition that starts with NO_ removes one guard.
  *
  * Not modelled: Sentinel failovers, failbacks, clock steps, and the lease of an operation, which safety does not need.
+ * Each region has one server here, and at most one witness loses its data. Tests/Regions.Tests covers the choice among
+ * several servers, the permit of a former primary, and the loss of all witnesses.
  * Epochs are unique here, because one counter creates them. A request reaches its witnesses in one step. */
 
 #define US 0

@@ -5,6 +5,7 @@ using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using StackExchange.Redis;
 
 namespace AspireRedis.Regions;
 
@@ -49,6 +50,9 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     private long _lastSeen;
 
     private string? _lastProblem;
+
+    // True if a server has rejected a command in the last check.
+    private bool _wasRejected;
 
     /// <summary>Initializes a new instance of the <see cref="RegionAgent"/> class. The agent does nothing until it is started.</summary>
     /// <param name="options">The options, with both regions and the witnesses. Do not change the options later.</param>
@@ -150,6 +154,8 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
 
     private async Task TryManageAsync(CancellationToken stopping)
     {
+        await RequireAccessAsync(stopping).ConfigureAwait(false);
+
         // This lease is shorter than the region's lease. If this agent dies, another one can take over before the region's lease
         // expires.
         var ttl = _options.LeaseTtl * 0.4;
@@ -164,8 +170,24 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
 
         // Otherwise, a wrong password would show only when this agent has to take over.
         await Witnesses.ReadAsync(stopping).ConfigureAwait(false);
-        var servers = await Own.ReadServersAsync(stopping).ConfigureAwait(false);
-        _progress.Record(servers.Count > 0 ? null : "no server in the region responds");
+        _progress.Record(null);
+    }
+
+    /// <summary>Throws an exception if this agent must leave the region to one that can reach its servers.</summary>
+    private async Task RequireAccessAsync(CancellationToken stopping)
+    {
+        var nodes = await Own.ReadAsync(stopping).ConfigureAwait(false);
+        if (nodes.Servers.Count == 0)
+        {
+            throw new RegionException("no server in the region responds");
+        }
+
+        var reachingMore = nodes.Sentinels
+            .Count(sentinel => sentinel.ReachesPrimary && !nodes.Servers.Any(s => s.Link.Node.Equals(sentinel.Primary)));
+        if (reachingMore > nodes.Sentinels.Length / 2)
+        {
+            throw new RegionException("the primary responds to the Sentinels, but not to this agent");
+        }
     }
 
     private async Task ManageAsync(ILease agentLease, CancellationToken stopping)
@@ -183,12 +205,18 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
                 try
                 {
                     await ReconcileAsync(agentLease, stopping).ConfigureAwait(false);
+                    _wasRejected = false;
                     Report(null);
                 }
                 catch (Exception e) when (!stopping.IsCancellationRequested)
                 {
-                    // The next attempt may succeed, so the agent continues after every error.
+                    // The next attempt may succeed, so the agent continues as long as it reaches the servers.
+                    _wasRejected = e is RedisServerException;
                     Report(e.Message);
+                    if (!IsActive)
+                    {
+                        await RequireAccessAsync(stopping).ConfigureAwait(false);
+                    }
                 }
             }
             while (agentLease.IsHeld && await timer.WaitForNextTickAsync(stopping).ConfigureAwait(false));
@@ -206,7 +234,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         var record = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
         if (record.Last is not { } last)
         {
-            await InitializeWitnessesAsync(cancellationToken).ConfigureAwait(false);
+            await InitializeWitnessesAsync(record, cancellationToken).ConfigureAwait(false);
         }
         else if (last.Region == _options.Name)
         {
@@ -223,7 +251,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     /// <summary>
     /// Records the initial region at the first start. If all witnesses have lost their data, the servers show which region was last active.
     /// </summary>
-    private async Task InitializeWitnessesAsync(CancellationToken cancellationToken)
+    private async Task InitializeWitnessesAsync(WitnessRecord empty, CancellationToken cancellationToken)
     {
         var ownServers = await Own.ReadServersAsync(cancellationToken).ConfigureAwait(false);
         var otherServers = await Other.ReadServersAsync(cancellationToken).ConfigureAwait(false);
@@ -235,8 +263,13 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
 
         var newest = servers.Select(s => s.Stamp).MaxBy(stamp => (stamp.Epoch, stamp.Time))!;
+        if (newest.Epoch > 0)
+        {
+            Witnesses.RequireForgottenLeaseExpired(empty);
+        }
+
         var permit = newest.Epoch == 0 ? new RegionPermit(_options.Initial, 0) : newest.Permit;
-        await Witnesses.InitializeAsync(permit, newest, TimeSpan.Zero, cancellationToken).ConfigureAwait(false);
+        await Witnesses.InitializeAsync(permit, newest, empty.EmptyFor, cancellationToken).ConfigureAwait(false);
     }
 
     private async Task ReconcileActiveAsync(
@@ -259,6 +292,12 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
             // still have a write permit that is valid until the lease expires.
             _lease = null;
             throw new RegionException("no primary in the region responds, so its lease is not renewed");
+        }
+
+        if (_wasRejected && server is { IsPrimary: true })
+        {
+            // Lets the lease expire while the primary rejects its permit, so that the other region can be promoted.
+            await PermitWriter.ProbeAsync(server, cancellationToken).ConfigureAwait(false);
         }
 
         if (server is not null && server.IsPrimaryOf(record))

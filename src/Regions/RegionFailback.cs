@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Net;
 using System.Text;
 using System.Text.Json;
@@ -19,9 +20,22 @@ internal delegate Task<string> AppendOnlyFileLocator(EndPoint server, string pat
 /// </summary>
 internal sealed class RegionFailback(RegionServers lost, RegionServers active, RegionStandby standby, ILogger logger)
 {
-    // No primary has this many replicas. If min-replicas-to-write has this value, the server rejects all writes but still allows reads.
-    private const string NoWrites = "100";
-    private const string MinReplicas = "min-replicas-to-write";
+    public const string MinReplicas = "min-replicas-to-write";
+
+    // No primary has this many replicas. A failback adds this number to the setting, so that the server rejects all
+    // writes, and the original value survives an interruption.
+    private const int NoWrites = 100;
+
+    /// <summary>Lets a server accept writes again if an interrupted failback has stopped them.</summary>
+    public static async Task AllowWritesAsync(ServerState server, long maxEpoch, CancellationToken cancellationToken)
+    {
+        var value = server.Settings.Number(MinReplicas);
+        if (value >= NoWrites)
+        {
+            object[][] commands = [["CONFIG", "SET", MinReplicas, value % NoWrites]];
+            await RegionServers.ReconfigureAsync(server, maxEpoch, commands, cancellationToken).ConfigureAwait(false);
+        }
+    }
 
     public async Task<RegionFailbackResult> RunAsync(
         string file,
@@ -60,7 +74,8 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
 
             operation.Step("read");
             var missing = lost.Servers.Except(servers.Select(s => s.Link))
-                .Select(server => $"{server.Name} did not respond. When it returns, it may need another failback.")
+                .Select(server => $"{server.Name} did not respond. Copy its files before you start it, because "
+                    + "a replica is overwritten when it returns. A primary may need another failback.")
                 .ToList();
             if (snapshot is not null)
             {
@@ -73,10 +88,8 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
             await SaveAsync(file, state, writes, cancellationToken).ConfigureAwait(false);
             operation.Step("kept");
 
-            // Both changes are in one transaction. If this process died between them, the region would reject all writes after its next
-            // promotion.
             object[][] commands = [allowWrites, .. standby.FollowActive(primary.Link)];
-            await RegionServers.ReconfigureAsync(former, state.Epoch, commands, cancellationToken)
+            await RegionServers.ReconfigureAsync(state, state.Epoch, commands, cancellationToken)
                 .ConfigureAwait(false);
             operation.Step("following");
             logger.LogInformation(
@@ -113,14 +126,10 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
     /// <summary>Makes a server reject writes, and returns the command that undoes this.</summary>
     private static async Task<object[]> StopWritesAsync(NodeLink server, CancellationToken cancellationToken)
     {
-        var original = await server.ReadSettingAsync(MinReplicas, cancellationToken).ConfigureAwait(false);
-        if (original == NoWrites)
-        {
-            // This value is left over from an interrupted failback.
-            original = "0";
-        }
-
-        await server.ExecuteAsync(cancellationToken, "CONFIG", "SET", MinReplicas, NoWrites).ConfigureAwait(false);
+        var value = await server.ReadSettingAsync(MinReplicas, cancellationToken).ConfigureAwait(false);
+        var original = int.Parse(value, CultureInfo.InvariantCulture) % NoWrites;
+        await server.ExecuteAsync(cancellationToken, "CONFIG", "SET", MinReplicas, original + NoWrites)
+            .ConfigureAwait(false);
         return ["CONFIG", "SET", MinReplicas, original];
     }
 

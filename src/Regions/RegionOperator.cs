@@ -343,6 +343,14 @@ public sealed class RegionOperator : IAsyncDisposable
         }
 
         var head = await ChooseServerAsync(region, record, acceptLoss, cancellationToken).ConfigureAwait(false);
+        var mustResetSentinels = acceptLoss
+            && await Promotion(region).MustResetSentinelsAsync(head, cancellationToken).ConfigureAwait(false);
+        if (record.Last is null)
+        {
+            Witnesses.RequireForgottenLeaseExpired(record);
+            record = record with { PermitExpiry = Witnesses.MaxExpiryOf(head.Stamp) };
+        }
+
         var behind = record.TimeUntilExpiry(head);
         if (behind > TimeSpan.Zero)
         {
@@ -353,7 +361,6 @@ public sealed class RegionOperator : IAsyncDisposable
 
         if (record.Last is null)
         {
-            // The other region may have a write permit from before the witnesses lost their data.
             record = await Witnesses
                 .InitializeAsync(new RegionPermit(region, head.Epoch), head.Stamp, _options.LeaseTtl, cancellationToken)
                 .ConfigureAwait(false);
@@ -370,6 +377,12 @@ public sealed class RegionOperator : IAsyncDisposable
             var lease = await Witnesses.LeaseAsync(permit, head.Stamp, none).ConfigureAwait(false)
                 ?? throw new RegionException("The witnesses did not grant the lease.");
             operation.Step(PromotionStep.Recorded);
+            if (mustResetSentinels)
+            {
+                await StandbyOf(region).StopMonitoringAsync(none).ConfigureAwait(false);
+                await StandbyOf(region).RequireIdleSentinelsAsync(none).ConfigureAwait(false);
+            }
+
             await Promotion(region).PromoteAsync(head, lease, operation, none).ConfigureAwait(false);
             await Promotion(region).FinishAsync(head.Link, lease, operation, none).ConfigureAwait(false);
         }
@@ -400,7 +413,15 @@ public sealed class RegionOperator : IAsyncDisposable
             $"No server in region '{region}' responds: {string.Join(", ", own.Servers.Select(s => s.Name))}.");
         if (record.Last?.Region == region)
         {
-            head = await own.FindPrimaryAsync(cancellationToken).ConfigureAwait(false) ?? head;
+            var nodes = await own.ReadAsync(cancellationToken).ConfigureAwait(false);
+            if (nodes is { Primary: null, IsUnmonitored: false } && !acceptLoss)
+            {
+                throw new RegionException(
+                    $"The Sentinels of region '{region}' have not promoted {head.Link.Name}, so it may lack data. "
+                    + "To promote it anyway, pass --accept-loss.");
+            }
+
+            head = nodes.Primary ?? head;
         }
 
         if (acceptLoss)

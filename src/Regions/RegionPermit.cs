@@ -36,7 +36,7 @@ internal readonly record struct RegionPermit(string Region, long Epoch)
 
     /// <summary>
     /// The key that exists while the data is only a part of a backup. A server with this key gets no permit. The key
-    /// does not expire, so a restore that fails keeps the region closed. The value is the restore's client ID.
+    /// does not expire, so a restore that fails keeps the region closed. The value identifies the restore.
     /// </summary>
     public const string RestoringKey = "redis:region:restoring";
 
@@ -65,7 +65,14 @@ internal readonly record struct RegionPermit(string Region, long Epoch)
 /// <param name="recordExpiryAsync">Stores the expiry time; see <see cref="WitnessRecord.PermitExpiry"/>.</param>
 internal sealed class PermitWriter(TimeProvider clock, Func<long, CancellationToken, Task> recordExpiryAsync)
 {
-    private static readonly string s_grant = RedisScript.Read(typeof(PermitWriter), "grant-permit");
+    // A server whose memory is full needs the permit too. Otherwise, no script could read or delete data.
+    private const string Flags = "#!lua flags=allow-oom\n";
+
+    private static readonly string s_grant = Flags + RedisScript.Read(typeof(PermitWriter), "grant-permit");
+
+    /// <summary>Throws the error with which a primary would reject a grant, for example because its disk is full.</summary>
+    public static Task ProbeAsync(ServerState primary, CancellationToken cancellationToken)
+        => primary.Link.ExecuteAsync(cancellationToken, "EVAL", Flags + "return 1", 1, RegionPermit.Key);
 
     /// <summary>Grants the permit, unless the server has restarted since the caller read its state.</summary>
     /// <exception cref="RegionException">The server already has a permit with a higher epoch.</exception>

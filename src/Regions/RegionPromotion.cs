@@ -34,6 +34,27 @@ internal sealed class RegionPromotion(
         }
     }
 
+    /// <summary>Returns true if the Sentinels must forget another primary, so that services can find this server.</summary>
+    /// <exception cref="RegionException">They must, but one of them does not respond.</exception>
+    public async Task<bool> MustResetSentinelsAsync(ServerState head, CancellationToken cancellationToken)
+    {
+        var sentinels = await own.ReadSentinelsAsync(cancellationToken).ConfigureAwait(false);
+        var named = sentinels.MaxBy(s => s.Epoch)?.Primary;
+        if (named is null || head.Link.Node.Equals(named))
+        {
+            return false;
+        }
+
+        if (Array.Find(sentinels, s => !s.IsReached) is { } silent)
+        {
+            throw new RegionException(
+                $"Sentinel {silent.Link.Name} does not respond. "
+                + "Start or replace it before the promotion, because it could later bring back a former primary.");
+        }
+
+        return true;
+    }
+
     /// <summary>Performs the steps that must precede the first write.</summary>
     public async Task PromoteAsync(
         ServerState head,
@@ -42,11 +63,12 @@ internal sealed class RegionPromotion(
         CancellationToken cancellationToken)
     {
         var started = Stopwatch.GetTimestamp();
+        await RegionFailback.AllowWritesAsync(head, lease.Epoch, cancellationToken).ConfigureAwait(false);
         if (!head.IsPrimary || head.Settings["masteruser"] == RegionStandby.User)
         {
             // The permit cannot be part of this transaction, because a replica rejects transactions with writes.
             object[][] commands = [["REPLICAOF", "NO", "ONE"], own.OwnCredentials()];
-            await RegionServers.ReconfigureAsync(head.Link, lease.Epoch, commands, cancellationToken)
+            await RegionServers.ReconfigureAsync(head, lease.Epoch, commands, cancellationToken)
                 .ConfigureAwait(false);
         }
 
@@ -108,7 +130,7 @@ internal sealed class RegionPromotion(
         {
             try
             {
-                await RegionServers.ReconfigureAsync(server.Link, maxEpoch, commands, cancellationToken)
+                await RegionServers.ReconfigureAsync(server, maxEpoch, commands, cancellationToken)
                     .ConfigureAwait(false);
             }
             catch (Exception e) when (e is RegionException || e.IsNodeFailure(cancellationToken))
@@ -160,6 +182,16 @@ internal sealed class RegionPromotion(
         {
             // After a failover, only writes below level Replica can be missing.
             return null;
+        }
+
+        if (stamp.Region == other.Name && !stamp.IsClosed)
+        {
+            // The interrupted promotion may have chosen another server, which has more writes after the same stamp.
+            var servers = await own.ReadServersAsync(cancellationToken).ConfigureAwait(false);
+            if (own.FindDoubtAbout(server, servers) is { } doubt)
+            {
+                return doubt;
+            }
         }
 
         var standby = await other.ReadServersAsync(cancellationToken).ConfigureAwait(false);

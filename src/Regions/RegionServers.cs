@@ -42,7 +42,7 @@ internal sealed class RegionServers : IAsyncDisposable
         var replies = await server.TryAsync(
             cancellationToken,
             ["INFO", "server", "replication"],
-            ["CONFIG", "GET", "*append*", "replica-priority", "masteruser", "masterauth"],
+            ["CONFIG", "GET", "*append*", "replica-priority", "masteruser", "masterauth", RegionFailback.MinReplicas],
             ["ROLE"],
             ["MGET", RegionPermit.LastKey, RegionPermit.FormerKey, RegionPermit.HandOverKey, RegionPermit.RestoringKey],
             ["DBSIZE"]).ConfigureAwait(false);
@@ -102,12 +102,12 @@ internal sealed class RegionServers : IAsyncDisposable
     /// Returns the server with the most recent data; null if none responds. In a standby, this is the main replica.
     /// </summary>
     /// <remarks>
-    /// The servers respond at different times, so a replica can seem to be ahead of its source. A source that still
-    /// receives or writes stamps therefore comes first.
+    /// The servers respond at different times, so a replica can seem to be ahead of its source. The source therefore
+    /// comes first. A link to the other region proves nothing, because a server can take a minute to notice its loss.
     /// </remarks>
     public ServerState? HeadOf(IReadOnlyList<ServerState> servers)
         => servers
-            .OrderByDescending(s => ReplicatesFromOtherRegion(s) && s.Info.IsLinked)
+            .OrderBy(s => servers.Any(s.IsCopyOf))
             .ThenByDescending(s => s.Epoch)
             .ThenByDescending(s => s.IsPrimary && s.Stamp.RunId == s.RunId)
             .ThenByDescending(s => s.Stamp.Time)
@@ -115,6 +115,37 @@ internal sealed class RegionServers : IAsyncDisposable
             .ThenByDescending(s => s.IsPrimary)
             .ThenByDescending(s => s.Info.Offset)
             .FirstOrDefault();
+
+    /// <summary>
+    /// Returns true if a server has been the main replica too, and may have writes that <paramref name="head"/> lacks.
+    /// Only offsets show the writes after the last stamp, and a restart resets them.
+    /// </summary>
+    public bool MayBeAhead(ServerState server, ServerState head)
+    {
+        var isSource = server.IsPrimary || ReplicatesFromOtherRegion(server);
+        if (!isSource || server.Link == head.Link || server.Stamp.IsBefore(head.Stamp))
+        {
+            return false;
+        }
+
+        return ReplicationInfo.Common(server.Info, head.Info) is not { } common || common.Offset <= server.Info.Offset;
+    }
+
+    /// <summary>
+    /// Returns the reason why <paramref name="head"/> may lack a write at level Region; null if it has them all. Only
+    /// the main replica acknowledges these writes, and any server may have had that role last.
+    /// </summary>
+    public string? FindDoubtAbout(ServerState head, IReadOnlyList<ServerState> servers)
+    {
+        if (Servers.Except(servers.Select(s => s.Link)).FirstOrDefault() is { } silent)
+        {
+            return $"{silent.Name} does not respond, and may have more data than {head.Link.Name}";
+        }
+
+        return servers.FirstOrDefault(s => MayBeAhead(s, head)) is { } rival
+            ? $"{rival.Link.Name} has also been the main replica, and may have more data than {head.Link.Name}"
+            : null;
+    }
 
     /// <summary>Returns the address at which the other region reaches a server in this region.</summary>
     public EndPoint AddressForOther(NodeLink server) => Region.FromOutside(server.Node);
@@ -141,19 +172,20 @@ internal sealed class RegionServers : IAsyncDisposable
     /// Changes a server's role or settings and saves them, in one transaction. Each new primary gets a new epoch, so
     /// the check of the epoch keeps a delayed caller from demoting it.
     /// </summary>
-    /// <param name="server">The server.</param>
+    /// <param name="state">The state of the server, as the caller has checked it.</param>
     /// <param name="maxEpoch">The highest epoch that the server's data may have.</param>
     /// <param name="commands">The commands.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <param name="unsaved">Further commands, whose settings must not survive a restart.</param>
-    /// <exception cref="RegionException">The server has data of a higher epoch.</exception>
+    /// <exception cref="RegionException">The server has restarted, or has data of a higher epoch.</exception>
     public static async Task ReconfigureAsync(
-        NodeLink server,
+        ServerState state,
         long maxEpoch,
         object[][] commands,
         CancellationToken cancellationToken,
         params object[][] unsaved)
     {
+        var server = state.Link;
         object[][] transaction = [["MULTI"], .. commands, ["CONFIG", "REWRITE"], .. unsaved, ["EXEC"]];
 
         // Whenever the active region renews its permit, the watched key changes, and the transaction must be repeated.
@@ -161,9 +193,11 @@ internal sealed class RegionServers : IAsyncDisposable
         {
             var watched = await server.PipelineAsync(
                 cancellationToken,
+                ["INFO", "server"],
                 ["UNWATCH"],
                 ["WATCH", RegionPermit.LastKey],
                 ["GET", RegionPermit.LastKey]).ConfigureAwait(false);
+            state.RequireSameProcess((string)watched[0]!);
             var stamp = RegionStamp.Parse(watched[^1] as string);
             if (stamp.Epoch > maxEpoch)
             {
@@ -206,6 +240,7 @@ internal sealed class RegionServers : IAsyncDisposable
             return new SentinelState(sentinel, true, fields.Address, fields.Number("config-epoch"))
             {
                 IsFailingOver = fields["flags"].Contains("failover_in_progress", StringComparison.Ordinal),
+                ReachesPrimary = fields["flags"] == "master",
             };
         }
         catch (RedisServerException e) when (SentinelView.MonitorsNothing(e))
@@ -266,6 +301,19 @@ internal sealed record ServerState(NodeLink Link, NodeFields Fields, NodeFields 
     /// </summary>
     public bool IsPrimaryOf(WitnessRecord record)
         => IsPrimary && Last == record.Last && Stamp.RunId == RunId && !Stamp.IsClosed && !Stamp.IsBefore(record.Stamp);
+
+    public bool IsCopyOf(ServerState source)
+        => Info.IsLinked && source.Link.Node.Equals(Primary) && Info.Id == source.Info.Id;
+
+    /// <param name="info">A later reply of this server to <c>INFO server</c>.</param>
+    /// <exception cref="RegionException">The server has restarted.</exception>
+    public void RequireSameProcess(string info)
+    {
+        if (NodeFields.OfInfo(info)["run_id"] != RunId)
+        {
+            throw new RegionException($"{Link.Name} has restarted since its data was checked.");
+        }
+    }
 }
 
 /// <summary>Describes the state of a Sentinel. Immutable.</summary>
@@ -276,6 +324,8 @@ internal sealed record ServerState(NodeLink Link, NodeFields Fields, NodeFields 
 internal sealed record SentinelState(NodeLink Link, bool IsReached, EndPoint? Primary, long Epoch)
 {
     public bool IsFailingOver { get; init; }
+
+    public bool ReachesPrimary { get; init; }
 
     /// <summary>Gets a value indicating whether the Sentinel has responded that it does not monitor the region.</summary>
     public bool IsIdle => IsReached && Primary is null;

@@ -46,7 +46,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         foreach (var server in servers.Where(s => HasPassword(s) && !IsLoggingIn(s)))
         {
             object[][] commands = [RegionServers.Credentials(User, InvalidPassword)];
-            await RegionServers.ReconfigureAsync(server.Link, epoch, commands, cancellationToken).ConfigureAwait(false);
+            await RegionServers.ReconfigureAsync(server, epoch, commands, cancellationToken).ConfigureAwait(false);
         }
 
         await StopMonitoringAsync(cancellationToken, isStandby).ConfigureAwait(false);
@@ -73,7 +73,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         else if (head.Info.IsLinked)
         {
             var misconfigured = servers.Except([head]).Where(s => s.IsPromotable || !head.Link.Node.Equals(s.Primary));
-            foreach (var server in misconfigured)
+            foreach (var server in misconfigured.Where(s => !own.MayBeAhead(s, head)))
             {
                 await FollowHeadAsync(server, head, primary, cancellationToken).ConfigureAwait(false);
             }
@@ -121,9 +121,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
             return $"{head.Link.Name} lacks the writes of at least {lag.TotalSeconds:0.0} s";
         }
 
-        // Only the main replica acknowledges writes at level Region, and any server may have had that role last.
-        var silent = own.Servers.Except(servers.Select(s => s.Link)).FirstOrDefault();
-        return silent is null ? null : $"{silent.Name} does not respond, and may have more data than {head.Link.Name}";
+        return own.FindDoubtAbout(head, servers);
     }
 
     /// <summary>
@@ -176,7 +174,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         {
             // A replica that is not connected to its primary refuses to send its replication stream.
             await RegionServers
-                .ReconfigureAsync(server.Link, server.Epoch, [["REPLICAOF", "NO", "ONE"]], cancellationToken)
+                .ReconfigureAsync(server, server.Epoch, [["REPLICAOF", "NO", "ONE"]], cancellationToken)
                 .ConfigureAwait(false);
         }
 
@@ -296,15 +294,12 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
             cancellationToken,
             ["ACL", "SETUSER", User, "on", "resetpass", $">{password}", "+psync", "+replconf", "+ping"],
             ["INFO", "server"]).ConfigureAwait(false);
-        if (NodeFields.OfInfo((string)replies[1]!)["run_id"] != primary.RunId)
-        {
-            throw new RegionException($"{primary.Link.Name} has restarted since its data was checked.");
-        }
+        primary.RequireSameProcess((string)replies[1]!);
 
         // If the address stayed the same, the server would wait for up to a second before its next attempt.
         object[][] commands = [["REPLICAOF", "127.0.0.1", 0], .. FollowActive(primary.Link)];
         var login = RegionServers.Credentials(User, password);
-        await RegionServers.ReconfigureAsync(head.Link, primary.Epoch, commands, cancellationToken, login)
+        await RegionServers.ReconfigureAsync(head, primary.Epoch, commands, cancellationToken, login)
             .ConfigureAwait(false);
         logger.LogInformation(
             "{Head} now replicates from {Primary} in region {Region}.",
@@ -333,7 +328,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         if (head.Link.Node.Equals(server.Primary)
             || await MayOverwriteAsync(server, primary, cancellationToken).ConfigureAwait(false))
         {
-            await RegionServers.ReconfigureAsync(server.Link, primary.Epoch, own.Follow(head.Link), cancellationToken)
+            await RegionServers.ReconfigureAsync(server, primary.Epoch, own.Follow(head.Link), cancellationToken)
                 .ConfigureAwait(false);
         }
     }

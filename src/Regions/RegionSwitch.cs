@@ -38,6 +38,7 @@ internal sealed class RegionSwitch(
     public async Task<RegionPromotionResult> RunAsync(WitnessRecord record, CancellationToken cancellationToken)
     {
         var started = Stopwatch.GetTimestamp();
+        await WaitForFormerPermitAsync(cancellationToken).ConfigureAwait(false);
         var (primary, head) = await CheckAsync(record, cancellationToken).ConfigureAwait(false);
         var successor = new RegionPermit(to.Name, primary.Epoch + 1);
         var ping = await primary.Link.ReadSettingAsync(PingSetting, cancellationToken).ConfigureAwait(false);
@@ -117,6 +118,19 @@ internal sealed class RegionSwitch(
         return restored is not null;
     }
 
+    /// <summary>
+    /// Waits until the permits of earlier epochs have expired, unless all servers but one are known to be replicas. A
+    /// primary that a failover has replaced keeps its permit, and the switch closes only the current one.
+    /// </summary>
+    private async Task WaitForFormerPermitAsync(CancellationToken cancellationToken)
+    {
+        var servers = await from.ReadServersAsync(cancellationToken).ConfigureAwait(false);
+        if (servers.Count(s => !s.IsPrimary) < from.Servers.Count - 1)
+        {
+            await Task.Delay(options.LeaseTtl, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
     private async Task<(ServerState Primary, ServerState Head)> CheckAsync(
         WitnessRecord record,
         CancellationToken cancellationToken)
@@ -189,7 +203,7 @@ internal sealed class RegionSwitch(
         while (true)
         {
             var state = await RegionServers.ReadServerAsync(head, cancellationToken).ConfigureAwait(false);
-            if (state?.Stamp == closed)
+            if (state?.Stamp == closed && state.Time >= closed.Time)
             {
                 return state;
             }
@@ -198,7 +212,9 @@ internal sealed class RegionSwitch(
             var paused = Stopwatch.GetElapsedTime(pausedAt);
             if (paused > options.MaxPause / 2)
             {
-                throw new RegionException($"{head.Name} did not catch up within {paused.TotalMilliseconds:0} ms.");
+                throw new RegionException(state?.Stamp == closed
+                    ? $"The clock of {head.Name} is behind that of the primary, so fencing tokens could go back."
+                    : $"{head.Name} did not catch up within {paused.TotalMilliseconds:0} ms.");
             }
 
             await Task.Delay(s_pollInterval, cancellationToken).ConfigureAwait(false);
@@ -273,7 +289,7 @@ internal sealed class RegionSwitch(
         {
             var follow = regions.StandbyOf(from.Name).FollowActive(head);
             object[][] commands = [["CONFIG", "SET", PingSetting, ping], .. follow];
-            await RegionServers.ReconfigureAsync(former.Link, former.Epoch, commands, CancellationToken.None)
+            await RegionServers.ReconfigureAsync(former, former.Epoch, commands, CancellationToken.None)
                 .ConfigureAwait(false);
         }
         catch (Exception e) when (e is RegionException || e.IsNodeFailure(CancellationToken.None))

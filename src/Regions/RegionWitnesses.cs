@@ -63,7 +63,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
         var replies = await SendToAllAsync(new Request("read"), Majority, cancellationToken).ConfigureAwait(false);
         if (replies.Count(reply => reply.IsEmpty) == Count)
         {
-            return WitnessRecord.None;
+            return WitnessRecord.None with { EmptyFor = replies.Min(reply => reply.EmptyFor) };
         }
 
         RequireQuorum(replies);
@@ -155,6 +155,24 @@ internal sealed class RegionWitnesses : IAsyncDisposable
         return record.Last is null ? [] : await AdmitAsync(empty, record, cancellationToken).ConfigureAwait(false);
     }
 
+    /// <summary>
+    /// Checks that the lease which the empty witnesses have forgotten had expired when the caller read them. Until
+    /// then, either region can still get a write permit, so the servers do not show which one was last active.
+    /// </summary>
+    /// <exception cref="RegionException">The lease may still be valid.</exception>
+    public void RequireForgottenLeaseExpired(WitnessRecord empty)
+    {
+        if (empty.EmptyFor < _options.LeaseTtl)
+        {
+            throw new RegionException(
+                "The witnesses have just lost their data, so a region may still hold the lease. "
+                + $"It expires within {_options.LeaseTtl.TotalSeconds:0} s.");
+        }
+    }
+
+    /// <summary>Returns the latest time in ms at which the permit that was granted with a stamp can expire.</summary>
+    public long MaxExpiryOf(RegionStamp stamp) => (stamp.Time / 1000) + (long)_options.LeaseTtl.TotalMilliseconds;
+
     /// <summary>Stores the first record, if all witnesses have been empty for a minimum time.</summary>
     /// <exception cref="RegionException">A witness is unavailable, or has not been empty for long enough.</exception>
     public async Task<WitnessRecord> InitializeAsync(
@@ -170,7 +188,12 @@ internal sealed class RegionWitnesses : IAsyncDisposable
                 $"Only {empty.Count} of {Count} witnesses have been empty for {minEmptyTime.TotalSeconds:0} s. Try again.");
         }
 
-        var record = new WitnessRecord(permit, permit.Region) { Stamp = stamp, Promised = permit.Epoch };
+        var record = new WitnessRecord(permit, permit.Region)
+        {
+            Stamp = stamp,
+            Promised = permit.Epoch,
+            PermitExpiry = MaxExpiryOf(stamp),
+        };
         await AdmitAsync(empty, record, cancellationToken).ConfigureAwait(false);
         return record;
     }
@@ -319,6 +342,9 @@ internal sealed record WitnessRecord(RegionPermit? Last, string? Holder)
     /// that clock, so even those that were never replicated are lower.
     /// </summary>
     public long PermitExpiry { get; init; }
+
+    /// <summary>Gets the time for which all witnesses have been empty; zero if they have a record.</summary>
+    public TimeSpan EmptyFor { get; init; }
 
     /// <summary>Returns the time until a server's clock passes <see cref="PermitExpiry"/>; negative if it has.</summary>
     public TimeSpan TimeUntilExpiry(ServerState server) => TimeSpan.FromMilliseconds(PermitExpiry - (server.Time / 1000));

@@ -33,6 +33,22 @@ public sealed class ClockTests : OwnRegionsTests
         Assert.InRange(await TokenAsync(promoted, "second"), expiry * 1000, long.MaxValue);
     }
 
+    [Fact]
+    public async Task Switch_to_a_standby_whose_clock_is_behind_is_undone()
+    {
+        var (client, _, _) = await Regions.ActivateAsync();
+
+        // A primary whose clock is ahead would write this stamp.
+        var stamp = RegionStamp.Parse((string?)await First(A).ExecuteAsync(default, "GET", RegionPermit.LastKey));
+        var ahead = $"{stamp.Permit} {stamp.Time + TimeSpan.MicrosecondsPerHour} {stamp.RunId} {stamp.ReplicationId}";
+        await First(A).ExecuteAsync(default, "SET", RegionPermit.LastKey, ahead);
+
+        var refused = await Assert.ThrowsAsync<RegionException>(() => Regions.CreateOperator(B).SwitchAsync(B));
+
+        Assert.Contains("fencing tokens could go back", refused.Message, StringComparison.Ordinal);
+        await SharedRegions.AcceptsAsync(client);
+    }
+
     private static async Task<long> TokenAsync(RegionClient client, string name)
     {
         await using var services = new ServiceCollection().AddLogging().AddSingleton(client.Redis)

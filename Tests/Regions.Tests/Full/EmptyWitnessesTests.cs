@@ -50,6 +50,22 @@ public sealed class EmptyWitnessesTests : OwnRegionsTests
         Assert.Empty(a.Acknowledged.Except(await b.ReadAsync()));
     }
 
+    [Fact]
+    public async Task Agents_restore_the_record_only_after_a_forgotten_lease_has_expired()
+    {
+        var (_, inA, inB) = await Regions.ActivateAsync();
+        await inA.DisposeAsync();
+        var witnesses = inB.Operator.Witnesses;
+        var before = await witnesses.ReadAsync(default);
+        var forgotten = await witnesses.LeaseAsync(before.Last!.Value, before.Stamp, default);
+
+        await EmptyAsync(3);
+
+        await UntilAsync(async () => Assert.NotNull((await witnesses.ReadAsync(default)).Last), "the witnesses have a record");
+        Assert.InRange(TimeProvider.System.GetTimestamp(), forgotten!.ValidUntil, long.MaxValue);
+        Assert.InRange((await witnesses.ReadAsync(default)).PermitExpiry, before.Stamp.Time / 1000, long.MaxValue);
+    }
+
     private Task<object?[]> EmptyAsync(int count)
         => Task.WhenAll(Witnesses.Take(count).Select(witness => witness.ExecuteAsync(default, "FLUSHALL")));
 }

@@ -1,3 +1,6 @@
+using AspireRedis.Harness;
+using AspireRedis.LocalServers;
+
 namespace AspireRedis.Regions.Tests.Support;
 
 /// <summary>The base of tests that each need two new regions.</summary>
@@ -13,4 +16,11 @@ public abstract class OwnRegionsTests : IAsyncLifetime
     public async Task InitializeAsync() => _regions = await TwoRegions.StartAsync();
 
     public async Task DisposeAsync() => await Regions.DisposeAsync();
+
+    protected static Task UntilAsync(Func<Task> assertion, string what) => Eventually.HoldsAsync(assertion, what, TwoRegions.Bound);
+
+    /// <summary>Returns the server that starts as a region's primary or main replica.</summary>
+    private protected RedisProcess First(string region) => Regions[region][Regions[region].Topology.Primary];
+
+    private protected RedisProcess Second(string region) => Regions[region][Regions[region].Topology.Replicas[0]];
 }
