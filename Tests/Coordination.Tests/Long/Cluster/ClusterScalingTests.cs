@@ -45,12 +45,12 @@ public sealed class ClusterScalingTests
         await RemoveShardAsync(cluster, removed);
         await UntilProgressAsync();
 
-        // The node still runs. Only the monitors stay, because the connection string lists it.
+        // The node still runs. Only the monitors stay, because the connection string lists it. Their queries end with TIME.
         await Eventually.HoldsAsync(async () =>
         {
             var clients = (string)(await cluster.Control.ExecuteAsync(removed, default, "CLIENT", "LIST"))!;
             var lines = clients.Split('\n', StringSplitOptions.RemoveEmptyEntries);
-            Assert.All(lines, line => Assert.Matches(@"cmd=(cluster\|nodes|client\|list)", line));
+            Assert.All(lines, line => Assert.Matches(@"cmd=(time|client\|list)", line));
         }, "the services have left the removed node");
         cluster[removed].Kill();
         await UntilProgressAsync();
