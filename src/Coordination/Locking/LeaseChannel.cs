@@ -52,6 +52,13 @@ internal sealed class LeaseChannel(
     {
         lock (_lock)
         {
+            var current = _subscription?.Connection ?? connection;
+            if (deployment.IsCluster && current != connection && !IsServing(connection))
+            {
+                // The caller chose this shard before it lost its last slot. Nothing would move the subscription again.
+                connection = current;
+            }
+
             if (_subscription is null || !_subscription.IsUsableFor(connection))
             {
                 _subscription?.Watch.Dispose();
@@ -99,6 +106,9 @@ internal sealed class LeaseChannel(
         }
     }
 
+    private bool IsServing(IConnectionMultiplexer connection)
+        => deployment.Primaries.Any(primary => primary.Connection == connection);
+
     private Task KeepFollowingAsync() => Loop.KeepRunningAsync(
         s_retryInterval,
         deployment.Clock,
@@ -114,7 +124,7 @@ internal sealed class LeaseChannel(
     {
         var changed = deployment.SlotMapChanged;
         var current = Volatile.Read(ref _subscription)!;
-        var isServing = deployment.Primaries.Any(primary => primary.Connection == current.Connection);
+        var isServing = IsServing(current.Connection);
         if (!isServing || current.Confirmed.IsFaulted)
         {
             var connection = isServing ? current.Connection : deployment.Connection;
