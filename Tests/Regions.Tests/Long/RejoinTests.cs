@@ -36,10 +36,11 @@ public sealed class RejoinTests : IAsyncLifetime
         await operation.SwitchAsync(TwoRegions.B);
         await Eventually.HoldsAsync(() => b.WriteAsync(), "region B accepts writes", s_bound);
         await Eventually.TrueAsync(
-            async () => (await operation.StatusAsync()).Regions.First(r => r.Name == "a").IsInSync, "region A's other server replicates from region B", s_bound);
+            async () => (await operation.StatusAsync()).Standby.LagBytes is not null, "region A's other server replicates from region B", s_bound);
 
         await former.StartAsync();
         await Regions.UntilAttachedAsync(active: TwoRegions.B, standby: TwoRegions.A);
+        await Eventually.TrueAsync(async () => (await operation.StatusAsync()).Standby.IsInSync, "region A is in sync", s_bound);
         await Eventually.TrueAsync(() => agent.Attention is null, "the agent reports no problem", s_bound);
         Assert.Empty(a.Acknowledged.Concat(b.Acknowledged).Except(await Regions.NumbersAsync(TwoRegions.A)));
     }
