@@ -53,7 +53,7 @@ public sealed record LockSystem(string Name, LockKind Lock, RedisTopologyOptions
     private static RedisTopologyOptions OneServer => new() { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.AofAlways };
 
     public CheckerOptions Checks => new() { Ttl = Ttl, HandoffTimeout = HandoffTimeout, Fair = Lock != LockKind.Redlock,
-        StoreKeepsAnswered = Redis.Persistence == RedisPersistence.AofAlways };
+        StoreKeepsAnswered = Redis is { Replicas: 0, Persistence: RedisPersistence.AofAlways } };
 
     /// <summary>
     /// Returns a lock on a single server without faults. Tests use it to check that the checker detects deliberately faulty locks.
