@@ -1,7 +1,7 @@
 -- Runs on a temporary server that has loaded a backup. No KEYS or ARGV. Returns one line for each consumer group, schedule and job that
 -- has work to do. The services may have done this work after the backup, and then repeat it.
 local time = redis.call('TIME')
-local now = time[1] .. '000'
+local now = time[1] .. string.format('%03d', math.floor(time[2] / 1000))
 local lines = {}
 
 local function each_key(pattern, kind, action)
