@@ -56,6 +56,13 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         }
 
         _problem = null;
+        var lacksSource = head.Stamp.Region != active.Name && !servers.Any(s => s.Link.Node.Equals(head.Primary));
+        if (lacksSource && await FollowsReleasedServerAsync(head, cancellationToken).ConfigureAwait(false))
+        {
+            // The main replica is still loading its first copy of the active region.
+            return servers;
+        }
+
         var isConnected = head.LinkState is "connected" or "sync" || IsLoggingIn(head);
         if (!isConnected || !active.AddressForOther(primary.Link).Equals(head.Primary))
         {
@@ -277,6 +284,11 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
             return true;
         }
 
+        if (await FollowsReleasedServerAsync(server, cancellationToken).ConfigureAwait(false))
+        {
+            return true;
+        }
+
         var diverged = await GetDivergedWritesAsync(server, primary, cancellationToken).ConfigureAwait(false);
         if (diverged is not { Count: 0 })
         {
@@ -285,6 +297,27 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         }
 
         return diverged is { Count: 0 };
+    }
+
+    /// <summary>
+    /// Returns true if the server's source has been released, which releases its replicas too. While the source loads
+    /// its new data, it answers <c>INFO</c> but has no <see cref="ServerState"/>.
+    /// </summary>
+    private async Task<bool> FollowsReleasedServerAsync(ServerState server, CancellationToken cancellationToken)
+    {
+        if (own.Servers.FirstOrDefault(link => link.Node.Equals(server.Primary)) is not { } source)
+        {
+            return false;
+        }
+
+        var replies = await source.TryAsync(cancellationToken, ["INFO", "replication"]).ConfigureAwait(false);
+        if (replies is not [string info])
+        {
+            return false;
+        }
+
+        var upstream = ReplicationInfo.Parse(NodeFields.OfInfo(info)).Primary;
+        return upstream is not null && !own.Region.HasServer(upstream);
     }
 
     private async Task AttachAsync(ServerState head, ServerState primary, CancellationToken cancellationToken)

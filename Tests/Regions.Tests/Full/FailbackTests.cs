@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text.Json;
 using AspireRedis.Harness;
 
@@ -56,9 +57,31 @@ public sealed class FailbackTests : OwnRegionsTests
         Assert.Contains("voucher", await File.ReadAllTextAsync($"{result.File}.rdb"), StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task One_failback_is_enough_when_the_former_primary_loads_its_new_data_slowly()
+    {
+        using var folder = new TemporaryDirectory();
+
+        await FailBackAsync(folder, () => InAAsync("SET", "voucher", "lost"), async () =>
+        {
+            await InAAsync("CONFIG", "SET", "key-load-delay", 20_000, "loading-process-events-interval-bytes", 1024);
+            for (var i = 0; i < 100; i++)
+            {
+                var value = RandomNumberGenerator.GetHexString(2000);
+                await Regions.ExecuteAsync(B, Regions[B].Topology.Primary, "SET", $"note:{i}", value);
+            }
+        });
+
+        Assert.Null(await InAAsync("GET", "voucher"));
+        Assert.Equal(1L, await InAAsync("EXISTS", "note:99"));
+    }
+
     private Task<object?> InAAsync(params object[] command) => Regions.ExecuteAsync(A, Regions[A].Topology.Primary, command);
 
-    private async Task<RegionFailbackResult> FailBackAsync(TemporaryDirectory folder, Func<Task> whileCutOff)
+    private async Task<RegionFailbackResult> FailBackAsync(
+        TemporaryDirectory folder,
+        Func<Task> whileCutOff,
+        Func<Task>? beforeFailback = null)
     {
         var (_, inA, _) = await Regions.ActivateAsync();
         Regions.CutWayTo(A, true);
@@ -69,6 +92,7 @@ public sealed class FailbackTests : OwnRegionsTests
         Regions.CutWayTo(A, false);
         Regions.CutFromWitnesses(false);
         await Eventually.TrueAsync(() => inA.Attention is not null, "the agent asks for a failback", TwoRegions.Bound);
+        await (beforeFailback?.Invoke() ?? Task.CompletedTask);
 
         var result = await operation.FailbackAsync(A, Path.Combine(folder.Path, "lost.ndjson"));
         await Regions.UntilAttachedAsync(active: B, standby: A);
