@@ -38,11 +38,14 @@ redis.PartitionIdempotencyKeys(partitions.Orders)
         // If the payment gateway is unavailable, this group retries for more than two days.
         group.MaxDeliveries = 10_000;
         group.MaxRetryDelay = TimeSpan.FromSeconds(30);
+        group.SkippedEvents.Add("payment-overdue");
     })
     .AddHandler<PaymentResult, PaymentHandler>("payments")
     .AddHandler<RefundRequested, PaymentHandler>("payments")
     .AddHandler<ReservationOverdue, TimeoutHandler>("timeouts")
-    .AddHandler<PaymentOverdue, TimeoutHandler>("timeouts")
+    .AddHandler<PaymentOverdue, TimeoutHandler>(
+        "timeouts",
+        group => group.SkippedEvents.UnionWith(["payment-result", "refund-requested"]))
     .AddRecurringJob<DeleteOldOrders>("delete-old-orders", "* * * * *", job => job.FreesMemory = true);
 builder.AddRedisRateLimits();
 

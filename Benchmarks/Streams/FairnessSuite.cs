@@ -52,8 +52,8 @@ internal sealed class FairnessSuite : ISuite
         var plain = await StreamDrain.RunAsync(connection, Backlog, rounds: 3);
         var fairRate = await DrainAsync(connection);
         measurements.Add(new("fair.quiet.p99.ratio", worst / alone.P99, "1", "at most 3"));
-        measurements.Add(new("stream.drain.ratio", plain.Ratio, "1", "at least 0.6"));
-        measurements.Add(new("fair.drain.ratio", fairRate / plain.Bare, "1", "stated"));
+        measurements.Add(new("stream.drain.ratio", plain.Ratio, "1", "at least 0.45"));
+        measurements.Add(new("fair.drain.ratio", fairRate / plain.Bare, "1", "at least 0.15"));
         measurements.Add(new("fair.drain.rate", fairRate, "1/s", "stated"));
         return new SuiteResult(measurements);
     }

@@ -44,7 +44,7 @@ internal static class StreamDelivery
         await client.Database.KeyDeleteAsync(key);
         await client.Database.StreamCreateConsumerGroupAsync(key, "g", "0", createStream: true);
         using var worker = Worker.Start(suite, kind, connectionString, key, count.ToString(CultureInfo.InvariantCulture));
-        await Readers.SeenAsync(client, 1);
+        await Readers.SeenAsync(client, key);
         await EventSource.AppendAsync(client, key, count, PerSecond);
         var output = await Worker.OutputAsync(worker);
         await client.Database.KeyDeleteAsync(key);

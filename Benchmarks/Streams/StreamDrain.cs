@@ -10,16 +10,16 @@ namespace AspireRedis.Benchmarks.Streams;
 /// </summary>
 internal static class StreamDrain
 {
-    private const string Key = "{backlog}";
+    public const string Key = "{backlog}";
     private const int Batch = 100;
     private const int FillChunk = 5000;
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(5);
     private static readonly RedisScript s_fill = RedisScript.Load(typeof(StreamDrain), "fill");
 
-    public static async Task<DrainResult> RunAsync(string connectionString, int backlog, int rounds)
+    public static async Task<DrainResult> RunAsync(string connectionString, int backlog, int rounds, int orderingKeys = 0)
     {
         await using var client = await StreamClient.ConnectAsync(connectionString);
-        await FillAsync(client, backlog);
+        await FillAsync(client, backlog, orderingKeys);
         var ours = new List<double>();
         var bare = new List<double>();
         // The first round is a warm-up and does not count.
@@ -38,7 +38,7 @@ internal static class StreamDrain
         return new DrainResult(Statistics.Median(ours), Statistics.Median(bare), Statistics.Median(ours.Zip(bare, (o, b) => o / b)));
     }
 
-    private static async Task FillAsync(StreamClient client, int backlog)
+    public static async Task FillAsync(StreamClient client, int backlog, int orderingKeys)
     {
         await client.EventsOf(Key).PublishAsync(BenchmarkEvent.Now(0));
         RedisValue[] fields =
@@ -50,7 +50,7 @@ internal static class StreamDrain
         }
         for (var first = 0; first < backlog; first += FillChunk)
         {
-            await client.Deployment.EvaluateAsync(s_fill, [Key], [first, Math.Min(FillChunk, backlog - first), .. fields]);
+            await client.Deployment.EvaluateAsync(s_fill, [Key], [first, Math.Min(FillChunk, backlog - first), orderingKeys, .. fields]);
         }
     }
 

@@ -15,7 +15,7 @@ internal static class StreamMemory
         await using var client = await StreamClient.ConnectAsync(connectionString);
         await client.Database.StreamCreateConsumerGroupAsync(Key, "g", "0", createStream: true);
         using var worker = Worker.Start(suite, "memory", connectionString, Key, length.TotalSeconds.ToString(CultureInfo.InvariantCulture));
-        await Readers.SeenAsync(client, 1);
+        await Readers.SeenAsync(client, Key);
         await EventSource.AppendAsync(client, Key, (int)(length.TotalSeconds * StreamDelivery.PerSecond), StreamDelivery.PerSecond);
         var output = await Worker.OutputAsync(worker);
         await client.Database.KeyDeleteAsync(Key);

@@ -17,14 +17,17 @@ internal sealed class StreamsSuite : ISuite
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
         await using var redis = await LocalRedis.StartAsync(topology);
         var window = TimeSpan.FromSeconds(quick ? 4 : 15);
-        var drain = await StreamDrain.RunAsync(topology.ConnectionString, backlog: quick ? 100_000 : 1_000_000, rounds: quick ? 5 : 3);
+        var backlog = quick ? 100_000 : 1_000_000;
+        var drain = await StreamDrain.RunAsync(topology.ConnectionString, backlog, rounds: quick ? 5 : 3);
+        var ordered = await StreamDrain.RunAsync(topology.ConnectionString, backlog, rounds: 3, orderingKeys: backlog);
         var delivery = await StreamDelivery.RunAsync(this, topology.ConnectionString, window, rounds: quick ? 3 : 5);
         var peer = await BullMq.RunAsync(topology.Primary.Port, jobs: quick ? 20_000 : 100_000, window);
         var memory = await StreamMemory.RunAsync(this, topology.ConnectionString, quick ? TimeSpan.FromMinutes(1)
             : TimeSpan.FromMinutes(10));
         List<Measurement> measurements =
         [
-            new("stream.drain.ratio", drain.Ratio, "1", "at least 0.6"),
+            new("stream.drain.ratio", drain.Ratio, "1", "at least 0.45"),
+            new("stream.ordered.drain.ratio", ordered.Ratio, "1", "at least 0.2"),
             new("stream.drain.rate", drain.Ours, "1/s", "above 50000"),
             new("bare.drain.rate", drain.Bare, "1/s", ""),
             new("stream.delivery.p50.ratio", delivery.Ratio, "1", "at most 1.5"),

@@ -6,7 +6,6 @@ namespace AspireRedis.AspNetCore;
 
 /// <summary>
 /// Binds the options of a consumer group to the section <c>Consumer</c>, and then to <c>Consumer:GROUP</c>.
-/// <c>Consumer:Name</c> is the name of this instance.
 /// </summary>
 internal sealed class ConsumerSettings(IConfiguration configuration) : IPostConfigureOptions<ConsumerGroupOptions>
 {
@@ -15,6 +14,5 @@ internal sealed class ConsumerSettings(IConfiguration configuration) : IPostConf
         var section = configuration.GetSection("Consumer");
         section.Bind(options);
         section.GetSection(name ?? "").Bind(options);
-        options.Consumer = section["Name"] ?? options.Consumer;
     }
 }

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Streams.Consuming;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -143,7 +144,10 @@ internal sealed class DeploymentRoot
     private ConsumerGroupService CreateConsumers() => new(
         Types.Options.Handlers,
         Types.Events,
-        (stream, routes, options) => Backend.CreateConsumer(stream, routes, options, Store),
+        Backend.CreateQueue,
+        Store,
+        Clock,
+        Logger<Consumer>(),
         _application.GetRequiredService<IOptionsMonitor<ConsumerGroupOptions>>(),
         _scopes,
         _application.GetService<IHostApplicationLifetime>());

@@ -30,5 +30,5 @@ internal interface IBackend
 
     IDeadLetters CreateDeadLetters(EventTypes events, IMarkStore marks);
 
-    IConsumer CreateConsumer(EventStream stream, EventRoute[] routes, ConsumerGroupOptions options, IMarkStore marks);
+    IEventQueue CreateQueue(GroupContext group);
 }

@@ -21,9 +21,10 @@ public sealed class RedisAccessRules
     private const string Messages = "+subscribe +unsubscribe +publish";
     private const string Streams
         = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers "
-        + "+xack +zlexcount";
+        + "+xack";
+    private const string Queues = "+hkeys +zlexcount +zmscore +zscan +zremrangebylex +zremrangebyscore";
     private const string Groups
-        = "+xreadgroup +xclaim +xautoclaim +xinfo|stream +xgroup|create +xgroup|delconsumer +xgroup|destroy +unlink";
+        = "+xreadgroup +xclaim +xinfo|stream +xgroup|create +xgroup|delconsumer +xgroup|destroy +unlink";
 
     // Redis checks each command in a script, so permission to run scripts grants nothing else.
     private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +role +info "
@@ -63,7 +64,9 @@ public sealed class RedisAccessRules
     /// <param name="streams">The names of the streams, such as <c>events:order-placed</c>.</param>
     public RedisAccessRules Publishes(params string[] streams)
     {
-        return With($"{Strings} {Hashes} {SortedSets} {Streams} {Messages}", streams, PatternsOf).WithMarks(streams);
+        return With($"{Strings} {Hashes} {SortedSets} {Streams} {Queues} {Messages}", streams, PatternsOf)
+            .With("+zrange +zscore", streams, _ => ["%R~group:*:holds"])
+            .WithMarks(streams);
 
         static string[] PatternsOf(string stream)
             => [.. KeysOf(stream), $"&*stream-wake:{stream}", $"&*stream-wake:{stream}:*"];
@@ -77,7 +80,7 @@ public sealed class RedisAccessRules
     public RedisAccessRules Handles(string group, params string[] streams)
         => Publishes(streams)
             .With(Groups, streams, KeysOf)
-            .Locks([.. streams.Select(stream => $"partition_lock:{stream}:")]);
+            .With($"+del +pexpire {Hashes} {SortedSets} {Queues}", [StreamKeys.PrefixOfGroup(group)], prefix => [$"~{prefix}*"]);
 
     /// <summary>Allows sending and receiving channel messages.</summary>
     /// <param name="names">

@@ -1,4 +1,5 @@
 using AspireRedis.Coordination.Streams.Consuming;
+using AspireRedis.Coordination.Streams.Queue;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 
@@ -7,8 +8,6 @@ namespace AspireRedis.Coordination;
 /// <summary>Creates and owns the parts of a deployment that send commands to Redis.</summary>
 internal sealed class RedisBackend : IBackend, IAsyncDisposable
 {
-    private readonly TimeProvider _clock;
-    private readonly ILoggerFactory _loggers;
     private readonly RedisLeaseProvider _leases;
     private readonly SharedLeaseProvider _sharedLeases;
     private readonly SemaphoreProvider _semaphores;
@@ -21,8 +20,6 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
         TimeProvider clock,
         ILoggerFactory loggers)
     {
-        _clock = clock;
-        _loggers = loggers;
         Writer = new DurableWriter(deployment, writerOptions);
         _leases = new RedisLeaseProvider(deployment, Writer, clock, loggers.CreateLogger<RedisLeaseProvider>());
         _sharedLeases = new SharedLeaseProvider(deployment, clock, loggers.CreateLogger<SharedLeaseProvider>());
@@ -31,6 +28,7 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
 
         Deployment = deployment;
         Durability = new DefaultDurability(deployment, types.Options.Durability);
+        Instances = new InstanceReports(deployment);
         Region = new RegionRole(deployment);
         Storage = new RedisStorage(deployment, Writer, Durability);
         JobClock = new RedisJobClock(deployment);
@@ -49,6 +47,8 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
     public IRedisCommands Commands { get; }
 
     public ServerReadings Readings { get; } = new();
+
+    public InstanceReports Instances { get; }
 
     public RegionRole Region { get; }
 
@@ -71,29 +71,11 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
     public IChannels Channels { get; }
 
     public RedisConsumerGroups CreateConsumerGroups(EventTypes events, IMarkStore marks)
-        => new(Deployment, events, Writer, Durability, marks);
+        => new(Deployment, events, Writer, Durability, marks, Instances.CountConsumersAsync);
 
     public RedisDeadLetters CreateDeadLetters(EventTypes events, IMarkStore marks) => new(Deployment, events, marks);
 
-    public IConsumer CreateConsumer(
-        EventStream stream,
-        EventRoute[] routes,
-        ConsumerGroupOptions options,
-        IMarkStore marks)
-    {
-        var logger = _loggers.CreateLogger<ConsumerGroup>();
-        return new ConsumerGroup(
-            Deployment,
-            stream,
-            routes,
-            options,
-            Writer,
-            Durability,
-            _rateLimiters,
-            marks,
-            _clock,
-            logger);
-    }
+    public IEventQueue CreateQueue(GroupContext group) => new RedisQueue(group, Deployment, Writer, Durability, _rateLimiters);
 
     IConsumerGroups IBackend.CreateConsumerGroups(EventTypes events, IMarkStore marks)
         => CreateConsumerGroups(events, marks);

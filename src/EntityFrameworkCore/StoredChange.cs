@@ -13,8 +13,6 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
     /// <summary>Gets the alternating names and values of the stream entry; null if the row cancels a timer.</summary>
     public string[]? Fields { get; init; }
 
-    public bool WakesReaders { get; init; }
-
     public string? Timer { get; init; }
 
     public DateTimeOffset DueAt { get; init; }
@@ -27,7 +25,6 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
             Change.Append append => stored with
             {
                 Fields = Array.ConvertAll(append.Fields, field => field.ToString()),
-                WakesReaders = append.WakesReaders,
             },
             Change.Schedule timer => stored with
             {
@@ -60,7 +57,7 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
 
         var fields = Array.ConvertAll(Fields, StreamFields.Raw);
         return Timer is null
-            ? new Change.Append(key, fields, WakesReaders)
+            ? new Change.Append(key, fields)
             : new Change.Schedule(key, Timer, fields, DueAt, Delay: null);
     }
 }

@@ -7,8 +7,8 @@ do
     permit = permit or redis.call('GET', 'redis:region:last') or ''
     return redis.error_reply('REGION ' .. (string.match(permit, '^%S+ %d+ (%S+ %d+)$') or permit))
   end
-  -- A restart or a failover keeps the permit, but may lose data. Only the process that the agent has checked may write.
-  -- Clients retry after this error.
+  -- The write permit survives a restart or a failover, but recent writes may not. So only the process that the agent
+  -- has checked may write. Clients retry after this error.
   local run_id = string.match(redis.call('GET', 'redis:region:last') or '', '^%S+ %d+ %d+ (%x+)')
   if not run_id or not string.find(redis.call('INFO', 'server'), run_id, 1, true) then
     return redis.error_reply("MASTERDOWN The region's agent has not checked the data of this server yet.")

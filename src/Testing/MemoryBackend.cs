@@ -50,14 +50,7 @@ internal sealed class MemoryBackend(
         return new MemoryDeadLetters(state, events, marks);
     }
 
-    public IConsumer CreateConsumer(
-        EventStream stream,
-        EventRoute[] routes,
-        ConsumerGroupOptions options,
-        IMarkStore marks)
-    {
-        return new MemoryConsumer(state, host(), stream, routes, options, marks, loggers.CreateLogger<ConsumerGroup>());
-    }
+    public IEventQueue CreateQueue(GroupContext group) => new MemoryQueue(state, host(), group);
 
     public async ValueTask DisposeAsync()
     {

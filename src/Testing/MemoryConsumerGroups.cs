@@ -176,8 +176,12 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
                 return [];
             }
 
-            var counts = SortedEntriesOf(found).CountBy(open => open.FairnessKey).ToDictionary();
-            var paused = found.Keys.Paused;
+            var counts = found.Open.CountBy(open => open.Entry.FairnessKey).ToDictionary();
+            counts.Remove("");
+            var paused = state.Tenants
+                .Where(tenant => tenant.Key.Group == group && tenant.Value.IsPaused)
+                .Select(tenant => tenant.Key.Key)
+                .ToHashSet();
             var backlogs = counts.Keys.Union(paused)
                 .Select(key => new KeyBacklog(key, counts.GetValueOrDefault(key), paused.Contains(key)));
             return KeyBacklog.Select(backlogs, count);
@@ -191,7 +195,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
         CancellationToken cancellationToken = default)
     {
         KeyBacklog.Validate(key);
-        return ChangeIfFoundAsync(stream, group, found => found.Keys.Paused.Add(key), cancellationToken);
+        return ChangeIfFoundAsync(stream, group, found => found.TenantOf(key).IsPaused = true, cancellationToken);
     }
 
     public Task<bool> ResumeKeyAsync(
@@ -201,7 +205,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
         CancellationToken cancellationToken = default)
     {
         KeyBacklog.Validate(key);
-        return ChangeIfFoundAsync(stream, group, found => found.Keys.Resume(key), cancellationToken);
+        return ChangeIfFoundAsync(stream, group, found => found.ResumeTenant(key), cancellationToken);
     }
 
     public async Task<long> DeleteBacklogAsync(
@@ -229,19 +233,12 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
                 return [];
             }
 
-            var waiting = SortedEntriesOf(found)
-                .Where(open => open.FairnessKey == key && !open.IsRunning)
+            var waiting = found.Open
+                .Where(open => open.Entry.FairnessKey == key && open.Run is null)
                 .ToHashSet();
             found.Open.RemoveAll(waiting.Contains);
             return waiting;
         }
-    }
-
-    // Only a group whose handlers have a fairness key sorts its entries by key.
-    private static List<OpenEntry> SortedEntriesOf(StoredGroup group)
-    {
-        var isFair = group.Consumers.Exists(consumer => consumer.IsFair);
-        return isFair ? group.Open : [];
     }
 
     /// <returns>true if the group exists; otherwise, false.</returns>
@@ -285,7 +282,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
 
     private ConsumerGroupStatus Describe(StoredStream stream, StoredGroup group)
     {
-        var pending = group.Open.FindAll(open => open.IsPending);
+        var pending = group.Open.FindAll(open => open.Run is not null || open.RetryAt > state.Now);
         var dueTimers = stream.Timers.Count(timer => timer.DueAt <= state.Now);
         var lag = group.Open.Count - pending.Count + dueTimers;
         var oldestPendingAge = pending.Max(open => (TimeSpan?)(state.Now - StreamFields.AppendedAt(open.Entry.Id)));

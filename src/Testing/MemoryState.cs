@@ -49,6 +49,11 @@ internal sealed class MemoryState
     /// <summary>Gets the description of the partitions of each record type and stream.</summary>
     public Dictionary<string, string> Layouts { get; } = [];
 
+    public Dictionary<(string Group, string Key), StoredTenant> Tenants { get; } = [];
+
+    /// <summary>Gets or sets the number of runs that the queues have handed out.</summary>
+    public long RunCount { get; set; }
+
     public LeaseTable Leases { get; }
 
     public SharedLimits Limits { get; } = new();
@@ -154,8 +159,13 @@ internal sealed class MemoryState
     }
 
     /// <summary>Starts the window for duplicates of an event, as its acknowledgement does in Redis.</summary>
-    public void ExpireMarks(MarkKeys marks, TimeSpan window)
+    public void ExpireMarks(MarkKeys? marks, TimeSpan window)
     {
+        if (marks is null)
+        {
+            return;
+        }
+
         Expire(marks.HomeKey, window);
         Indexes.GetValueOrDefault(marks.UnfinishedKey)?.Remove(marks.HomeKey);
     }

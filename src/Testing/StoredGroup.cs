@@ -10,66 +10,54 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public long Epoch => epoch;
 
-    /// <summary>Gets or sets the fairness key. It is empty if neither the publisher nor a consumer has determined it.</summary>
-    public string FairnessKey { get; set; } = entry.FairnessKey;
+    /// <inheritdoc cref="EventRoutes.LaneOf"/>
+    public string? Lane { get; set; }
 
-    /// <summary>Gets or sets the consumer that has read the entry; null while any consumer may read it.</summary>
-    public MemoryConsumer? Reader { get; set; }
+    /// <summary>Gets or sets the run that has the entry; null while it waits.</summary>
+    public EventRun? Run { get; set; }
 
-    /// <summary>
-    /// Gets or sets a number that orders the reads of a group; 0 if no consumer has ever read the entry.
-    /// </summary>
-    public long ReadNumber { get; set; }
+    /// <summary>Gets or sets the format for which the entry waits; null unless an instance could not read it.</summary>
+    public EventFormat? UnknownFormat { get; set; }
 
-    /// <summary>Gets or sets the ordering key, which the reader determines.</summary>
-    public Lazy<string?>? OrderingKey { get; set; }
-
-    public bool IsPending => ReadNumber > 0 || IsRunning;
-
-    public bool IsRunning { get; set; }
-
-    public bool WasHandled { get; set; }
-
-    /// <summary>
-    /// Gets or sets a value indicating whether an earlier delivery may have left marks; see <c>Delivery.IsRepeated</c>.
-    /// </summary>
+    /// <inheritdoc cref="QueuedEvent.IsRepeated"/>
     public bool IsRepeated { get; set; } = entry.OnlyFor is not null;
 
-    /// <summary>Gets or sets the marks that the acknowledgement lets expire; null if the event has none.</summary>
+    /// <summary>Gets or sets a value indicating whether the entry stays only for <see cref="InMemoryRedis.DeliverEventsTwice"/>.</summary>
+    public bool IsDuplicate { get; set; }
+
+    /// <inheritdoc cref="DeliveryDecision.Marks"/>
     public MarkKeys? Marks { get; set; }
 
     public DateTimeOffset RetryAt { get; set; }
 
-    public EntryAttempts Attempts { get; set; } = EntryAttempts.First;
+    /// <summary>Gets the time by which the ready entries of a tenant are sorted.</summary>
+    public DateTimeOffset QueuedAt => RetryAt == default ? StreamFields.AppendedAt(entry.Id) : RetryAt;
 
-    /// <summary>
-    /// Gets or sets the number of attempts that failed because of <see cref="InMemoryRedis.FailAfterEachWrite"/>.
-    /// </summary>
+    public EntryAttempts Attempts { get; set; } = EntryAttempts.None;
+
+    /// <summary>Gets or sets the number of attempts that failed because of <see cref="InMemoryRedis.FailAfterEachWrite"/>.</summary>
     public int ProvokedFaults { get; set; }
 
-    public GiveUpReason? GivenUp => Attempts.GivenUp;
-
-    public long Deliveries => GivenUp?.Deliveries ?? Attempts.Counted + (WasHandled ? 1 : 0);
-
-    /// <summary>
-    /// Takes the entry from its reader. Until it is read again, later entries with the same key overtake it.
-    /// </summary>
-    public void Release(DateTimeOffset readableAt)
-    {
-        Reader = null;
-        RetryAt = readableAt;
-    }
+    /// <summary>Gets or sets a value indicating whether a fault was provoked in the current attempt.</summary>
+    public bool HasProvokedFault { get; set; }
 }
 
-/// <summary>Decides which consumer gets which entry. Use it only under the lock of <see cref="MemoryState"/>.</summary>
-/// <remarks>
-/// As in production, order and the limits on reading apply only to the entries that one consumer has from one
-/// partition.
-/// </remarks>
+/// <summary>The state of a tenant, which all streams of a group share.</summary>
+internal sealed class StoredTenant
+{
+    public bool IsPaused { get; set; }
+
+    public DateTimeOffset HeldUntil { get; set; }
+
+    public int Running { get; set; }
+
+    /// <summary>Gets or sets the number of the tenant's last run.</summary>
+    public long LastTurn { get; set; }
+}
+
+/// <summary>The queue of a group in one stream. Use it only under the lock of <see cref="MemoryState"/>.</summary>
 internal sealed class StoredGroup(MemoryState state, StoredStream stream, string name)
 {
-    private long _reads;
-
     public string Name => name;
 
     public long Epoch => stream.Epochs.GetValueOrDefault(name);
@@ -79,77 +67,57 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     /// <summary>Gets or sets the time until which a handler has asked the whole group to wait.</summary>
     public DateTimeOffset HeldUntil { get; set; }
 
-    public KeyTurns Keys { get; } = new(state);
-
     /// <summary>Gets the unfinished entries, oldest first.</summary>
     public List<OpenEntry> Open { get; } = [];
 
-    public List<MemoryConsumer> Consumers { get; } = [];
+    /// <summary>Gets the time until which the events of each unknown format wait.</summary>
+    public Dictionary<EventFormat, DateTimeOffset> UnknownFormats { get; } = [];
 
-    /// <summary>
-    /// Gets the event types of stopped consumers, and the times until which the other consumers must not skip them.
-    /// </summary>
-    public Dictionary<string, DateTimeOffset> FormerTypes { get; } = [];
+    public List<MemoryQueue> Consumers { get; } = [];
 
     public bool HasReader => Consumers.Exists(consumer => consumer.IsReading);
 
-    // Every entry that can start does so at once, unless the host of its consumer is still starting.
-    public bool IsBusy
-        => Consumers.Exists(consumer => consumer.IsStarting || consumer.Running.Any(work => !work.IsAsleep));
+    public bool IsBusy => Consumers.Exists(consumer => consumer.IsBusy);
 
     public IEnumerable<DateTimeOffset> Deadlines
     {
         get
         {
-            var handlerDeadlines = Consumers
-                .SelectMany(consumer => consumer.Running)
-                .SelectMany(work => work.Deadlines);
+            var handlerDeadlines = Consumers.SelectMany(consumer => consumer.Running).SelectMany(work => work.Deadlines);
             if (!HasReader || IsPaused)
             {
                 return handlerDeadlines;
             }
 
             var waits = Open
-                .SelectMany(open => new[] { open.RetryAt, HeldUntil, Keys.HeldUntil(open.FairnessKey) })
+                .SelectMany(open => new[] { open.RetryAt, HeldUntil, TenantOf(open.Entry.FairnessKey).HeldUntil })
+                .Concat(UnknownFormats.Values)
                 .Where(deadline => deadline > state.Now);
             return handlerDeadlines.Concat(waits);
         }
     }
 
-    /// <summary>Makes other events wait as long as an entry.</summary>
-    public void Hold(OpenEntry open, RetryScope scope)
+    public StoredTenant TenantOf(string key)
     {
-        if (scope == RetryScope.FairnessKey)
+        if (!state.Tenants.TryGetValue((name, key), out var tenant))
         {
-            Keys.Hold(open.FairnessKey, open.RetryAt);
+            tenant = new StoredTenant();
+            state.Tenants.Add((name, key), tenant);
         }
 
-        if (scope == RetryScope.Group && open.RetryAt > HeldUntil)
-        {
-            HeldUntil = open.RetryAt;
-        }
-
-        if (scope != RetryScope.Event)
-        {
-            // The hold covers this entry too, so that resuming ends both waits.
-            open.RetryAt = state.Now;
-        }
+        return tenant;
     }
 
-    /// <summary>Ends a hold. If the group was paused, also makes all its retries due.</summary>
     public void Resume()
     {
         HeldUntil = default;
-        if (!IsPaused)
-        {
-            return;
-        }
-
         IsPaused = false;
-        foreach (var open in Open.Where(open => open.IsPending))
-        {
-            open.RetryAt = default;
-        }
+    }
+
+    public void ResumeTenant(string key)
+    {
+        TenantOf(key).HeldUntil = default;
+        TenantOf(key).IsPaused = false;
     }
 
     public void Add(StoredEntry entry)
@@ -162,7 +130,9 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 
     public void StartAt(StartPosition from)
     {
+        Consumers.ForEach(consumer => consumer.EndRuns());
         Open.Clear();
+        UnknownFormats.Clear();
         if (from == StartPosition.End)
         {
             return;
@@ -178,140 +148,89 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         }
     }
 
-    /// <summary>
-    /// Returns true if an instance of the group has a handler for an event type, or recently had one.
-    /// </summary>
-    public bool Handles(StoredEntry entry)
+    /// <summary>Applies the outcome of a delivery to its entry.</summary>
+    public void Settle(OpenEntry open, DeliveryDecision decision, ConsumerGroupOptions options)
     {
-        return Consumers.Exists(consumer => consumer.RouteOf(entry) is not null)
-            || FormerTypes.GetValueOrDefault(entry.EventName) > state.Now;
-    }
-
-    public void StartDueWork()
-    {
-        if (Open.Count == 0 || IsPaused || !HasReader || HeldUntil > state.Now)
+        open.Attempts = decision.Attempts ?? open.Attempts;
+        open.IsRepeated |= decision.Attempts is not null;
+        open.Marks ??= decision.Marks;
+        open.UnknownFormat = decision.UnknownFormat;
+        if (decision.Outcome == EntryOutcome.Running)
         {
             return;
         }
 
-        if (Consumers.Exists(consumer => consumer.IsReading && consumer.IsFair))
+        open.Run = null;
+        switch (decision.Outcome)
         {
-            Keys.StartDueWork(this);
+            case EntryOutcome.Handled or EntryOutcome.DeadLettered when state.DeliverEventsTwice && !open.IsDuplicate:
+                Duplicate(open);
+                break;
+            case EntryOutcome.Handled or EntryOutcome.Skipped:
+                Open.Remove(open);
+                state.ExpireMarks(open.Marks, options.DeduplicationPeriod);
+                break;
+            case EntryOutcome.DeadLettered:
+                Open.Remove(open);
+                AddDeadLetter(open.Entry, open.Attempts.GivenUp!);
+                break;
+            case EntryOutcome.Unreadable:
+                UnknownFormats.TryAdd(open.UnknownFormat!, state.Now + options.UnreadableTimeout);
+                break;
+            case EntryOutcome.GivenUp:
+                open.ProvokedFaults = 0;
+                open.IsDuplicate = false;
+                break;
+            case EntryOutcome.Interrupted when open.HasProvokedFault:
+                // A test should not have to advance its clock for each write.
+                break;
+            case EntryOutcome.Failed or EntryOutcome.Interrupted or EntryOutcome.Deferred when decision.Delay > TimeSpan.Zero:
+                // In production, jitter shortens this delay. A test gets the maximum, so that it is repeatable.
+                Delay(open, decision.Scope, state.Now + decision.Delay);
+                break;
+        }
+    }
+
+    private void Duplicate(OpenEntry open)
+    {
+        open.IsDuplicate = true;
+        if (open.Attempts.GivenUp is not null)
+        {
             return;
         }
 
-        Read();
-        var backlogs = Open
-            .Where(open => open.Reader is { IsReading: true })
-            .OrderBy(open => open.ReadNumber)
-            .GroupBy(open => (Reader: open.Reader!, open.Entry.Key));
-
-        // Production has no order between backlogs. The newest goes first, so that a program that relies on such an
-        // order fails.
-        foreach (var backlog in backlogs.Reverse())
+        // The duplicate must reach the handler, so that a test sees its effects outside Redis twice.
+        open.IsRepeated = false;
+        open.Attempts = open.Attempts with { Failures = open.Attempts.Failures + 1 };
+        if (state.DuplicateDelay > TimeSpan.Zero)
         {
-            Start(backlog.Key.Reader, backlog);
+            open.Lane = "(duplicates)";
+            open.RetryAt = state.Now + state.DuplicateDelay;
         }
     }
 
-    private void Start(MemoryConsumer reader, IEnumerable<OpenEntry> backlog)
+    private void Delay(OpenEntry open, RetryScope scope, DateTimeOffset until)
     {
-        HashSet<string> keysInUse = [];
-        foreach (var open in backlog)
+        var tenant = TenantOf(open.Entry.FairnessKey);
+        open.RetryAt = scope == RetryScope.Event ? until : state.Now;
+        if (scope == RetryScope.FairnessKey && until > tenant.HeldUntil)
         {
-            var running = Consumers.Sum(consumer => consumer.Running.Count);
-            if (!reader.HasRoom(running))
-            {
-                return;
-            }
-
-            var hasTurn = reader.OrderingKeyOf(open) is not { } key || keysInUse.Add(key);
-            if (!hasTurn || open.IsRunning || open.RetryAt > state.Now)
-            {
-                continue;
-            }
-
-            if (reader.BatchRouteOf(open) is not { } route)
-            {
-                reader.Start(this, open);
-            }
-            else if (!backlog.Any(other => other.IsRunning && reader.BatchRouteOf(other) == route))
-            {
-                reader.StartBatch(this, NextBatch(reader, route, backlog));
-            }
+            tenant.HeldUntil = until;
+        }
+        else if (scope == RetryScope.Group && until > HeldUntil)
+        {
+            HeldUntil = until;
         }
     }
 
-    /// <summary>
-    /// Returns the entries for a batch handler. As in production, those with the same key follow each other.
-    /// </summary>
-    private static List<OpenEntry> NextBatch(MemoryConsumer reader, EventRoute route, IEnumerable<OpenEntry> backlog)
+    private void AddDeadLetter(StoredEntry entry, GiveUpReason reason)
     {
-        return backlog
-            .GroupBy(open => (object?)reader.OrderingKeyOf(open) ?? open)
-            .SelectMany(sameKey => sameKey.TakeWhile(open => reader.BatchRouteOf(open) == route))
-            .Take(reader.Options.MaxBatchedEvents)
-            .ToList();
-    }
-
-    /// <summary>Gives each unread entry to the next consumer that has room for it.</summary>
-    private void Read()
-    {
-        List<Backlog> backlogs = [];
-        foreach (var open in Open.Where(open => open.Reader is not null))
+        var fields = StreamFields.ToText(entry.Fields);
+        var id = stream.NextDeadLetterId();
+        var letter = new DeadLetter(id, stream.Name, name, entry.Id, reason.Text, reason.Deliveries, state.Now, fields)
         {
-            BacklogOf(open.Reader!, open).Count++;
-        }
-
-        var readers = Consumers.FindAll(consumer => consumer.IsReading);
-        foreach (var open in Open.Where(open => open.Reader is null && open.RetryAt <= state.Now))
-        {
-            var next = CandidatesFor(open)
-                .FirstOrDefault(reader => reader.IsReading && BacklogOf(reader, open).HasRoom);
-            if (next is null)
-            {
-                continue;
-            }
-
-            _reads++;
-            open.Reader = next;
-            open.ReadNumber = _reads;
-            open.OrderingKey = null;
-            BacklogOf(next, open).Count++;
-        }
-
-        IEnumerable<MemoryConsumer> CandidatesFor(OpenEntry open)
-        {
-            // A partition changes its reader only when that reader has no entries left.
-            var current = backlogs.Find(backlog => backlog.Key == open.Entry.Key && backlog.Reader.IsPartitioned);
-            if (current is not null)
-            {
-                return [current.Reader];
-            }
-
-            // Otherwise, the readers take turns.
-            var first = (int)(_reads % readers.Count);
-            return readers.Skip(first).Concat(readers.Take(first));
-        }
-
-        Backlog BacklogOf(MemoryConsumer reader, OpenEntry open)
-        {
-            var found = backlogs.Find(backlog => backlog.Reader == reader && backlog.Key == open.Entry.Key);
-            if (found is null)
-            {
-                found = new Backlog(reader, open.Entry.Key);
-                backlogs.Add(found);
-            }
-
-            return found;
-        }
-    }
-
-    /// <summary>Counts the entries that one consumer has read from one partition.</summary>
-    private sealed record Backlog(MemoryConsumer Reader, string Key)
-    {
-        public int Count { get; set; }
-
-        public bool HasRoom => Count < Reader.Options.MaxPending;
+            StackTrace = reason.StackTrace,
+        };
+        stream.DeadLetters.Add(new StoredDeadLetter(letter, entry));
     }
 }

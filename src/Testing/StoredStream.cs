@@ -130,7 +130,7 @@ internal sealed class StoredStream(MemoryState state, string name)
 
         foreach (var group in Groups.Values)
         {
-            group.StartDueWork();
+            group.Consumers.ForEach(consumer => consumer.WakeIfReady());
         }
     }
 

@@ -62,8 +62,6 @@ internal sealed class ShopUnderTest : IAsyncDisposable
             Network.Add(client.Name, () => client.ProcessId);
         }
         _shop.Settings.SetAll(SettingsFor(durability));
-        // Shorter than the default, so that a one-hour soak test shows whether killed consumers are removed from their groups.
-        _shop.Settings["Consumer__ForgetConsumersAfter"] = "00:10:00";
         // Long enough for the simulated load balancer (Readiness), which checks the instances five times a second.
         _shop.Settings["Drain__For"] = "00:00:02";
         _shop.Settings["Orders__Partitions"] = $"{partitions}";

@@ -25,9 +25,8 @@ public abstract class ConsumerGroupDeliveryCases(IRedisFixture redis)
     public async Task Group_may_start_before_the_stream_exists()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        // The blocking read lasts an hour, so only the new entry can end it.
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{first-entry}"),
-            new() { Group = "g", BlockTimeout = TimeSpan.FromHours(1) });
+            new() { Group = "g" });
         await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{first-entry}"), "the group is created");
 
         await client.AppendNumbersAsync("{first-entry}", 1, 1);
@@ -43,9 +42,9 @@ public abstract class ConsumerGroupDeliveryCases(IRedisFixture redis)
         var topic = Numbered.Topic("{shared}");
         // Each instance waits until both have events, so that a fast one cannot handle all of them alone.
         var both = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using var one = new RunningGroup<Numbered>(client, topic, new() { Group = "g", Consumer = "one", BatchSize = 10 },
+        await using var one = new RunningGroup<Numbered>(client, topic, new() { Group = "g", BatchSize = 10 },
             WhenBothWorkAsync);
-        await using var two = new RunningGroup<Numbered>(client, topic, new() { Group = "g", Consumer = "two", BatchSize = 10 },
+        await using var two = new RunningGroup<Numbered>(client, topic, new() { Group = "g", BatchSize = 10 },
             WhenBothWorkAsync);
         await using var other = new RunningGroup<Numbered>(client, topic, new() { Group = "other" });
         await client.AppendNumbersAsync("{shared}", 0, Events);

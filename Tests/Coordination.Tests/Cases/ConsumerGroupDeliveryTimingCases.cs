@@ -7,16 +7,24 @@ namespace AspireRedis.Coordination.Tests.Cases;
 public abstract class ConsumerGroupDeliveryTimingCases(IRedisFixture redis)
 {
     [Fact]
-    public async Task Stopped_consumer_is_removed_from_the_instance_list()
+    public async Task Idle_group_leaves_no_queue_behind()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var list = StreamKeys.InstancesOf("{leaving}", "g");
-        await using (new RunningGroup<Numbered>(
-            client, Numbered.Topic("{leaving}"), new() { Group = "g", MinIdle = TimeSpan.FromMilliseconds(300) }))
+        var topic = Numbered.Topic("{leaving}").With(events =>
         {
-            await Eventually.TrueAsync(() => client.Database.KeyExistsAsync(list), "the consumer is registered");
-        }
+            events.FairnessKey = numbered => $"{numbered.Number % 3}";
+            events.OrderingKey = numbered => $"{numbered.Number % 10}";
+        });
+        await client.PublishAsync(topic, Enumerable.Range(0, 100).Select(number => new Numbered(number)));
 
-        Assert.False(await client.Database.KeyExistsAsync(list));
+        await using var group = new RunningGroup<Numbered>(
+            client, topic, new() { Group = "g", MaxKeyRate = 1000, RetryDelay = TimeSpan.FromMilliseconds(1) },
+            (message, _) => message.DeliveryCount == 1 ? throw new IOException() : Task.CompletedTask);
+
+        await group.AcknowledgedAsync(100);
+        foreach (var key in StreamKeys.QueueOf(topic.Key, "g")[2..])
+        {
+            await Eventually.TrueAsync(async () => !await client.Database.KeyExistsAsync(key), $"{key} is deleted");
+        }
     }
 }

@@ -11,7 +11,7 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
     public async Task Failing_event_blocks_only_its_own_ordering_key_until_it_succeeds()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.PublishAsync(Numbered.Topic("{held-up}"), Enumerable.Range(0, 200).Select(n => new Numbered(n)));
+        await client.PublishAsync(Ordered("{held-up}"), Enumerable.Range(0, 200).Select(n => new Numbered(n)));
         var healed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var handled = new ConcurrentQueue<int>();
         await using var group = new RunningGroup<Numbered>(client, Ordered("{held-up}"), Options(), (message, _) =>
@@ -39,7 +39,7 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StreamAddAsync("{poisoned-key}", [new("schema_version", 1), new("number", "x")]);
-        await client.PublishAsync(Numbered.Topic("{poisoned-key}"), [new Numbered(5), new Numbered(15)]);
+        await client.PublishAsync(Ordered("{poisoned-key}"), [new Numbered(5), new Numbered(15)]);
         await using var group = new RunningGroup<Numbered>(client, Ordered("{poisoned-key}"), Options(o => o.MaxDeliveries = 2),
             (message, _) => message.Value.Number == 5 ? throw new InvalidOperationException("always")
             : Task.CompletedTask);
@@ -52,37 +52,29 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
     }
 
     [Fact]
-    public async Task Event_fails_when_its_OrderingKey_function_throws()
+    public async Task Event_is_not_published_when_its_OrderingKey_function_throws()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.PublishAsync(Numbered.Topic("{no-key}"), [new Numbered(5), new Numbered(6)]);
-        await using var group = new RunningGroup<Numbered>(client,
-            Ordered("{no-key}").With(events => events.OrderingKey = e => e.Number == 5 ? throw new InvalidOperationException("no key") : "6"),
-            Options(o => o.MaxDeliveries = 2));
+        var topic = Numbered.Topic("{no-key}").With(events => events.OrderingKey = _ => throw new FormatException());
 
-        await group.DeadLetteredAsync(1);
-        Assert.Equal(1, await client.Database.StreamLengthAsync("{no-key}:dead"));
-        await group.AcknowledgedAsync(1);
-        Assert.Equal(0, await client.Database.PendingAsync("{no-key}", "g"));
-        Assert.Equal([6], group.Received.Select(m => m.Value.Number));
+        await Assert.ThrowsAsync<FormatException>(() => client.PublishAsync(topic, new Numbered(1)));
+
+        Assert.False(await client.Database.KeyExistsAsync(topic.Key));
     }
 
     [Fact]
-    public async Task Consumer_limits_how_many_events_it_reads_ahead_for_ordered_handling()
+    public async Task Events_behind_a_running_one_wait_in_Redis()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.PublishAsync(Numbered.Topic("{full}"), Enumerable.Range(0, 500).Select(n => new Numbered(10 * n)));
+        await client.PublishAsync(Ordered("{full}"), Enumerable.Range(0, 500).Select(n => new Numbered(10 * n)));
         var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         await using var group = new RunningGroup<Numbered>(client, Ordered("{full}"),
-            Options(o => (o.BatchSize, o.MaxPending) = (10, 25)), async (_, _) =>
+            Options(), async (_, _) =>
         {
             await gate.Task;
         });
-        // One event is in the handler, and 25 are waiting. The reads return 4, 7, 10 and 10 entries, because the consumer starts with small
-        // reads until it knows how large the entries are.
-        await Eventually.TrueAsync(async () => group.Received.Count == 1 && await client.Database.PendingAsync("{full}", "g") == 31,
-            "the consumer has read as many events as it may");
-
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{full}", "g") == 500, "all events are sorted");
+        Assert.Equal(1, await client.Database.PendingOfAsync("{full}", "g", group.Name));
         gate.SetResult();
 
         await group.ReceivedAsync(500);
@@ -93,9 +85,13 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
     public async Task Pending_events_keep_their_order_after_a_consumer_restart()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.PublishAsync(Numbered.Topic("{second-life}"), Enumerable.Range(0, 100).Select(n => new Numbered(n)));
-        await client.Database.ReadWithoutAcknowledgingAsync("{second-life}", "g", "stable", 60);
-        await using var group = new RunningGroup<Numbered>(client, Ordered("{second-life}"), Options(o => o.Consumer = "stable"));
+        await client.PublishAsync(Ordered("{second-life}"), Enumerable.Range(0, 100).Select(n => new Numbered(n)));
+        await using (var first = new RunningGroup<Numbered>(
+            client, Ordered("{second-life}"), Options(o => o.DrainTimeout = TimeSpan.Zero), (_, token) => Task.Delay(-1, token)))
+        {
+            await first.ReceivedAsync(5);
+        }
+        await using var group = new RunningGroup<Numbered>(client, Ordered("{second-life}"), Options());
 
         await group.ReceivedAsync(100);
         AssertOrdered(group, 100);

@@ -11,7 +11,7 @@ public abstract class ConsumerGroupOrderTimingCases(IRedisFixture redis) : Consu
     public async Task Events_run_in_sequence_per_ordering_key_and_in_parallel_across_keys()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.PublishAsync(Numbered.Topic("{lanes}"), Enumerable.Range(0, 400).Select(n => new Numbered(n)));
+        await client.PublishAsync(Ordered("{lanes}"), Enumerable.Range(0, 400).Select(n => new Numbered(n)));
         var running = new ConcurrentDictionary<int, int>();
         var overlaps = 0;
         var parallel = 0;

@@ -37,7 +37,8 @@ public abstract class HandlerTimingCases(IRedisFixture redis) : HandlerTestBase(
             Audit = context => handled.Enqueue($"{context.Group} audited"),
         };
         await (await StartAsync(script, more: app => Shared(app).AddHandler<Audited, Handler>("g"))).DisposeAsync();
-        await using (var old = await StartAsync(script, more: app => Shared(app).AddHandler<Credited, Handler>("credits")))
+        await using (var old = await StartAsync(
+            script, more: app => Shared(app).AddHandler<Credited, Handler>("credits", group => group.SkipOtherEvents = true)))
         {
             await old.Events.PublishAsync(new Audited("new"));
             await old.Events.PublishAsync(new Credited("a"));

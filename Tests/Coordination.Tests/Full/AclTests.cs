@@ -218,14 +218,14 @@ public sealed class AclTests
         await publisher.Events.CancelScheduledAsync<Numbered>("2");
         await UntilAsync(first, credits: 9, deadLetters: 2);
 
-        // This instance takes over partitions and unfinished events, and removes the name of the first one.
+        // This instance takes over from the first one.
         await using var second = await ConsumerAsync(deletesHandled: true);
         await first.StopAsync();
         Assert.True(await letters.DeleteAsync(topic.Name, (await letters.ListAsync(topic.Name)).Items[0].Id));
         Assert.Equal(1, (await letters.RequeueAllAsync(topic.Name, new() { YoungerThan = TimeSpan.FromHours(1) })).Count);
         await Task.WhenAll(Enumerable.Range(20, 10).Select(n => publisher.Events.PublishAsync(new Numbered(n))));
         await UntilAsync(second, credits: 19, deadLetters: 1);
-        await Eventually.TrueAsync(async () => await groups.ListAsync() is [{ Consumers: 1 }], "the first name is removed");
+        await Eventually.TrueAsync(async () => await groups.ListAsync() is [{ Consumers: 1 }], "only the second instance counts");
 
         Assert.True(await second.Get<IConsumerGroups>().CreateAsync(topic.Name, "replay", StartPosition.Beginning));
         Assert.True(await second.Get<IConsumerGroups>().PauseAsync(topic.Name, "replay"));
@@ -241,7 +241,7 @@ public sealed class AclTests
         Task<TestHost> ConsumerAsync(bool deletesHandled) => HostAsync(own, "consumer", app => app
             .ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Counter>("g", group =>
             {
-                group.MinIdle = group.ForgetConsumersAfter = TimeSpan.FromSeconds(2);
+                group.MinIdle = TimeSpan.FromSeconds(2);
                 (group.RetryDelay, group.MaxDeliveries, group.DeleteHandled) = (TimeSpan.FromMilliseconds(10), 4, deletesHandled);
             }));
 

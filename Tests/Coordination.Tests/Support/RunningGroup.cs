@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination.Streams.Consuming;
+using AspireRedis.Coordination.Streams.Queue;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -17,8 +18,8 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
     private readonly Func<Delivered<T>, CancellationToken, Task>? _handle;
     private readonly ConcurrentQueue<Delivered<T>> _received = new();
     private readonly TestSignal _receivedSignal = new("Received");
-    private readonly Dictionary<ConsumerSignal, TestSignal> _signals
-        = Enum.GetValues<ConsumerSignal>().ToDictionary(signal => signal, signal => new TestSignal($"{signal}"));
+    private readonly Dictionary<EntryOutcome, TestSignal> _signals
+        = Enum.GetValues<EntryOutcome>().ToDictionary(signal => signal, signal => new TestSignal($"{signal}"));
 
     public RunningGroup(
         TestClient client, TestTopic<T> topic, ConsumerGroupOptions options, Func<Delivered<T>, CancellationToken, Task>? handle = null,
@@ -27,33 +28,55 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
         options.Validate();
         _handle = handle;
         var scopes = new ServiceCollection().AddSingleton(this).BuildServiceProvider().GetRequiredService<IServiceScopeFactory>();
-        var group = new ConsumerGroup(
-            client.Deployment, topic.Type.Stream, [EventRoute.To<T, RunningGroup<T>>(topic.Type, scopes)], options,
-            writer ?? client.Writer, client.Defaults, client.Limiters, client.MarksOf(topic), client.Clock, NullLogger.Instance)
+        var routes = new EventRoutes([EventRoute.To<T, RunningGroup<T>>(topic.Type, scopes)], options);
+        var group = new GroupContext(topic.Type.Stream, routes, options, client.MarksOf(topic), client.Clock, NullLogger.Instance)
         {
-            OnSignal = signal => _signals[signal].Raise(),
+            OnSettled = outcome => _signals[outcome].Raise(),
         };
-        Completion = group.RunAsync(_stopping.Token);
+        var queue = new RedisQueue(group, client.Deployment, writer ?? client.Writer, client.Defaults, client.Limiters);
+        Name = group.Consumer;
+        Consumer = new(group, new CuttableQueue(queue, this));
+        Completion = Consumer.RunAsync(_stopping.Token);
     }
 
+    /// <summary>Gets the consumer's name in Redis.</summary>
+    public string Name { get; }
+
+    /// <summary>Gets or sets whether the consumer cannot reach its queue. To the others, it then seems to have crashed.</summary>
+    public bool IsCutOff { get; set; }
+
+    /// <summary>Gets or sets whether a reply with events is lost, after which the consumer is cut off.</summary>
+    public bool LosesReplies { get; set; }
+
+    /// <summary>Gets the time by which each reply of the first partition is delayed.</summary>
+    public TimeSpan Latency { get; init; }
+
+    public Streams.Consuming.Consumer Consumer { get; }
+
     public IReadOnlyCollection<Delivered<T>> Received => _received;
+
+    /// <summary>Gets the signal for each message about new work.</summary>
+    public TestSignal Woken { get; } = new("Woken");
 
     public Task Completion { get; }
 
     /// <summary>Waits until the handler has been called. It may still be running.</summary>
     public Task ReceivedAsync(int count) => _receivedSignal.WaitAsync(count);
 
-    /// <inheritdoc cref="ConsumerSignal.Acknowledged"/>
-    public Task AcknowledgedAsync(int count) => _signals[ConsumerSignal.Acknowledged].WaitAsync(count);
+    /// <inheritdoc cref="EntryOutcome.Handled"/>
+    public Task AcknowledgedAsync(int count) => _signals[EntryOutcome.Handled].WaitAsync(count);
 
-    /// <inheritdoc cref="ConsumerSignal.RetryScheduled"/>
-    public Task RetryScheduledAsync(int count) => _signals[ConsumerSignal.RetryScheduled].WaitAsync(count);
+    /// <inheritdoc cref="EntryOutcome.Failed"/>
+    public Task RetryScheduledAsync(int count) => _signals[EntryOutcome.Failed].WaitAsync(count);
 
-    /// <inheritdoc cref="ConsumerSignal.DeadLettered"/>
-    public Task DeadLetteredAsync(int count) => _signals[ConsumerSignal.DeadLettered].WaitAsync(count);
+    /// <inheritdoc cref="EntryOutcome.Deferred"/>
+    public Task DeferredAsync(int count) => _signals[EntryOutcome.Deferred].WaitAsync(count);
 
-    /// <inheritdoc cref="ConsumerSignal.Postponed"/>
-    public Task PostponedAsync(int count) => _signals[ConsumerSignal.Postponed].WaitAsync(count);
+    /// <inheritdoc cref="EntryOutcome.DeadLettered"/>
+    public Task DeadLetteredAsync(int count) => _signals[EntryOutcome.DeadLettered].WaitAsync(count);
+
+    /// <inheritdoc cref="EntryOutcome.Unreadable"/>
+    public Task PostponedAsync(int count) => _signals[EntryOutcome.Unreadable].WaitAsync(count);
 
     public Task HandleAsync(T message, EventContext context, CancellationToken cancellationToken)
     {
@@ -71,6 +94,29 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
         await _stopping.CancelAsync();
         await Completion.WaitAsync(s_stopBound);
         _stopping.Dispose();
+    }
+
+    private sealed class CuttableQueue(IEventQueue queue, RunningGroup<T> group) : IEventQueue
+    {
+        public Task CreateAsync(CancellationToken cancellationToken) => queue.CreateAsync(cancellationToken);
+
+        public Task WatchAsync(Action<int> wake, CancellationToken stopped) => queue.WatchAsync(wake + (_ => group.Woken.Raise()), stopped);
+
+        public async Task<ExchangeReply> ExchangeAsync(ExchangeRequest request, CancellationToken cancellationToken)
+        {
+            if (group.IsCutOff)
+            {
+                throw new IOException("The test has cut the consumer off.");
+            }
+            var reply = await queue.ExchangeAsync(request, cancellationToken);
+            await Task.Delay(request.Partition == 0 ? group.Latency : TimeSpan.Zero, cancellationToken);
+            if (group.LosesReplies && reply.Runs.Count > 0)
+            {
+                group.IsCutOff = true;
+                throw new IOException("The test has lost the reply.");
+            }
+            return reply;
+        }
     }
 }
 

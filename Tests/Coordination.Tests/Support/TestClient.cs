@@ -103,7 +103,8 @@ internal sealed class TestClient : IAsyncDisposable
         => new RedisCommands(Deployment, writer, Defaults, Leases);
 
     public IConsumerGroups GroupsOf(TestTopic<Numbered> topic)
-        => new RedisConsumerGroups(Deployment, topic.Types, Writer, Defaults, MarksOf(topic));
+        => new RedisConsumerGroups(
+            Deployment, topic.Types, Writer, Defaults, MarksOf(topic), new InstanceReports(Deployment).CountConsumersAsync);
 
     public IDeadLetters DeadLettersOf(TestTopic<Numbered> topic) => new RedisDeadLetters(Deployment, topic.Types, MarksOf(topic));
 

@@ -57,10 +57,10 @@ internal static class HoldingCommands
         await Task.Delay(Timeout.Infinite);
     }
 
-    /// <summary>Consumes a stream with a handler that never returns. Arguments: <c>CONNECTION STREAM GROUP CONSUMER</c>.</summary>
+    /// <summary>Consumes a stream with a handler that never returns. Arguments: <c>CONNECTION STREAM GROUP</c>.</summary>
     public static Task ConsumeAsync(string[] arguments) => PuppetHost.RunAsync(arguments[0], redis => redis
         .ConfigureEvent<Numbered>(events => events.Stream = arguments[1])
-        .AddHandler<Numbered, StuckHandler>(arguments[2], group => group.Consumer = arguments[3]));
+        .AddHandler<Numbered, StuckHandler>(arguments[2], group => group.MinIdle = TimeSpan.FromSeconds(1)));
 
     /// <summary>Starts a child process, suspends it and prints its process ID. Arguments: <c>LOG_FILE</c>.</summary>
     public static async Task ChildAsync(string[] arguments)

@@ -8,13 +8,13 @@ namespace AspireRedis.Puppet.StreamWorkers;
 internal static class StreamWorkerCommand
 {
     /// <summary>
-    /// Arguments: <c>state|mail CONNECTION STREAM CONSUMER MAIL_FOLDER CRASH_POINT NTH</c>. The first argument is also the name of the
+    /// Arguments: <c>state|mail CONNECTION STREAM MAIL_FOLDER CRASH_POINT NTH</c>. The first argument is also the name of the
     /// consumer group.
     /// </summary>
     public static Task RunAsync(string[] arguments)
     {
-        var (kind, stream, consumer, folder) = (arguments[0], arguments[2], arguments[3], arguments[4]);
-        var crash = new PlannedCrash(Enum.Parse<CrashPoint>(arguments[5]), int.Parse(arguments[6], CultureInfo.InvariantCulture));
+        var (kind, stream, folder) = (arguments[0], arguments[2], arguments[3]);
+        var crash = new PlannedCrash(Enum.Parse<CrashPoint>(arguments[4]), int.Parse(arguments[5], CultureInfo.InvariantCulture));
         WorkItem.Decoded = () => crash.Reached(CrashPoint.AfterRead);
 
         return PuppetHost.RunAsync(arguments[1], redis =>
@@ -26,6 +26,6 @@ internal static class StreamWorkerCommand
         });
 
         void Configure(ConsumerGroupOptions group)
-            => (group.Consumer, group.MinIdle, group.BatchSize, group.MaxDeliveries) = (consumer, TimeSpan.FromSeconds(1), 20, 1000);
+            => (group.MinIdle, group.BatchSize, group.MaxDeliveries) = (TimeSpan.FromSeconds(1), 20, 1000);
     }
 }

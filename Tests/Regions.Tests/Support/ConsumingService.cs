@@ -18,7 +18,8 @@ internal sealed class ConsumingService : IEventHandler<ConsumingService.Happened
     public ConsumingService(RegionClient client, LogLines log)
     {
         _client = client;
-        _services = new ServiceCollection().AddSingleton(client.Redis).AddSingleton(this).AddSingleton(log.CreateLogger<ConsumerGroup>())
+        _services = new ServiceCollection().AddSingleton(client.Redis).AddSingleton(this)
+            .AddSingleton(log.CreateLogger<Coordination.Streams.Consuming.Consumer>())
             .AddRedisCoordinationCore().Configure(options => options.Durability = Durability.Memory)
             .AddHandler<Happened, ConsumingService>("all", group => group.MinIdle = TimeSpan.FromSeconds(1))
             .Services.BuildServiceProvider();

@@ -27,7 +27,7 @@ public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopF
         Assert.Equal(("mailers", $"{entryId}", 1),
             (letter.GetProperty("group").GetString(), letter.GetProperty("entryId").GetString(),
                 letter.GetProperty("deliveries").GetInt32()));
-        Assert.Contains("unknown schema version '0'", letter.GetProperty("error").GetString(), StringComparison.Ordinal);
+        Assert.Contains("invalid schema version '0'", letter.GetProperty("error").GetString(), StringComparison.Ordinal);
 
         await ActAsync("groups/pause", new { stream = Mails, group = "mailers" });
         await ActAsync("groups/resume", new { stream = Mails, group = "mailers" });

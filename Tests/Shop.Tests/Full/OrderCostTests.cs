@@ -63,8 +63,8 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         var each = after.ToDictionary(command => command.Key, command => (command.Value - before.GetValueOrDefault(command.Key)) / Count);
         output.WriteLine(string.Join(", ", each.Where(command => command.Value > 0.2).Select(c => $"{c.Key} {c.Value:0.0}")));
         output.WriteLine($"{each.Values.Sum():0} commands");
-        // About 100 are usual. On a slow machine, the background work adds more.
-        Assert.InRange(each.Values.Sum(), 1, 140);
+        // About 150 are usual. On a slow machine, the groups get fewer events in each call, and background work adds more.
+        Assert.InRange(each.Values.Sum(), 1, 240);
     }
 
     [Fact]
@@ -97,8 +97,8 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
             await SendRefusedAsync();
         }
 
-        // The number of receipts depends on the connections, not on the requests.
-        var added = (await _shop.KeysAsync("*")).Except(before).Where(key => !Regex.IsMatch(key, "^commit:|job[:-]"));
+        // The number of receipts and of keys for groups does not depend on the requests.
+        var added = (await _shop.KeysAsync("*")).Except(before).Where(key => !Regex.IsMatch(key, "^commit:|job[:-]|^group:|:state:"));
         foreach (var key in added)
         {
             var timeToLive = await _shop.Database.KeyTimeToLiveAsync(key);
@@ -136,7 +136,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         await _shop.WaitUntilSettledAsync();
     }
 
-    /// <summary>Places an order. Returns the names of the commands that the services have sent for it, and each WAIT.</summary>
+    /// <summary>Places an order. Returns the names of the commands that the services have sent for it.</summary>
     private async Task<List<string>> MonitorOrderAsync(string sku)
     {
         var primary = _shop.Redis.Topology.Primary;
@@ -150,6 +150,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         await _shop.Database.ExecuteAsync("ECHO", "end of the request");
 
         List<string> commands = [];
+        HashSet<string> connections = [];
         while (true)
         {
             var line = (await reader.ReadLineAsync().WaitAsync(ShopSystem.LongBound))!;
@@ -157,10 +158,17 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
             {
                 return commands;
             }
-            var isOfRequest = Regex.IsMatch(line, $"\"WAIT\"|idempotency|ratelimit|abandoned|{order.OrderId}|{sku}");
+            // Consumers also send WAIT, so it counts only after a command of the request on the same connection.
+            var connection = line.Split(' ')[2];
+            if (line.Contains("\"WAIT\"", StringComparison.Ordinal) && connections.Remove(connection))
+            {
+                commands.Add("WAIT");
+            }
+            var isOfRequest = Regex.IsMatch(line, $"idempotency|ratelimit|abandoned|{order.OrderId}|{sku}");
             if (isOfRequest && !line.Contains(" lua] ", StringComparison.Ordinal))
             {
                 commands.Add(line.Split('"')[1]);
+                connections.Add(connection);
             }
         }
     }

@@ -158,8 +158,9 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
         async Task<Dictionary<string, (long Bytes, TimeSpan? TimeToLive)>> MeasureAsync()
         {
             var sizes = new Dictionary<string, (long, TimeSpan?)>();
-            // Receipts, reports, locks and jobs do not belong to an order.
-            foreach (var key in (await _shop.KeysAsync("*")).Where(key => !Regex.IsMatch(key, "^commit:|^redis:|lock:|job[:-]")))
+            // Receipts, reports, locks, jobs and the state of groups do not belong to an order.
+            const string Shared = "^commit:|^redis:|lock:|job[:-]|:owners$|:state:";
+            foreach (var key in (await _shop.KeysAsync("*")).Where(key => !Regex.IsMatch(key, Shared)))
             {
                 sizes[key] = ((long?)await _shop.Database.ExecuteAsync("MEMORY", "USAGE", key, "SAMPLES", "0") ?? 0,
                     await _shop.Database.KeyTimeToLiveAsync(key));

@@ -1,23 +1,17 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams.Consuming;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace AspireRedis.Testing.Tests.Cases;
 
 /// <summary>Batch handlers, on Redis and in memory. An event id such as <c>a2</c> is a credit of 2 to the account <c>a</c>.</summary>
 public abstract class BatchCases : TestHosts
 {
-    private const string GateId = "gate";
-
-    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(60);
-
     private readonly ConcurrentQueue<string> _batches = [];
     private readonly ConcurrentQueue<string> _givenUp = [];
-    private Func<EventBatch<Credited>, Task> _handle = CommitAsync;
-    private Gate _gate = new();
+
+    private protected Func<EventBatch<Credited>, Task> OnBatch { get; set; } = CommitAsync;
 
     [Fact]
     public async Task Waiting_events_form_one_batch_that_keeps_their_order()
@@ -26,7 +20,7 @@ public abstract class BatchCases : TestHosts
 
         await HandleTogetherAsync("a1 b1 a2 c4 a3");
 
-        Assert.Equal(["a1 a2 a3 b1 c4"], _batches);
+        Assert.Equal(["a1 b1 a2 c4 a3"], _batches);
         Assert.Equal((6, 1, 4), (await BalanceAsync("a"), await BalanceAsync("b"), await BalanceAsync("c")));
     }
 
@@ -71,7 +65,7 @@ public abstract class BatchCases : TestHosts
     [InlineData(true)]
     public async Task Events_of_a_failed_batch_are_retried_individually(bool ignoresFailure)
     {
-        _handle = async batch =>
+        OnBatch = async batch =>
         {
             var committing = batch.CommitAsync(async tx =>
             {
@@ -95,7 +89,7 @@ public abstract class BatchCases : TestHosts
     [Fact]
     public async Task Event_that_waits_for_a_retry_blocks_only_its_own_ordering_key()
     {
-        _handle = batch => batch.Events[0].Context.EventId == "a1"
+        OnBatch = batch => batch.Events[0].Context.EventId == "a1"
             ? throw new RetryLaterException(TimeSpan.FromDays(1))
             : CommitAsync(batch);
         await StartBankAsync();
@@ -111,7 +105,7 @@ public abstract class BatchCases : TestHosts
     [Fact]
     public async Task Batch_is_not_retried_after_its_handler_has_committed()
     {
-        _handle = async batch =>
+        OnBatch = async batch =>
         {
             await CommitAsync(batch);
             throw new IOException();
@@ -127,7 +121,7 @@ public abstract class BatchCases : TestHosts
     [Fact]
     public async Task Batch_is_acknowledged_even_if_its_handler_commits_nothing()
     {
-        _handle = _ => Task.CompletedTask;
+        OnBatch = _ => Task.CompletedTask;
         await StartBankAsync();
 
         await HandleTogetherAsync("a1 a2");
@@ -141,7 +135,7 @@ public abstract class BatchCases : TestHosts
     public async Task Batch_commits_nothing_if_one_of_its_events_is_handled_meanwhile(string copied, string other)
     {
         bool? isApplied = null;
-        _handle = async batch =>
+        OnBatch = async batch =>
         {
             if (batch.Events.Count == 1)
             {
@@ -150,8 +144,9 @@ public abstract class BatchCases : TestHosts
             }
             // Another instance handles a copy of one event.
             var context = batch.Events.Single(credit => credit.Context.EventId == copied).Context;
-            using var copy = new Delivery(Get<DeploymentRoot>().Store, Stream, "credited", context, new(), NullLogger.Instance);
-            await copy.Context.CommitAsync(tx => CreditAsync(tx, "copy"));
+            var marks = StreamKeys.MarksOf(Stream, context.Stream, context.Group, context.Epoch, "credited", copied);
+            using var copy = new UnitOfWork(Get<DeploymentRoot>().Store, marks, lifetime: null);
+            await copy.CommitAsync(UnitOfWork.WithoutResult(tx => CreditAsync(tx, "copy")), options: null, default);
             isApplied = await CommitAsync(batch);
         };
         await StartBankAsync();
@@ -179,7 +174,7 @@ public abstract class BatchCases : TestHosts
     public async Task Batch_handler_cannot_write_outside_the_batch_commit()
     {
         List<Exception?> refusals = [];
-        _handle = async batch =>
+        OnBatch = async batch =>
         {
             var context = batch.Events[0].Context;
             refusals.Add(await Record.ExceptionAsync(() => CreditAsync(context)));
@@ -206,9 +201,7 @@ public abstract class BatchCases : TestHosts
             redis.Services.AddSingleton(this);
             redis.Record<Account>(record => record.Options.Partitions = accounts)
                 .ConfigureEvent<Credited>(events => events.OrderingKey = credit => credit.AccountId)
-                .ConfigureEvent<Audited>(events => events.Stream = Stream)
-                .AddHandler<Audited, Bank>("bank", group => group.RetryDelay = TimeSpan.FromMilliseconds(1))
-                .AddBatchHandler<Credited, Bank>("bank", configure);
+                .AddBatchHandler<Credited, Bank>("bank", (group => group.RetryDelay = TimeSpan.FromMilliseconds(1)) + configure);
         });
 
     protected async Task HandleTogetherAsync(string ids, int deadLetters = 0)
@@ -221,7 +214,7 @@ public abstract class BatchCases : TestHosts
         });
     }
 
-    private static Task<bool> CommitAsync(EventBatch<Credited> batch) => batch.CommitAsync(tx => CreditAllAsync(tx, batch));
+    private protected static Task<bool> CommitAsync(EventBatch<Credited> batch) => batch.CommitAsync(tx => CreditAllAsync(tx, batch));
 
     private static async Task CreditAllAsync(IRedisTransaction tx, EventBatch<Credited> batch)
     {
@@ -231,53 +224,26 @@ public abstract class BatchCases : TestHosts
         }
     }
 
-    /// <summary>Keeps the batch handler busy until the instance has read the events. An event of another type then releases it.</summary>
-    private async Task DeliverTogetherAsync(string ids)
+    /// <summary>Publishes events in one commit, so that the group finds all of them at once.</summary>
+    private Task DeliverTogetherAsync(string ids) => Store.WriteAsync(tx =>
     {
-        var gate = _gate = new Gate();
-        await Events.PublishAsync(new Credited(GateId));
-        await gate.Entered.Task.WaitAsync(s_bound);
-        await Store.WriteAsync(tx =>
+        foreach (var id in ids.Split(' '))
         {
-            foreach (var id in ids.Split(' '))
-            {
-                tx.Publish(new Credited(id[..1], id[1] - '0'), eventId: id);
-            }
-            tx.Publish(new Audited(GateId));
-        });
-        await gate.Opened.Task.WaitAsync(s_bound);
-    }
+            tx.Publish(new Credited(id[..1], id[1] - '0'), eventId: id);
+        }
+    });
 
-    private sealed class Gate
-    {
-        public TaskCompletionSource Entered { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-        public TaskCompletionSource Opened { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    }
-
-    private sealed class Bank(BatchCases test) : IBatchHandler<Credited>, IGiveUpHandler<Credited>, IEventHandler<Audited>
+    private sealed class Bank(BatchCases test) : IBatchHandler<Credited>, IGiveUpHandler<Credited>
     {
         public Task HandleAsync(EventBatch<Credited> batch, CancellationToken cancellationToken)
         {
-            if (batch.Events[0].Message.AccountId == GateId)
-            {
-                var gate = test._gate;
-                gate.Entered.SetResult();
-                return gate.Opened.Task;
-            }
             test._batches.Enqueue(string.Join(' ', batch.Events.Select(credit => credit.Context.EventId)));
-            return test._handle(batch);
+            return test.OnBatch(batch);
         }
 
         public Task HandleGiveUpAsync(Credited message, EventContext context, string reason, CancellationToken cancellationToken)
         {
             test._givenUp.Enqueue($"{context.EventId} after {context.DeliveryCount} deliveries");
-            return Task.CompletedTask;
-        }
-
-        public Task HandleAsync(Audited message, EventContext context, CancellationToken cancellationToken)
-        {
-            test._gate.Opened.SetResult();
             return Task.CompletedTask;
         }
     }

@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Testing.Tests.Cases;
@@ -52,18 +54,14 @@ public abstract class FairnessCases : TestHosts
     public async Task Backlog_of_a_failing_tenant_stays_in_Redis_and_does_not_block_reading()
     {
         OnEvent = (credited, _, _) => credited.AccountId == "ann" ? throw new IOException() : Task.CompletedTask;
-        await StartFairAsync(group =>
-        {
-            group.MaxPending = 5;
-            group.RetryDelay = group.MaxRetryDelay = s_long;
-        });
+        await StartFairAsync(group => group.RetryDelay = group.MaxRetryDelay = s_long);
 
         await PublishAsync("ann", 40);
         await SoonAsync(() => Assert.Equal(40, CountOf("ann")));
         await PublishAsync("bob", 1);
 
         await SoonAsync(() => Assert.Equal(1, CountOf("bob")));
-        await HasStatusAsync(lag: 40, pending: 0);
+        await HasStatusAsync(lag: 0, pending: 40);
     }
 
     [Theory]
@@ -159,11 +157,12 @@ public abstract class FairnessCases : TestHosts
         // The new instance learns of the hold from Redis, and takes over what the first one has released.
         await StartHandlerAsync(group => group.MinIdle = TimeSpan.FromMilliseconds(300));
         await PublishAsync("bob", 5);
-        await WaitUntilReadAsync();
-        Assert.Single(Deliveries);
+        await StartAsync(redis => redis.AddHandler<Credited, Handler>("witness"));
+        await SoonAsync(() => Assert.Equal(5, CountOf("bob")));
+        Assert.Single(Deliveries, delivery => delivery.Context.Group == "bank");
 
         await Groups.ResumeAsync(Stream, "bank");
-        await SoonAsync(() => Assert.Equal(5, CountOf("bob")));
+        await SoonAsync(() => Assert.Equal(10, CountOf("bob")));
     }
 
     [Theory]
@@ -266,15 +265,16 @@ public abstract class FairnessCases : TestHosts
         await Events.PublishAsync(new Credited("ann", 10));
 
         await StartHandlerAsync(group => group.MaxConcurrency = 1);
+        await Groups.ResumeKeyAsync(Stream, "bank", "ann");
 
         await HasStatusAsync(lag: 0, pending: 0);
         Assert.Equal(Enumerable.Range(0, 11), Deliveries.Select(delivery => (int)delivery.Event.Amount));
         Assert.All(Deliveries, delivery => Assert.Equal(1, delivery.Context.DeliveryCount));
-        await SoonAsync(async () => Assert.Equal([new("ann", 0, true)], await Groups.ListBacklogsAsync(Stream, "bank")));
+        await SoonAsync(async () => Assert.Empty(await Groups.ListBacklogsAsync(Stream, "bank")));
     }
 
     [Fact]
-    public async Task Instance_without_fair_scheduling_stays_idle_while_other_instances_use_it()
+    public async Task Instance_without_a_fairness_key_respects_the_pause_of_a_tenant()
     {
         await StartFairAsync();
         await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
@@ -287,13 +287,13 @@ public abstract class FairnessCases : TestHosts
 
         await SoonAsync(() => Assert.Equal(20, CountOf("bob")));
         await HasStatusAsync(lag: 10, pending: 0);
-        Assert.All(Deliveries, delivery => Assert.Equal("bob", delivery.Context.FairnessKey));
+        Assert.All(Deliveries, delivery => Assert.Equal("bob", delivery.Event.AccountId));
     }
 
     [Fact]
     public async Task Failing_event_published_before_fair_scheduling_delays_no_other_tenant()
     {
-        await StartAsync();
+        await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.OrderingKey = credited => credited.AccountId));
         await PublishAsync("ann", 5);
         await PublishAsync("bob", 5);
         OnEvent = (credited, _, _) => credited.AccountId == "ann"
@@ -303,9 +303,40 @@ public abstract class FairnessCases : TestHosts
         await StartFairAsync(configureEvent: events => events.OrderingKey = credited => credited.AccountId);
 
         await SoonAsync(() => Assert.Equal(5, CountOf("bob")));
-        await SoonAsync(async () => Assert.Equal([new("ann", 5, false)], await Groups.ListBacklogsAsync(Stream, "bank")));
-        Assert.All(Deliveries, delivery => Assert.Equal(delivery.Event.AccountId, delivery.Context.FairnessKey));
-        Assert.All(Deliveries, delivery => Assert.Equal(1, delivery.Context.DeliveryCount));
+        await HasStatusAsync(lag: 4, pending: 1);
+    }
+
+    [Fact]
+    public async Task Retries_of_a_tenant_do_not_starve_its_newer_events()
+    {
+        OnEvent = (credited, _, _) => credited.Amount < 3 ? throw new RetryLaterException(s_brief) : Task.CompletedTask;
+        await StartFairAsync(group => group.MaxKeyRate = 10);
+
+        await PublishAsync("ann", 5);
+
+        await SoonAsync(() => Assert.Contains(Deliveries, delivery => delivery.Event.Amount == 4));
+    }
+
+    [Fact]
+    public async Task Limit_and_pause_of_a_tenant_cover_all_streams_of_the_group()
+    {
+        var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        OnEvent = (_, _, token) => gate.Task.WaitAsync(token);
+        await StartTwoStreamsAsync();
+        await PublishAsync("ann", 1);
+        await Eventually.TrueAsync(() => !Deliveries.IsEmpty, "the tenant is at its limit");
+
+        await Events.PublishAsync(new Noted("ann"));
+        await Events.PublishAsync(new Noted("bob"));
+        await Eventually.TrueAsync(() => Notes.Contains("bob"), "another tenant is served");
+        await Groups.PauseKeyAsync(Stream, "bank", "ann");
+        gate.SetResult();
+        await HasStatusAsync(lag: 0, pending: 0);
+        await Events.PublishAsync(new Noted("cy"));
+        await SoonAsync(() => Assert.Equal(["bob", "cy"], Notes));
+
+        await Groups.ResumeKeyAsync("events:noted", "bank", "ann");
+        await SoonAsync(() => Assert.Equal(["bob", "cy", "ann"], Notes));
     }
 
     [Fact]
@@ -342,9 +373,7 @@ public abstract class FairnessCases : TestHosts
     public async Task Invalid_fair_scheduling_settings_are_rejected()
     {
         await Assert.ThrowsAsync<InvalidOperationException>(() => StartHandlerAsync(group => group.MaxKeyRate = 5));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(redis => redis
-            .ConfigureEvent<Credited>(events => events.FairnessKey = credited => credited.AccountId)
-            .AddBatchHandler<Credited, Batches>("bank")));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => StartTwoStreamsAsync(new Partitions("four", 4)));
         await StartFairAsync(configureEvent: events =>
         {
             events.Partitions = new("four", 4);
@@ -362,9 +391,6 @@ public abstract class FairnessCases : TestHosts
 
     /// <summary>Lets the handlers run that may start now, if the test controls them.</summary>
     protected virtual Task SettleAsync() => Task.CompletedTask;
-
-    /// <summary>Waits until the consumers have received all events, and had the chance to start them.</summary>
-    protected abstract Task WaitUntilReadAsync();
 
     protected Task<IHost> StartFairAsync(
         Action<ConsumerGroupOptions>? configureGroup = null, Action<EventOptions<Credited>>? configureEvent = null)
@@ -390,6 +416,18 @@ public abstract class FairnessCases : TestHosts
 
     protected int CountOf(string account) => Deliveries.Count(delivery => delivery.Event.AccountId == account);
 
+    private Task<IHost> StartTwoStreamsAsync(Partitions? ofSecond = null) => StartAsync(redis => redis
+        .ConfigureEvent<Credited>(events => events.FairnessKey = credited => credited.AccountId)
+        .ConfigureEvent<Noted>(events =>
+        {
+            events.FairnessKey = noted => noted.AccountId;
+            events.Partitions = ofSecond;
+            events.PartitionKey = ofSecond is null ? null : noted => noted.AccountId;
+        })
+        .AddHandler<Credited, Handler>("bank", group => group.MaxKeyConcurrency = 1)
+        .AddHandler<Noted, Noter>("bank")
+        .Services.AddSingleton(Notes));
+
     private Task HasStatusAsync(long lag, long pending) => SoonAsync(async () =>
     {
         var status = await Groups.DescribeAsync(Stream, "bank");
@@ -402,8 +440,14 @@ public abstract class FairnessCases : TestHosts
         return Task.CompletedTask;
     });
 
-    public sealed class Batches : IBatchHandler<Credited>
+    public sealed record Noted(string AccountId);
+
+    private sealed class Noter(ConcurrentQueue<string> notes) : IEventHandler<Noted>
     {
-        public Task HandleAsync(EventBatch<Credited> batch, CancellationToken cancellationToken) => Task.CompletedTask;
+        public Task HandleAsync(Noted message, EventContext context, CancellationToken cancellationToken)
+        {
+            notes.Enqueue(message.AccountId);
+            return Task.CompletedTask;
+        }
     }
 }

@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
+using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -21,22 +23,23 @@ public abstract class ProductionLimitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Event_order_is_not_guaranteed_across_instances_without_partitions(bool hasOnePartition)
+    public async Task Event_order_holds_across_instances(bool hasOnePartition)
     {
         FailFirstEvent();
         for (var host = 0; host < 2; host++)
         {
             await StartStuckAsync(events =>
             {
-                events.OrderingKey = _ => "all";
+                events.OrderingKey = credited => credited.AccountId;
                 events.Partitions = hasOnePartition ? new("one", 1) : null;
                 events.PartitionKey = hasOnePartition ? _ => "all" : null;
-            }, group => group.MaxPending = group.BatchSize = 1);
+            }, group => group.BatchSize = 1);
         }
 
-        await PublishAsync(new("ann", 1), new("ann", 2));
+        await PublishAsync(new("ann", 1), new("ann", 2), new("bob", 3));
 
-        await SoonAsync(() => Assert.Equal([1, 2], Amounts.Order()));
+        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Pending: 1, Lag: 1 }));
+        await SoonAsync(() => Assert.Equal([1, 3], Amounts.Order()));
     }
 
     [Fact]
@@ -71,19 +74,15 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task One_failing_ordering_key_blocks_all_others_when_MaxPending_is_reached()
+    public async Task One_failing_ordering_key_blocks_no_other_key()
     {
         FailFirstEvent();
-        await StartStuckAsync(events => events.OrderingKey = credited => credited.AccountId, group =>
-        {
-            group.MaxPending = 5;
-            group.BatchSize = 1;
-        });
+        await StartStuckAsync(events => events.OrderingKey = credited => credited.AccountId, group => group.BatchSize = 1);
 
         await PublishAsync([.. Enumerable.Repeat(new Credited("ann", 1), 20), new("bob", 2)]);
 
-        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Pending: 5, Lag: 16 }));
-        Assert.DoesNotContain(2, Amounts);
+        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Pending: 1, Lag: 19 }));
+        Assert.Contains(2, Amounts);
     }
 
     [Fact]
@@ -105,7 +104,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Restart_cancels_a_retry_delay_requested_by_a_handler()
+    public async Task Restart_keeps_a_retry_delay_requested_by_a_handler()
     {
         OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(s_long) : Task.CompletedTask;
         await StartAsync();
@@ -115,34 +114,88 @@ public abstract class ProductionLimitCases : TestHosts
 
         await first.StopAsync();
         await StartHandlerAsync(group => group.MinIdle = s_brief);
+        await PublishAsync(new Credited("bob", 2));
 
-        await SoonAsync(() => Assert.Equal(2, Deliveries.Count));
+        await SoonAsync(() => Assert.Equal(["ann", "bob"], Deliveries.Select(delivery => delivery.Event.AccountId)));
     }
 
     [Fact]
-    public async Task Event_with_a_newer_schema_version_waits_while_later_events_are_handled()
+    public async Task Event_with_a_newer_version_keeps_its_place_until_an_instance_can_read_it()
     {
-        await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.OrderingKey = _ => "all")
-            .AddHandler<Credited, Handler>("bank"));
-        var newer = await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.Version = 2));
+        await StartAsync(redis => Declare(redis, version: 1).AddHandler<Credited, Handler>("bank"));
+        var newer = await StartAsync(redis => Declare(redis, version: 2));
 
         await newer.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Credited("ann", 1));
-        await PublishAsync(new Credited("ann", 2));
+        await PublishAsync(new("ann", 2), new("bob", 3));
 
-        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Pending: 1, Lag: 0, DeadLetters: 0 }));
-        await SoonAsync(() => Assert.Equal([2], Amounts));
+        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Pending: 0, Lag: 2, DeadLetters: 0 }));
+        await UntilProblemAsync("'credited' of version 2");
+        await StartAsync(redis => Declare(redis, version: 2).AddHandler<Credited, Handler>("bank"));
+        await SoonAsync(() => Assert.Equal([3, 1, 2], Amounts));
+
+        static RedisCoordinationBuilder Declare(RedisCoordinationBuilder redis, int version) => redis.ConfigureEvent<Credited>(events =>
+        {
+            events.OrderingKey = credited => credited.AccountId;
+            events.Version = version;
+            if (version == 2)
+            {
+                events.Upcast<Credited>(1, old => old);
+            }
+        });
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Event_of_a_new_subtype_waits_for_an_instance_that_knows_it(bool hadSubtypes)
+    {
+        await (hadSubtypes ? StartPaymentsAsync<OldPayment>() : StartPaymentsAsync<PlainPayment>());
+        var newer = await StartAsync(redis => redis.ConfigureEvent<NewPayment>(events => events.Name = "payment"));
+
+        await newer.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Voucher(5));
+
+        await UntilProblemAsync("with the subtype 'voucher'");
+        await StartPaymentsAsync<NewPayment>();
+        await SoonAsync(() => Assert.Equal([$"{new Voucher(5)}"], Notes));
+
+        Task StartPaymentsAsync<T>()
+            where T : class
+            => StartAsync(redis => redis.ConfigureEvent<T>(events => events.Name = "payment")
+                .AddHandler<T, Noter<T>>("bank").Services.AddSingleton(Notes));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Group_skips_a_type_if_its_options_say_so(bool isNamed)
+    {
+        await StartHandlerAsync(group =>
+        {
+            group.SkipOtherEvents = !isNamed;
+            group.SkippedEvents.Add(isNamed ? "audited" : "other");
+        });
+        var other = await StartAsync(redis => redis.ConfigureEvent<Audited>(events => events.Stream = Stream));
+
+        await other.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Audited("skipped"));
+
+        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Pending: 0, Lag: 0, DeadLetters: 0 }));
     }
 
     [Fact]
-    public async Task Event_of_an_unexpected_type_in_a_single_type_stream_becomes_a_dead_letter()
+    public async Task Events_of_an_unknown_type_become_dead_letters_after_one_wait()
     {
-        await StartHandlerAsync();
-        var other = await StartAsync(redis => redis.ConfigureEvent<Audited>(events => events.Stream = Stream));
+        const int Count = 100;
+        await StartHandlerAsync(group => group.UnreadableTimeout = TimeSpan.FromSeconds(1));
+        var other = await StoreAsync(redis => redis.ConfigureEvent<Audited>(events =>
+        {
+            events.Stream = Stream;
+            events.OrderingKey = _ => "all";
+        }));
 
-        await other.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Audited("lost"));
+        await other.WriteAsync(tx => Enumerable.Range(0, Count).ToList().ForEach(number => tx.Publish(new Audited($"{number}"))));
 
-        await SoonAsync(async () => Assert.Equal(
-            "unknown event type 'audited'", Assert.Single((await DeadLetters.ListAsync(Stream)).Items).Reason));
+        await SoonAsync(async () => Assert.Equal(Count, (await Groups.DescribeAsync(Stream, "bank"))?.DeadLetters));
+        Assert.All((await DeadLetters.ListAsync(Stream)).Items, letter => Assert.Equal("unknown event type 'audited'", letter.Reason));
     }
 
     [Fact]
@@ -324,6 +377,10 @@ public abstract class ProductionLimitCases : TestHosts
     /// <summary>Lets a few seconds pass at most, after which the assertions must hold.</summary>
     protected abstract Task SoonAsync(Func<Task> assertions);
 
+    private Task UntilProblemAsync(string text) => Eventually.TrueAsync(
+        () => Get<DeploymentRoot>().Consumers.Failures.Any(problem => problem.Contains(text, StringComparison.Ordinal)),
+        $"the first host reports: {text}");
+
     private static void Partition(EventOptions<Credited> events)
     {
         events.Partitions = s_four;
@@ -378,6 +435,28 @@ public abstract class ProductionLimitCases : TestHosts
         public Task HandleGapAsync(ChannelGap gap, CancellationToken cancellationToken)
         {
             Dropped += gap.Dropped;
+            return Task.CompletedTask;
+        }
+    }
+
+    public record PlainPayment(int Amount);
+
+    [JsonDerivedType(typeof(Card), "card")]
+    public abstract record OldPayment(int Amount);
+
+    public sealed record Card(int Amount) : OldPayment(Amount);
+
+    [JsonDerivedType(typeof(Voucher), "voucher")]
+    public abstract record NewPayment(int Amount);
+
+    public sealed record Voucher(int Amount) : NewPayment(Amount);
+
+    private sealed class Noter<T>(ConcurrentQueue<string> notes) : IEventHandler<T>
+        where T : class
+    {
+        public Task HandleAsync(T message, EventContext context, CancellationToken cancellationToken)
+        {
+            notes.Enqueue($"{message}");
             return Task.CompletedTask;
         }
     }

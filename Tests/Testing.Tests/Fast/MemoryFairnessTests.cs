@@ -41,11 +41,9 @@ public sealed class MemoryFairnessTests : FairnessCases
 
     protected override Task SettleAsync() => _redis.WaitUntilIdleAsync();
 
-    protected override Task WaitUntilReadAsync() => _redis.AdvanceAsync(TimeSpan.FromSeconds(10));
-
     protected override async Task SoonAsync(Func<Task> assertions)
     {
-        await WaitUntilReadAsync();
+        await _redis.AdvanceAsync(TimeSpan.FromSeconds(10));
         await assertions();
     }
 }

@@ -13,6 +13,21 @@ public sealed class RedisBatchTests(RedisFixture redis) : BatchCases, IClassFixt
         await connection.GetServers()[0].FlushAllDatabasesAsync();
     }
 
+    [Fact]
+    public async Task Batch_that_ignores_its_time_limit_counts_against_none_of_its_events()
+    {
+        OnBatch = batch => batch.Events.Count > 1 ? new TaskCompletionSource().Task : CommitAsync(batch);
+        await StartBankAsync(group =>
+        {
+            group.MaxDeliveries = 1;
+            group.HandlerTimeout = TimeSpan.FromSeconds(3);
+        });
+
+        await HandleTogetherAsync("a1 a2 a4");
+
+        Assert.Equal(7, await BalanceAsync("a"));
+    }
+
     protected override void Connect(HostApplicationBuilder builder)
         => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
 

@@ -18,8 +18,5 @@ public sealed class RedisFairnessTests(RedisFixture redis) : FairnessCases, ICla
     protected override void Connect(HostApplicationBuilder builder)
         => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
 
-    protected override Task WaitUntilReadAsync()
-        => SoonAsync(async () => Assert.Equal(0, (await Groups.DescribeAsync(Stream, "bank"))?.Lag));
-
     protected override Task SoonAsync(Func<Task> assertions) => Eventually.HoldsAsync(assertions, "the assertions hold");
 }

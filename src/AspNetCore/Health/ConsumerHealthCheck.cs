@@ -95,7 +95,7 @@ internal sealed class ConsumerHealthCheck(
 
         var lag = status.Lag?.ToString(CultureInfo.InvariantCulture) ?? "unknown";
         return $"lag {lag}, pending {status.Pending}, oldest pending {FormatSeconds(status.OldestPendingAge)}, "
-            + $"dead letters in the stream {status.DeadLetters}";
+            + $"dead letters in the stream {status.DeadLetters}, consumers {status.Consumers}";
     }
 
     private static string FormatSeconds(TimeSpan? age) => age is null ? "none" : $"{age.Value.TotalSeconds:0} s";

@@ -176,7 +176,7 @@ internal sealed class PageActions(Lazy<DeploymentRoot> root, OperatorPageOptions
 
     public async Task<ChangeCount> ForgetServiceAsync(ServiceRequest request, CancellationToken cancellationToken)
     {
-        var count = await root.Value.Reporter.ForgetAsync(request.Name, cancellationToken).ConfigureAwait(false);
+        var count = await root.Value.Redis.Instances.ForgetAsync(request.Name, cancellationToken).ConfigureAwait(false);
         return RequireFound(count > 0, $"The service '{request.Name}' has no stopped instance.");
     }
 

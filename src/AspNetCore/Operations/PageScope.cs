@@ -55,7 +55,7 @@ internal sealed class PageScope
         var own = reporter.Describe();
         try
         {
-            var stored = await reporter.ReadAllAsync(cancellationToken).ConfigureAwait(false);
+            var stored = await root.Redis.Instances.ReadAllAsync(cancellationToken).ConfigureAwait(false);
             var all = stored
                 .Where(report => report.Id != own.Id)
                 .OrderByDescending(report => report.At)

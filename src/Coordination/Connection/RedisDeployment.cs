@@ -19,8 +19,8 @@ namespace AspireRedis.Coordination;
 /// that move to another shard.
 /// </para>
 /// <para>
-/// All callers share one connection, or one connection per shard in a cluster. Blocking commands, such as stream reads
-/// and <c>WAIT</c>, use separate connections, because they would delay all other callers.
+/// All callers share one connection, or one connection per shard in a cluster. Blocking commands, such as
+/// <c>WAIT</c>, use separate connections, because they would delay all other callers.
 /// </para>
 /// Safe for concurrent use.
 /// </remarks>

@@ -18,7 +18,6 @@ namespace AspireRedis.Coordination;
 public sealed partial class RedisScript
 {
     private readonly byte[] _hash;
-    private RedisScript? _fenced;
     private RedisScript? _evenIfFull;
     private RedisScript? _withoutWrites;
     private ConcurrentDictionary<string, RedisScript>? _guarded;
@@ -49,13 +48,6 @@ public sealed partial class RedisScript
     /// valid results. If a reply is lost, the library retries only repeatable scripts.
     /// </summary>
     public bool Repeatable { get; }
-
-    /// <summary>
-    /// Gets the same script with the check from <c>fence-first.lua</c>. The caller adds the key of a fence as the last
-    /// key, and a fencing token as the last argument. If the fence has recorded a higher token, the server returns the
-    /// error <c>ASPIREREDIS_FENCED</c>.
-    /// </summary>
-    internal RedisScript Fenced => _fenced ??= new(Name, Prepend(Include("fence-first"), EvenIfFull.Text), Repeatable);
 
     /// <summary>
     /// Gets the same script with the flag <c>allow-oom</c>, so that it can write although Redis has reached

@@ -47,8 +47,8 @@ internal class UnitOfWork : IDisposable
     /// </summary>
     public string? OtherPartitionRemedy { get; set; }
 
-    /// <summary>Gets the lease that each write in the lease's own partition checks; null if there is none.</summary>
-    public ILease? Fence { get; init; }
+    /// <summary>Gets the field that each write in <see cref="MarkKeys.Home"/> checks; null if there is none.</summary>
+    public WriteFence? Fence { get; init; }
 
     /// <summary>Gets a function that returns an exception for a write that has committed, or null. Only tests in memory set it.</summary>
     public Func<Exception?>? FaultAfterWrite { get; init; }
@@ -276,3 +276,6 @@ internal class UnitOfWork : IDisposable
     /// <param name="Recorded">The other partition to which the mark points; null if there is none.</param>
     private readonly record struct Outcome(bool IsApplied, bool IsClosed, string? Chosen, string? Recorded);
 }
+
+/// <summary>A field that has a version only for as long as an attempt may write.</summary>
+internal readonly record struct WriteFence(HashField Field, string Version);

@@ -80,6 +80,7 @@ internal sealed class ConcurrencyRateLimiter(
             // For concurrency limits, the script returns the number of remaining permits in this field.
             Remaining = lease.Permit,
             Release = () => _ = lease.DisposeAsync().AsTask(),
+            LostToken = lease.LostToken,
         };
     }
 }

@@ -34,4 +34,7 @@ internal readonly record struct RateLimitDecision
     /// permits over time.
     /// </summary>
     public Action? Release { get; init; }
+
+    /// <summary>Gets a token that is cancelled when the permits of a concurrency limit are no longer held.</summary>
+    public CancellationToken LostToken { get; init; }
 }

@@ -298,11 +298,14 @@ internal abstract class RedisRateLimiter : RateLimiter
         return _locals.Decide(Key, _limit, permits);
     }
 
-    private sealed class Lease(RedisRateLimit limit, RateLimitDecision decision, Action? onDispose) : RateLimitLease
+    internal sealed class Lease(RedisRateLimit limit, RateLimitDecision decision, Action? onDispose) : RateLimitLease
     {
         private Action? _onDispose = onDispose;
 
         public override bool IsAcquired => decision.IsPermitted;
+
+        /// <inheritdoc cref="RateLimitDecision.LostToken"/>
+        public CancellationToken LostToken => decision.LostToken;
 
         public override IEnumerable<string> MetadataNames
             => new[] { RateLimitMetadata.Status.Name, MetadataName.RetryAfter.Name }.Where(

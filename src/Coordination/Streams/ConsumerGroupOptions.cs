@@ -11,28 +11,20 @@ public class ConsumerGroupOptions
     public string Group { get; set; } = "";
 
     /// <summary>
-    /// Gets or sets the name of this instance, which must be unique in the group. An instance that restarts with the same name immediately
-    /// continues with its unfinished entries. If null, which is the default, the name consists of the machine name, the process id and a
-    /// random number.
-    /// </summary>
-    public string? Consumer { get; set; }
-
-    /// <summary>
     /// Gets or sets the position at which a new group starts to read. Default: the oldest entry in the stream.
     /// <see cref="StartPosition.End"/> means the time when the host starts.
     /// </summary>
     public StartPosition StartAt { get; set; } = StartPosition.Beginning;
 
     /// <summary>
-    /// Gets or sets the maximum number of entries per read. If entries are large, a read returns fewer of them, so that waiting entries use
-    /// only about 4 MB of memory. An <see cref="IBatchHandler{T}"/> gets up to this many events, but never more than 1,000. Default 100, at
-    /// most 10,000.
+    /// Gets or sets the maximum number of events that a worker takes from the queue at once. An <see cref="IBatchHandler{T}"/> gets them in
+    /// one call. Other handlers get only as many as they finish in about 10 ms. Default 100, at most 1,000.
     /// </summary>
     public int BatchSize { get; set; } = 100;
 
     /// <summary>
-    /// Gets or sets how long the instance waits after a partial batch before it reads again. Events accumulate during this time, and larger
-    /// batches need less CPU time per event. The instance does not wait after a full batch or an empty read. Default zero, at most 1 min.
+    /// Gets or sets how long the instance waits before it calls Redis again, after it has taken the last waiting event. Events accumulate
+    /// during this time, and larger batches need less CPU time per event. Default zero, at most 1 min.
     /// </summary>
     public TimeSpan BatchDelay { get; set; }
 
@@ -44,7 +36,8 @@ public class ConsumerGroupOptions
 
     /// <summary>
     /// Gets or sets the maximum number of handlers that run concurrently in all instances and for all streams of the group, up to 100,000.
-    /// Each delivery then needs two more calls to Redis. The default is null, for no limit.
+    /// Each delivery then needs two more calls to Redis, and an outage longer than <see cref="MinIdle"/> cancels and repeats it.
+    /// The default is null, for no limit.
     /// </summary>
     public int? MaxGroupConcurrency { get; set; }
 
@@ -55,35 +48,40 @@ public class ConsumerGroupOptions
     public double? MaxGroupRate { get; set; }
 
     /// <summary>
-    /// Gets or sets the maximum number of handlers that run concurrently for one fairness key in all instances, up to
+    /// Gets or sets the maximum number of handlers that run concurrently for one fairness key in all instances and streams, up to
     /// 10,000. The default is null, which means a quarter of <see cref="MaxConcurrency"/> or, if it is lower, of
     /// <see cref="MaxGroupConcurrency"/>, and at least 1.
     /// </summary>
     public int? MaxKeyConcurrency { get; set; }
 
     /// <summary>
-    /// Gets or sets the maximum number of handlers that start per second for one fairness key in all instances, from
+    /// Gets or sets the maximum number of handlers that start per second for one fairness key in all instances and streams, from
     /// 0.001 to 1,000,000. Retries count too. The default is null, for no limit.
     /// </summary>
     public double? MaxKeyRate { get; set; }
 
     /// <summary>
-    /// Gets or sets the maximum time that a read waits for entries before it is repeated. New entries are returned immediately. Reads of
-    /// partitions do not block. Default 5 s, at most 1 h.
-    /// </summary>
-    public TimeSpan BlockTimeout { get; set; } = TimeSpan.FromSeconds(5);
-
-    /// <summary>
-    /// Gets or sets how long an instance can be unresponsive before other instances take over its entries or partitions. Handlers can run
-    /// longer, because a running instance regularly renews its claim to them. Default 15 s, at most 1 h.
+    /// Gets or sets how long an instance can be unresponsive before other instances take over its running events. The time of an outage of
+    /// Redis does not count. Handlers can run longer, because their instance sends heartbeats. Default 15 s, at most 1 h.
     /// </summary>
     public TimeSpan MinIdle { get; set; } = TimeSpan.FromSeconds(15);
 
     /// <summary>
-    /// Gets or sets how long an entry with a newer schema version waits for an upgraded instance before it becomes a dead letter. This time
-    /// should be longer than a rolling upgrade. Deliveries during this time do not count towards <see cref="MaxDeliveries"/>. Default 1 h.
+    /// Gets or sets how long events with an unknown type, subtype or version wait for an instance that can read them. The time starts with
+    /// the first such event. Afterwards, they become dead letters. Default 1 h.
     /// </summary>
-    public TimeSpan NewerVersionsWait { get; set; } = TimeSpan.FromHours(1);
+    public TimeSpan UnreadableTimeout { get; set; } = TimeSpan.FromHours(1);
+
+    /// <summary>
+    /// Gets the names of the event types, such as <c>order-paid</c>, that the group acknowledges without a handler. The default is none.
+    /// </summary>
+    public ISet<string> SkippedEvents { get; } = new HashSet<string>(StringComparer.Ordinal);
+
+    /// <summary>
+    /// Gets or sets whether the group acknowledges all event types for which this instance has no handler. During a rolling update, an old
+    /// instance then also skips the types that a new one would handle. Default false.
+    /// </summary>
+    public bool SkipOtherEvents { get; set; }
 
     /// <summary>
     /// Gets or sets the durability that an event must reach before it is handled. The default is null, which uses the default durability of
@@ -106,10 +104,10 @@ public class ConsumerGroupOptions
     public int MaxDeliveries { get; set; } = 40;
 
     /// <summary>
-    /// Gets or sets the time after which a handler's token is cancelled, which makes the delivery fail. The group still waits until the
-    /// handler has ended. The default is null, for no limit.
+    /// Gets or sets the time after which a handler's token is cancelled, which makes the delivery fail. A handler that ignores its token
+    /// loses its event about 2 s later, and degrades the health until it ends. Default 5 min; null for no limit.
     /// </summary>
-    public TimeSpan? HandlerTimeout { get; set; }
+    public TimeSpan? HandlerTimeout { get; set; } = TimeSpan.FromMinutes(5);
 
     /// <summary>
     /// Gets or sets the delay before the first retry of a failed entry. The delay doubles with each further retry, and is randomly
@@ -124,32 +122,19 @@ public class ConsumerGroupOptions
     public TimeSpan DrainTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Gets or sets the idle time after which a stopped instance's name is removed from the group. Names with unfinished entries are kept.
-    /// Default 1 h.
-    /// </summary>
-    public TimeSpan ForgetConsumersAfter { get; set; } = TimeSpan.FromHours(1);
-
-    /// <summary>
     /// Gets or sets whether an entry is deleted as soon as every group has acknowledged it. The stream then works like a queue, and you
     /// cannot replay its events. Default false.
     /// </summary>
     public bool DeleteHandled { get; set; }
 
-    /// <summary>
-    /// Gets or sets the number of unfinished entries at which an instance stops reading. These include entries that wait for a retry, or
-    /// for an earlier entry with the same ordering key. Each partition has its own limit. Default 25,000.
-    /// Events with a fairness key wait in Redis instead, so they have no such limit.
-    /// </summary>
-    public int MaxPending { get; set; } = 25_000;
+    internal TimeSpan HeartbeatInterval => TimeSpan.FromSeconds(Math.Min(1, MinIdle.TotalSeconds / 5));
 
-    // A batch marks each of its events as handled in one transaction, whose number of writes is limited.
-    internal int MaxBatchedEvents => Math.Min(BatchSize, 1000);
+    internal bool HasRateLimit => MaxKeyRate is not null || MaxGroupRate is not null;
 
     // By default, a key whose handlers hang leaves most workers to the other keys.
     internal int KeyConcurrency => MaxKeyConcurrency ?? Math.Max(1, EffectiveConcurrency / 4);
 
-    // Entries wait for the permits of the group in order of arrival, so a long queue would delay the other fairness
-    // keys.
+    // Instances wait for the group's permits in order of arrival, so many requests of one would delay the others.
     internal int MaxAwaitingPermit
     {
         get
@@ -167,25 +152,14 @@ public class ConsumerGroupOptions
     internal void Validate()
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(Group);
-        if (StreamKeys.GroupOf(Group) != Group)
-        {
-            throw new ArgumentException(
-                $"The name '{Group}' must not end with '#' and a number, which marks restarted groups.", nameof(Group));
-        }
-
-        if (Consumer is not null)
-        {
-            ArgumentException.ThrowIfNullOrWhiteSpace(Consumer);
-        }
-
         ValidateLimits();
         ValidateTimes();
     }
 
     private void ValidateLimits()
     {
-        OptionRange.Check(BatchSize, 1, MaxCount);
-        // Each handler needs a worker, and each partition has workers of its own.
+        // A batch marks each of its events as handled in one transaction, whose number of writes is limited.
+        OptionRange.Check(BatchSize, 1, 1000);
         OptionRange.Check(MaxConcurrency, 1, MaxCount);
         OptionRange.Check(
             MaxGroupConcurrency ?? 1, 1, ConcurrencyLimit.HighestPermitLimit, nameof(MaxGroupConcurrency));
@@ -194,7 +168,6 @@ public class ConsumerGroupOptions
         OptionRange.Check(MaxKeyRate ?? 1, 0.001, 1_000_000, nameof(MaxKeyRate));
         OptionRange.Check(MaxDeliveries, 1, int.MaxValue);
         OptionRange.CheckDefined(Durability);
-        OptionRange.Check(MaxPending, 1, int.MaxValue);
     }
 
     private void ValidateTimes()
@@ -203,13 +176,10 @@ public class ConsumerGroupOptions
         OptionRange.CheckTime(
             HandlerTimeout ?? TimeSpan.FromHours(1), TimeSpan.FromMilliseconds(1), option: nameof(HandlerTimeout));
         OptionRange.CheckTime(BatchDelay, TimeSpan.Zero, TimeSpan.FromMinutes(1));
-        OptionRange.CheckTime(BlockTimeout, TimeSpan.FromMilliseconds(10), OptionRange.MaxReplyTime);
-        // With partitions, this is also the TTL of their leases.
         OptionRange.CheckTime(MinIdle, TimeSpan.FromMilliseconds(100), LeaseOptions.MaxTtl);
         OptionRange.CheckTime(RetryDelay, TimeSpan.FromMilliseconds(1));
         OptionRange.CheckTime(MaxRetryDelay, RetryDelay);
         OptionRange.CheckTime(DrainTimeout, TimeSpan.Zero);
-        OptionRange.CheckTime(NewerVersionsWait, TimeSpan.Zero);
-        OptionRange.CheckTime(ForgetConsumersAfter, MinIdle);
+        OptionRange.CheckTime(UnreadableTimeout, TimeSpan.Zero);
     }
 }

@@ -1,6 +1,7 @@
 using AspireRedis.Coordination.Streams.Consuming;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Coordination;
@@ -9,17 +10,23 @@ namespace AspireRedis.Coordination;
 internal sealed record HandlerRegistration(
     Type Event, string Group, Func<EventType, IServiceScopeFactory, EventRoute> CreateRoute);
 
+/// <summary>A consumer group that an instance runs.</summary>
+internal sealed record ConsumerGroupRegistration(string Stream, string Group);
+
 /// <summary>Runs the consumer groups of one deployment for the lifetime of the host.</summary>
 internal sealed class ConsumerGroupService : BackgroundService
 {
-    private readonly List<IConsumer> _groups = [];
+    private readonly List<Consumer> _groups = [];
     private readonly IHostApplicationLifetime? _host;
 
     /// <exception cref="InvalidOperationException">The handlers or options of a group contradict each other.</exception>
     public ConsumerGroupService(
         IEnumerable<HandlerRegistration> handlers,
         EventTypes events,
-        ConsumerFactory createConsumer,
+        Func<GroupContext, IEventQueue> createQueue,
+        IMarkStore marks,
+        TimeProvider clock,
+        ILogger logger,
         IOptionsMonitor<ConsumerGroupOptions> groupOptions,
         IServiceScopeFactory scopes,
         IHostApplicationLifetime? host)
@@ -31,20 +38,19 @@ internal sealed class ConsumerGroupService : BackgroundService
             options.Group = group.Key;
             options.Validate();
 
-            var hasKeyLimits = options.MaxKeyRate is not null || options.MaxKeyConcurrency is not null;
-            if (hasKeyLimits && !group.Any(handler => events.Of(handler.Event).HasFairnessKey))
-            {
-                throw new InvalidOperationException(
-                    $"The consumer group '{group.Key}' has MaxKeyRate or MaxKeyConcurrency, but its events have no "
-                    + "FairnessKey. Set it with ConfigureEvent.");
-            }
-
+            var types = group.Select(handler => events.Of(handler.Event));
+            var fairStreams = types.Where(type => type.HasFairnessKey).Select(type => type.Stream).Distinct().ToList();
+            ValidateFairness(options, fairStreams);
             foreach (var stream in group.GroupBy(handler => events.Of(handler.Event).Stream))
             {
                 ValidateTypes(group.Key, stream, events);
                 EventRoute[] routes = [.. stream.Select(handler => handler.CreateRoute(events.Of(handler.Event), scopes))];
-                ValidateFairness(group.Key, routes);
-                _groups.Add(createConsumer(stream.Key, routes, options));
+                ValidateOrder(group.Key, routes);
+                var context = new GroupContext(stream.Key, new EventRoutes(routes, options), options, marks, clock, logger)
+                {
+                    SharesTenants = fairStreams.Count > 1,
+                };
+                _groups.Add(new Consumer(context, createQueue(context)));
             }
         }
 
@@ -75,7 +81,7 @@ internal sealed class ConsumerGroupService : BackgroundService
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken);
         await Task.WhenAll(_groups.Select(RunAsync)).ConfigureAwait(false);
 
-        async Task RunAsync(IConsumer group)
+        async Task RunAsync(Consumer group)
         {
             try
             {
@@ -108,25 +114,35 @@ internal sealed class ConsumerGroupService : BackgroundService
         }
     }
 
-    private static void ValidateFairness(string group, EventRoute[] routes)
+    private static void ValidateFairness(ConsumerGroupOptions options, List<EventStream> fairStreams)
     {
-        if (!routes.Any(route => route.HasFairnessKey))
-        {
-            return;
-        }
-
-        if (Array.Find(routes, route => !route.HasFairnessKey) is { } other)
+        var hasKeyLimits = options.MaxKeyRate is not null || options.MaxKeyConcurrency is not null;
+        if (hasKeyLimits && fairStreams.Count == 0)
         {
             throw new InvalidOperationException(
-                $"The consumer group '{group}' handles events with a FairnessKey, but '{other.EventName}' in the same "
+                $"The consumer group '{options.Group}' has MaxKeyRate or MaxKeyConcurrency, but its events have no "
+                + "FairnessKey. Set it with ConfigureEvent.");
+        }
+
+        if (fairStreams.Find(stream => !TagsOf(stream).SequenceEqual(TagsOf(fairStreams[0]))) is { } other)
+        {
+            throw new InvalidOperationException(
+                $"The consumer group '{options.Group}' cannot limit a tenant in both '{fairStreams[0].Name}' and "
+                + $"'{other.Name}', because they are partitioned differently. Give them the same Partitions, or use two groups.");
+        }
+
+        static IEnumerable<string> TagsOf(EventStream stream) => stream.Parts.Select(part => HashTag.Of(part.Key));
+    }
+
+    // An ordering key orders only the events of one tenant.
+    private static void ValidateOrder(string group, EventRoute[] routes)
+    {
+        var ordered = routes.Select(route => route.Type).Where(type => type.OrderingKeyOf is not null).ToList();
+        if (ordered.Exists(type => type.HasFairnessKey) && ordered.Find(type => !type.HasFairnessKey) is { } other)
+        {
+            throw new InvalidOperationException(
+                $"The consumer group '{group}' handles events with a FairnessKey, but '{other.Name}' in the same "
                 + "stream has none. Their order would be lost. Give all these events a FairnessKey.");
-        }
-
-        if (Array.Find(routes, route => route.IsBatched) is { } batched)
-        {
-            throw new InvalidOperationException(
-                $"The consumer group '{group}' has a batch handler for '{batched.EventName}', which has a FairnessKey. "
-                + "Such events are delivered one at a time, so use an IEventHandler.");
         }
     }
 }

@@ -38,6 +38,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     // Each pending entry needs a command of its own, so nothing limits their total size.
     private const int MaxPending = 16;
 
+    private static readonly RedisScript s_retryNow = RedisScript.Load<EventBrowser>("retry-now", repeatable: true);
     private static readonly RedisScript s_entries
         = RedisScript.Load<EventBrowser>("read-entries", repeatable: true).ForAnyRegion();
     private static readonly RedisScript s_scheduled
@@ -114,29 +115,16 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         }
     }
 
-    /// <summary>Asks the instance that waits to retry an entry to retry it now. Returns false if the entry is not pending.</summary>
+    /// <summary>Ends the delay before an entry's retry. Returns false if the entry is not pending.</summary>
     public async Task<bool> RetryAsync(
         StreamPart part,
         string group,
         string entryId,
         CancellationToken cancellationToken)
     {
-        if (await FindGroupAsync(part, group, cancellationToken).ConfigureAwait(false) is not { } info)
-        {
-            return false;
-        }
-
-        var pending = await ListPendingAsync(part, info, entryId, entryId, 1, cancellationToken).ConfigureAwait(false);
-        if (pending.Length == 0)
-        {
-            return false;
-        }
-
-        var channel = RedisChannel.Literal(StreamKeys.ChannelOf(part.Key));
-        var message = WakeUps.RetryOf(group) + entryId;
-        await RunAsync(part, database => database.PublishAsync(channel, message), cancellationToken)
-            .ConfigureAwait(false);
-        return true;
+        var keys = StreamKeys.QueueOf(part.Key, group);
+        RedisValue[] arguments = [group, entryId, deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key)];
+        return (bool)await deployment.EvaluateAsync(s_retryNow, keys, arguments, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Reads the first entries of a range, up to about 256 KB. Only an empty result means that the range has ended.</summary>
@@ -221,7 +209,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         var groups = await RedisConsumerGroups.InfoAsync(deployment, part, cancellationToken).ConfigureAwait(false);
         foreach (var info in groups)
         {
-            if (StreamKeys.GroupOf(info.Name) == group)
+            if (info.Name == group)
             {
                 return info;
             }
@@ -318,10 +306,12 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         var key = StreamKeys.AttemptsOf(part.Key, group.Name);
         var record = await RunAsync(part, database => database.HashGetAsync(key, id, Flags), token)
             .ConfigureAwait(false);
+        var attempts = EntryAttempts.Parse((byte[]?)record);
+        var isRunning = (string?)reply[1] != "(backlog)";
         var stored = EventOf(part, entry) with
         {
-            Consumer = (string?)reply[1],
-            Deliveries = EntryAttempts.Parse((long)reply[3], record).Counted,
+            Consumer = isRunning ? (string?)reply[1] : null,
+            Deliveries = isRunning ? attempts.Counted : attempts.Failures + attempts.Crashes,
         };
         return new Row(id, await WithFailureAsync(stored, part, query.Group!, id, token).ConfigureAwait(false));
     }

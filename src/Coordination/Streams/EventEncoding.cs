@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization.Metadata;
+using System.Text.RegularExpressions;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -19,7 +20,7 @@ namespace AspireRedis.Coordination;
 /// Immutable and safe for concurrent use.
 /// </para>
 /// </remarks>
-internal sealed class EventEncoding
+internal sealed partial class EventEncoding
 {
     /// <summary>
     /// The maximum number of readable fields. Scripts can append only about 4,000 fields, so further properties go to
@@ -43,13 +44,15 @@ internal sealed class EventEncoding
     private static Utf8JsonWriter? t_writer;
 
     private readonly string _eventType;
+    private readonly int _version;
+    private readonly HashSet<string> _subtypes = [""];
     private readonly JsonTypeInfo _json;
     private readonly Property[] _properties;
 
     /// <exception cref="ArgumentException">
     /// The JSON contract describes an array, or a property has the name of a metadata field.
     /// </exception>
-    public EventEncoding(string eventType, JsonTypeInfo json)
+    public EventEncoding(string eventType, int version, JsonTypeInfo json)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(eventType);
         ArgumentNullException.ThrowIfNull(json);
@@ -65,7 +68,10 @@ internal sealed class EventEncoding
         }
 
         _eventType = eventType;
+        _version = version;
         _json = json;
+        CollectSubtypes(json, []);
+
         // The serializer writes properties in this order, so IndexOf usually finds them at the first attempt.
         var ordered = json.Properties.Where(property => !property.IsExtensionData).OrderBy(property => property.Order);
         _properties = [.. ordered.Select(Describe)];
@@ -152,17 +158,67 @@ internal sealed class EventEncoding
         }
         catch (Exception e) when (IsInvalidData(e))
         {
-            throw new StreamDecodeException($"'{_eventType}' cannot be read: {e.Message}");
+            throw new StreamDecodeException($"'{_eventType}' cannot be read: {e.Message}")
+            {
+                UnknownFormat = FormatIfUnknown(UnrecognizedSubtype().Match(e.Message).Groups[1].Value),
+            };
         }
     }
+
+    /// <summary>Returns true if the discriminator identifies a subtype of the event's type, or of a property's type.</summary>
+    public bool Knows(string subtype) => _subtypes.Contains(subtype);
 
     /// <summary>Returns the JSON of a valid entry's event, without the properties that this code does not know.</summary>
     public byte[] Reserialize(NameValueEntry[] fields) => JsonSerializer.SerializeToUtf8Bytes(Decode(fields), _json);
 
+    private bool IsPlainClass => _json is { Kind: JsonTypeInfoKind.Object, PolymorphismOptions: null }
+        && !_json.Properties.Any(property => property.IsExtensionData || property.Name == "$type");
+
+    private EventFormat? FormatIfUnknown(string subtype)
+        => subtype.Length == 0 ? null : new(_eventType, _version, UnusedNameFor(subtype));
+
+    /// <summary>Numbers a discriminator that another class hierarchy in the event already uses.</summary>
+    private string UnusedNameFor(string discriminator)
+    {
+        var name = discriminator;
+        for (var number = 2; _subtypes.Contains(name); number++)
+        {
+            name = $"{discriminator} ({number})";
+        }
+
+        return name;
+    }
+
+    private void CollectSubtypes(JsonTypeInfo json, HashSet<Type> seen)
+    {
+        var derived = json.PolymorphismOptions?.DerivedTypes ?? [];
+        foreach (var type in derived)
+        {
+            _subtypes.Add(UnusedNameFor($"{type.TypeDiscriminator}"));
+        }
+
+        var reachable = json.Properties
+            .Where(property => property is { Get: not null, CustomConverter: null })
+            .Select(property => property.PropertyType)
+            .Concat(derived.Select(type => type.DerivedType))
+            .Append(json.ElementType);
+        foreach (var type in reachable.OfType<Type>())
+        {
+            if (seen.Add(type) && json.Options.TryGetTypeInfo(type, out var nested))
+            {
+                CollectSubtypes(nested, seen);
+            }
+        }
+    }
+
+    // System.Text.Json names an unknown discriminator only in its message.
+    [GeneratedRegex("unrecognized type discriminator id '(.*?)'\\.")]
+    private static partial Regex UnrecognizedSubtype();
+
     private static bool IsInvalidData(Exception e)
         => e is JsonException or FormatException or NotSupportedException or InvalidOperationException or ArgumentException;
 
-    private static void WriteProperties(Utf8JsonWriter writer, RedisValue json)
+    private void WriteProperties(Utf8JsonWriter writer, RedisValue json)
     {
         if (json.IsNull)
         {
@@ -172,6 +228,15 @@ internal sealed class EventEncoding
         using var document = JsonDocument.Parse((ReadOnlyMemory<byte>)json);
         foreach (var property in document.RootElement.EnumerateObject())
         {
+            // A class without derived types would ignore the discriminator, and be read in place of a newer subtype.
+            if (property.NameEquals("$type"u8) && IsPlainClass)
+            {
+                throw new StreamDecodeException($"'{_eventType}' has the unknown subtype '{property.Value}'")
+                {
+                    UnknownFormat = FormatIfUnknown(property.Value.ToString()),
+                };
+            }
+
             property.WriteTo(writer);
         }
     }

@@ -55,10 +55,7 @@ public sealed class EventOptions<T> : EventOptions
     /// Gets or sets the function that returns an event's ordering key. Events with the same key are handled one after another, even if one
     /// must be retried. The default is null, which uses the partition key. Events without any key are handled in no fixed order.
     /// </summary>
-    /// <remarks>
-    /// With two or more partitions, only one instance reads each partition, so events stay in order across the whole
-    /// group. Otherwise, each instance orders only the events that it has read.
-    /// </remarks>
+    /// <remarks>The order holds across all instances. The publisher stores the key in the entry, so it needs this option too.</remarks>
     public Func<T, string?>? OrderingKey { get; set; }
 
     /// <summary>
@@ -67,7 +64,7 @@ public sealed class EventOptions<T> : EventOptions
     /// </summary>
     /// <remarks>
     /// A key has 1 to 256 characters, and no control characters. With several partitions, it must equal the partition
-    /// key. An <see cref="OrderingKey"/> then orders the events of one fairness key, across all instances.
+    /// key. An <see cref="OrderingKey"/> then orders the events of one fairness key.
     /// </remarks>
     public Func<T, string>? FairnessKey { get; set; }
 

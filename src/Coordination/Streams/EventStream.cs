@@ -28,9 +28,6 @@ internal sealed class EventStream
     /// <summary>Gets the partitions, ordered by number. Each is a stream in Redis.</summary>
     public IReadOnlyList<StreamPart> Parts { get; init; }
 
-    /// <summary>Gets a value indicating whether the application has named the stream, which may then carry several event types.</summary>
-    public bool IsShared { get; init; }
-
     public TimeSpan RetentionPeriod { get; init; }
 
     public TimeSpan? DeadLetterRetentionPeriod { get; init; }

@@ -32,11 +32,11 @@ internal sealed class EventType
         }
 
         _schema = new Schema(type, json);
-        _encoding = new EventEncoding(Name, _schema.Json);
+        _encoding = new EventEncoding(Name, Version, _schema.Json);
         foreach (var (version, earlier) in options.Upcasts)
         {
             var schema = new Schema(earlier.Type, json);
-            _earlier[version] = (new EventEncoding(Name, schema.Json), earlier.Upcast);
+            _earlier[version] = (new EventEncoding(Name, version, schema.Json), earlier.Upcast);
         }
     }
 
@@ -87,7 +87,7 @@ internal sealed class EventType
         var json = _schema.SerializeChecked(value);
         var fields = new List<RedisValue>(24);
         StreamFields.AddMetadata(fields, eventId, Name, Version, occurredAt);
-        AddFairnessKey(fields, value);
+        AddKeys(fields, value);
         StreamFields.AddHeaders(fields, headers);
         span.InjectTraceContext((name, text) => fields.AddRange([name, text]));
         _encoding.Encode(json, fields);
@@ -97,24 +97,17 @@ internal sealed class EventType
     /// <exception cref="StreamDecodeException">The entry does not contain a valid event of this type.</exception>
     public object Decode(NameValueEntry[] fields)
     {
-        var version = StreamFields.Find(fields, StreamFields.RawSchemaVersion);
+        var version = VersionOf(fields);
         if (version == Version)
         {
             return _encoding.Decode(fields);
         }
 
-        if (version.IsNull)
-        {
-            throw new StreamDecodeException(
-                $"the entry has no field '{StreamFields.SchemaVersion}', so this library did not write it");
-        }
-
-        var isNumber = version.TryParse(out int number);
-        if (!isNumber || !_earlier.TryGetValue(number, out var earlier))
+        if (!_earlier.TryGetValue(version, out var earlier))
         {
             throw new StreamDecodeException($"unknown schema version '{version}' of '{Name}'")
             {
-                IsNewerVersion = isNumber && number > Version,
+                UnknownFormat = new EventFormat(Name, version),
             };
         }
 
@@ -125,7 +118,7 @@ internal sealed class EventType
         }
         catch (Exception e)
         {
-            throw new StreamDecodeException($"'{Name}' of version {number} cannot be upcast: {e.Message}");
+            throw new StreamDecodeException($"'{Name}' of version {version} cannot be upcast: {e.Message}");
         }
     }
 
@@ -135,45 +128,50 @@ internal sealed class EventType
     /// </summary>
     public List<RedisValue> KnownPayloadOf(NameValueEntry[] fields)
     {
-        var version = (int)StreamFields.Find(fields, StreamFields.RawSchemaVersion);
-        var encoding = version == Version ? _encoding : _earlier[version].Encoding;
+        var encoding = EncodingOf(VersionOf(fields))!;
         List<RedisValue> known = [];
         encoding.Encode(encoding.Reserialize(fields), known);
         return known;
     }
 
-    /// <summary>Returns the queue for an entry that was published without its fairness key; null if that fails.</summary>
-    public KeyQueue? FindQueue(NameValueEntry[] fields)
+    public bool CanRead(EventFormat format) => EncodingOf(format.Version)?.Knows(format.Subtype) == true;
+
+    /// <exception cref="StreamDecodeException">The entry has no valid schema version.</exception>
+    public static int VersionOf(NameValueEntry[] fields)
     {
-        try
+        var version = StreamFields.Find(fields, StreamFields.RawSchemaVersion);
+        if (version.IsNull)
         {
-            return QueueOf(Decode(fields));
+            throw new StreamDecodeException(
+                $"the entry has no field '{StreamFields.SchemaVersion}', so this library did not write it");
         }
-        catch (Exception)
+
+        if (!version.TryParse(out int number) || number < 1)
         {
-            // The entry stays in the queue of the empty key. If it cannot be read, its delivery reports that.
-            return null;
+            throw new StreamDecodeException($"invalid schema version '{version}'");
         }
+
+        return number;
     }
 
+    private EventEncoding? EncodingOf(int version) => version == Version ? _encoding : _earlier.GetValueOrDefault(version).Encoding;
+
     /// <summary>Adds the fields by which Redis sorts an event into its queue.</summary>
-    private void AddFairnessKey(List<RedisValue> fields, object value)
+    private void AddKeys(List<RedisValue> fields, object value)
     {
-        if (!HasFairnessKey)
+        if (HasFairnessKey)
         {
-            return;
+            fields.AddRange(StreamFields.RawFairnessKey, FairnessKeyOf(value));
         }
 
-        var queue = QueueOf(value);
-        fields.AddRange(StreamFields.RawFairnessKey, queue.Key);
         if (OrderingKeyOf is not null)
         {
-            fields.AddRange(StreamFields.RawOrderingHash, queue.Lane);
+            fields.AddRange(StreamFields.RawOrderingHash, HashOf(OrderingKeyOf(value)));
         }
     }
 
     /// <exception cref="ArgumentException">The event's fairness key is invalid.</exception>
-    private KeyQueue QueueOf(object value)
+    private string FairnessKeyOf(object value)
     {
         var key = _fairnessKeyOf!(value);
         if (string.IsNullOrEmpty(key))
@@ -190,7 +188,7 @@ internal sealed class EventType
                 nameof(value));
         }
 
-        return new KeyQueue(key, HashOf(OrderingKeyOf?.Invoke(value)));
+        return key;
     }
 
     // An ordering key can be long, or contain personal data.
@@ -205,8 +203,3 @@ internal sealed class EventType
         return Convert.ToBase64String(hash[..9]);
     }
 }
-
-/// <summary>The place where an event with a fairness key waits.</summary>
-/// <param name="Key">The fairness key.</param>
-/// <param name="Lane">The hash of the ordering key; empty if the event is not ordered.</param>
-internal sealed record KeyQueue(string Key, string Lane);

@@ -45,16 +45,12 @@ public interface IConsumerGroups
     Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default);
 
     /// <summary>Pauses a group in all instances, including those that start later. The stream keeps its events.</summary>
-    /// <remarks>
-    /// The instances usually notice this within milliseconds, and after 5 s if a message is lost. Handlers that are running can then finish
-    /// within <see cref="ConsumerGroupOptions.DrainTimeout"/>. This method does not wait for them.
-    /// </remarks>
+    /// <remarks>Running handlers continue, and for another 50 ms a worker may start events that it has already fetched.</remarks>
     /// <inheritdoc cref="DescribeAsync" path="/param"/>
     /// <returns>true if the group exists; otherwise, false.</returns>
     Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default);
 
     /// <summary>Resumes a paused group, and ends the wait that a handler has asked for the whole group.</summary>
-    /// <remarks>After a pause, events that were waiting for a retry are delivered at once, unless they have a fairness key.</remarks>
     /// <inheritdoc cref="DescribeAsync" path="/param"/>
     /// <returns>true if the group exists; otherwise, false.</returns>
     Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default);
@@ -108,13 +104,13 @@ public interface IConsumerGroups
         int count = 10,
         CancellationToken cancellationToken = default);
 
-    /// <summary>Stops a group from starting the events of a fairness key. Running handlers continue.</summary>
+    /// <summary>Stops a group from starting the events of a fairness key, in all its streams. Running handlers continue.</summary>
     /// <param name="stream">The name of the stream.</param>
     /// <param name="group">The name of the group.</param>
     /// <param name="key">The fairness key, which need not have events yet.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>true if the group exists; otherwise, false.</returns>
-    /// <exception cref="ArgumentException">The key is too long, or contains a control character.</exception>
+    /// <exception cref="ArgumentException">The key is empty or too long, or contains a control character.</exception>
     Task<bool> PauseKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default);
 
     /// <summary>Ends the pause of a fairness key, and the wait that a handler has asked for the whole key.</summary>
@@ -128,7 +124,7 @@ public interface IConsumerGroups
     /// </remarks>
     /// <inheritdoc cref="PauseKeyAsync" path="/param"/>
     /// <returns>The number of skipped events, which is too low if a reply was lost.</returns>
-    /// <exception cref="ArgumentException">The key is too long, or contains a control character.</exception>
+    /// <exception cref="ArgumentException">The key is empty or too long, or contains a control character.</exception>
     Task<long> DeleteBacklogAsync(
         string stream,
         string group,
@@ -152,19 +148,17 @@ public interface IConsumerGroups
 /// <param name="Stream">The name of the stream.</param>
 /// <param name="Group">The name of the group.</param>
 /// <param name="Lag">
-/// The number of events that have not been delivered yet, including overdue scheduled events; null if Redis cannot
-/// determine it, for example after entries were deleted. Events with a fairness key also count while they wait for a
-/// retry.
+/// The number of events that wait for their turn, including overdue scheduled events; null if Redis cannot determine
+/// it, for example after entries were deleted.
 /// </param>
-/// <param name="Pending">The number of events that were delivered but not acknowledged yet.</param>
+/// <param name="Pending">The number of events that are running or wait for a retry.</param>
 /// <param name="OldestPendingAge">
-/// The time since the oldest pending event was appended, by the server's clock; null if no event is pending. Waiting events
-/// with a fairness key count too.
+/// The age of the oldest unfinished event that the group has read, by the server's clock; null if there is none.
 /// </param>
-/// <param name="Consumers">The number of consumer names in the group, including those of stopped instances.</param>
+/// <param name="Consumers">The number of running instances. One that has crashed counts for up to 20 s more.</param>
 /// <param name="DeadLetters">The number of dead letters of the stream, for all groups.</param>
 /// <param name="SilentFor">
-/// The time since a consumer last requested events; null if no undelivered events are waiting, or if the group has no consumers.
+/// The time for which events have waited without a call from any consumer; null if the lag is 0.
 /// </param>
 public sealed record ConsumerGroupStatus(
     string Stream,

@@ -17,10 +17,10 @@ public sealed record KeyBacklog(string Key, long Count, bool IsPaused)
         return [.. sorted.Take(count).Union(sorted.Where(backlog => backlog.IsPaused).Take(count))];
     }
 
-    /// <exception cref="ArgumentException">The key is null or too long, or contains a control character.</exception>
+    /// <exception cref="ArgumentException">The key is empty or too long, or contains a control character.</exception>
     internal static void Validate(string key)
     {
-        ArgumentNullException.ThrowIfNull(key);
+        ArgumentException.ThrowIfNullOrEmpty(key);
         if (key.Length > MaxKeyLength || key.Any(char.IsControl))
         {
             throw new ArgumentException(

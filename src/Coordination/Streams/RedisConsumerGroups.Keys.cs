@@ -26,8 +26,7 @@ internal sealed partial class RedisConsumerGroups
 
         async Task<IEnumerable<KeyBacklog>> ListInAsync(StreamPart part)
         {
-            var epoch = await EpochAsync(deployment, part, group, cancellationToken).ConfigureAwait(false);
-            var keys = StreamKeys.QueuesOf(part.Key, group, epoch);
+            var keys = KeysOf(part, group);
             var rows = await deployment.EvaluateAsync(s_listKeys, keys, [group, count], cancellationToken)
                 .ConfigureAwait(false);
             HashSet<KeyBacklog> found = [];
@@ -81,12 +80,12 @@ internal sealed partial class RedisConsumerGroups
     {
         var epoch = await EpochAsync(deployment, part, group, cancellationToken).ConfigureAwait(false);
         var durability = await defaults.ForAsync(part.Key, cancellationToken).ConfigureAwait(false);
-        var keys = StreamKeys.QueuesOf(part.Key, group, epoch);
+        var keys = KeysOf(part, group);
         var cursor = RedisValue.EmptyString;
         var count = 0L;
         do
         {
-            RedisValue[] arguments = [StreamKeys.NameOf(group, epoch), key, cursor];
+            RedisValue[] arguments = [group, key, cursor];
             var reply = await writer.EvaluateAsync(s_deleteBacklog, keys, arguments, durability, cancellationToken)
                 .ConfigureAwait(false);
             cursor = (RedisValue)reply[0];
@@ -122,12 +121,7 @@ internal sealed partial class RedisConsumerGroups
         await InEachPartAsync(stream, ChangeInAsync, cancellationToken).ConfigureAwait(false);
         return true;
 
-        async Task<long> ChangeInAsync(StreamPart part)
-        {
-            var epoch = await EpochAsync(deployment, part, group, cancellationToken).ConfigureAwait(false);
-            var keys = StreamKeys.QueuesOf(part.Key, group, epoch);
-            return await WriteAsync(s_changeKey, keys, [group, key, pause, ChannelOf(part)], cancellationToken)
-                .ConfigureAwait(false);
-        }
+        Task<long> ChangeInAsync(StreamPart part)
+            => WriteAsync(s_changeKey, KeysOf(part, group), [group, key, pause, ChannelOf(part)], cancellationToken);
     }
 }

@@ -10,7 +10,8 @@ internal sealed partial class RedisConsumerGroups(
     EventTypes events,
     DurableWriter writer,
     DefaultDurability defaults,
-    IMarkStore marks) : IConsumerGroups
+    IMarkStore marks,
+    Func<ConsumerGroupRegistration, CancellationToken, Task<int>> countConsumersAsync) : IConsumerGroups
 {
     private const CommandFlags Flags = CommandFlags.DemandMaster;
 
@@ -47,7 +48,8 @@ internal sealed partial class RedisConsumerGroups(
             stream,
             part => DescribeAsync(deployment, part, group, cancellationToken),
             cancellationToken).ConfigureAwait(false);
-        return Sum([.. parts.OfType<ConsumerGroupStatus>()]);
+        var consumers = await countConsumersAsync(new(stream, group), cancellationToken).ConfigureAwait(false);
+        return Sum([.. parts.OfType<ConsumerGroupStatus>()], consumers);
     }
 
     public async Task<bool> CreateAsync(
@@ -77,13 +79,7 @@ internal sealed partial class RedisConsumerGroups(
         await RunDurablyAsync(s_change.EvenIfFull, stream, group, ["delete", next], cancellationToken)
             .ConfigureAwait(false);
         await AbandonAsync(stream, group, next - 1, cancellationToken).ConfigureAwait(false);
-        await InEachPartAsync(stream, ResumeKeysAsync, cancellationToken).ConfigureAwait(false);
         return exists;
-
-        Task<long> ResumeKeysAsync(StreamPart part)
-        {
-            return DeleteKeysAsync([StreamKeys.KeyHoldsOf(part.Key, group)], cancellationToken);
-        }
     }
 
     public async Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)
@@ -215,22 +211,21 @@ internal sealed partial class RedisConsumerGroups(
         return new ErasedEvents(erased, search.Found - erased);
     }
 
-    /// <summary>Returns the state of a group, or null if the group does not exist.</summary>
+    /// <summary>Returns the state of a group without the number of its consumers, or null if the group does not exist.</summary>
     public static async Task<ConsumerGroupStatus?> DescribeAsync(
         RedisDeployment deployment,
         StreamPart part,
         string group,
         CancellationToken cancellationToken)
     {
-        var dueTimes = StreamKeys.ScheduleOf(part.Key)[0];
-        RedisKey[] keys = [.. KeysOf(part, group), StreamKeys.DeadLettersOf(part.Key), dueTimes];
+        var keys = KeysOf(part, group);
         var reply = await deployment.EvaluateAsync(s_describe, keys, [group], cancellationToken).ConfigureAwait(false);
-        if ((long[])reply! is not [var lag, var pending, var oldest, var consumers, var dead, var silence, var isPaused])
+        if ((long[])reply! is not [var lag, var pending, var oldest, var dead, var silence, var isPaused])
         {
             return null;
         }
 
-        return new(part.Stream, group, lag < 0 ? null : lag, pending, Age(oldest), consumers, dead, Age(silence))
+        return new(part.Stream, group, lag < 0 ? null : lag, pending, Age(oldest), Consumers: 0, dead, Age(silence))
         {
             IsPaused = isPaused == 1,
         };
@@ -244,7 +239,7 @@ internal sealed partial class RedisConsumerGroups(
         CancellationToken cancellationToken)
     {
         var groups = await InfoAsync(deployment, part, cancellationToken).ConfigureAwait(false);
-        return Array.ConvertAll(groups, group => StreamKeys.GroupOf(group.Name));
+        return Array.ConvertAll(groups, group => group.Name);
     }
 
     public static async Task<StreamGroupInfo[]> InfoAsync(
@@ -279,6 +274,19 @@ internal sealed partial class RedisConsumerGroups(
             .ConfigureAwait(false);
     }
 
+    /// <summary>Keeps a group from starting events for a time, unless it must already wait longer.</summary>
+    public static Task HoldAsync(
+        RedisDeployment deployment,
+        StreamPart part,
+        string group,
+        TimeSpan duration,
+        CancellationToken cancellationToken)
+    {
+        var channel = deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key);
+        RedisValue[] arguments = [group, "hold", duration.TotalMilliseconds, channel];
+        return deployment.EvaluateAsync(s_change.EvenIfFull, KeysOf(part, group), arguments, cancellationToken);
+    }
+
     public static async Task<long> EpochAsync(
         RedisDeployment deployment,
         StreamPart part,
@@ -295,9 +303,9 @@ internal sealed partial class RedisConsumerGroups(
 
     private static RedisScript Load(string name) => RedisScript.Load<RedisConsumerGroups>(name, repeatable: true);
 
-    private static RedisKey[] KeysOf(StreamPart part, string group) => [part.Key, StreamKeys.StateOf(part.Key, group)];
+    private static RedisKey[] KeysOf(StreamPart part, string group) => StreamKeys.QueueOf(part.Key, group);
 
-    private static ConsumerGroupStatus? Sum(List<ConsumerGroupStatus> parts)
+    private static ConsumerGroupStatus? Sum(List<ConsumerGroupStatus> parts, int consumers)
     {
         if (parts.Count == 0)
         {
@@ -310,7 +318,7 @@ internal sealed partial class RedisConsumerGroups(
             Lag = parts.Exists(part => part.Lag is null) ? null : parts.Sum(part => part.Lag),
             Pending = parts.Sum(part => part.Pending),
             OldestPendingAge = parts.Max(part => part.OldestPendingAge),
-            Consumers = parts.Max(part => part.Consumers),
+            Consumers = consumers,
             DeadLetters = parts.Sum(part => part.DeadLetters),
             SilentFor = parts.Max(part => part.SilentFor),
             IsPaused = parts.Exists(part => part.IsPaused),
@@ -341,28 +349,12 @@ internal sealed partial class RedisConsumerGroups(
         return await DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false) is not null;
     }
 
-    /// <summary>
-    /// Cleans up after a group was deleted or restarted. Releases the <see cref="Marks"/> of its unfinished events, and
-    /// deletes the attempts and queues of the <see cref="EventContext.Epoch"/> that has ended.
-    /// </summary>
-    private Task<long[]> AbandonAsync(string stream, string group, long epoch, CancellationToken cancellationToken)
+    /// <summary>Releases the <see cref="Marks"/> of the unfinished events of a group that was deleted or restarted.</summary>
+    private Task AbandonAsync(string stream, string group, long epoch, CancellationToken cancellationToken)
     {
-        return InEachPartAsync(stream, AbandonPartAsync, cancellationToken);
-
-        async Task<long> AbandonPartAsync(StreamPart part)
-        {
-            var unfinished = StreamKeys.MarksOf(stream, part.Key, group, epoch, null, eventId: "");
-            await Marks.AbandonAllAsync(marks, unfinished, cancellationToken).ConfigureAwait(false);
-
-            var keys = StreamKeys.DataOf(part.Key, StreamKeys.NameOf(group, epoch));
-            return await DeleteKeysAsync(keys, cancellationToken).ConfigureAwait(false);
-        }
-    }
-
-    private Task<long> DeleteKeysAsync(RedisKey[] keys, CancellationToken cancellationToken)
-    {
-        return deployment.RunAsync(
-            keys[0], database => database.KeyDeleteAsync(keys, Flags), repeatable: true, cancellationToken);
+        var unfinished = events.StreamOf(stream).Parts
+            .Select(part => StreamKeys.MarksOf(stream, part.Key, group, epoch, null, eventId: ""));
+        return Task.WhenAll(unfinished.Select(keys => Marks.AbandonAllAsync(marks, keys, cancellationToken)));
     }
 
     private async Task<bool> ChangeAsync(
@@ -389,9 +381,7 @@ internal sealed partial class RedisConsumerGroups(
 
         Task<long> RunAsync(StreamPart part)
         {
-            var hold = StreamKeys.HoldOf(part.Key, group);
-            RedisKey[] keys = [.. KeysOf(part, group), StreamKeys.ErasedOf(part.Key), hold];
-            return WriteAsync(script, keys, [group, .. arguments, ChannelOf(part)], cancellationToken);
+            return WriteAsync(script, KeysOf(part, group), [group, .. arguments, ChannelOf(part)], cancellationToken);
         }
     }
 

@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Streams.Consuming;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -219,7 +218,8 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         RedisValue[] arguments,
         CancellationToken cancellationToken)
     {
-        return (string?)await deployment.EvaluateAsync(s_requeue, [KeyOf(part), part.Key], arguments, cancellationToken)
+        RedisValue[] withChannel = [.. arguments, deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key)];
+        return (string?)await deployment.EvaluateAsync(s_requeue, [KeyOf(part), part.Key], withChannel, cancellationToken)
             .ConfigureAwait(false);
     }
 

@@ -2,8 +2,8 @@ namespace AspireRedis.Coordination;
 
 /// <summary>The exception that is thrown when an entry cannot be read as an event of its stream.</summary>
 /// <remarks>
-/// The entry becomes a dead letter immediately. However, an entry with a newer schema version first waits for an upgraded instance, for up
-/// to <see cref="ConsumerGroupOptions.NewerVersionsWait"/>.
+/// A malformed entry becomes a dead letter immediately. An event with an unknown type, subtype or version first waits for an
+/// instance that can read it, for up to <see cref="ConsumerGroupOptions.UnreadableTimeout"/>.
 /// </remarks>
 public sealed class StreamDecodeException : PermanentFailureException
 {
@@ -14,9 +14,6 @@ public sealed class StreamDecodeException : PermanentFailureException
     {
     }
 
-    /// <summary>
-    /// Gets whether the entry has a newer schema version than this process supports, which happens during a rolling
-    /// upgrade.
-    /// </summary>
-    public bool IsNewerVersion { get; init; }
+    /// <summary>Gets the format that this process does not know; null if the entry is malformed.</summary>
+    internal EventFormat? UnknownFormat { get; init; }
 }

@@ -32,9 +32,7 @@ internal static class StreamFields
     /// <summary>The fairness key of the event.</summary>
     private const string FairnessKey = "fairness_key";
 
-    /// <summary>
-    /// For an event with a fairness key, a digest of its ordering key; empty if the event's ordering key is null.
-    /// </summary>
+    /// <summary>A digest of the event's ordering key; empty if that key is null.</summary>
     private const string OrderingHash = "ordering_hash";
 
     /// <summary>The headers of the event, as a JSON object.</summary>
@@ -120,9 +118,11 @@ internal static class StreamFields
 
     internal static RedisValue Find(NameValueEntry[] fields, RedisValue name)
     {
+        // Comparing two values is slow, because it first tries to parse both as numbers.
+        var length = name.Length();
         foreach (var field in fields)
         {
-            if (field.Name == name)
+            if (field.Name.Length() == length && field.Name == name)
             {
                 return field.Value;
             }
@@ -137,8 +137,10 @@ internal static class StreamFields
     /// </summary>
     internal static NameValueEntry[] Unpack(NameValueEntry[] fields)
     {
-        return fields.Length > 0 && fields[0].Name == RawOnlyFor ? UnpackAny(fields) : fields;
+        return IsRequeued(fields) ? UnpackAny(fields) : fields;
     }
+
+    internal static bool IsRequeued(NameValueEntry[] fields) => fields.Length > 0 && fields[0].Name == RawOnlyFor;
 
     /// <inheritdoc cref="Unpack"/>
     internal static NameValueEntry[] UnpackAny(NameValueEntry[] fields)

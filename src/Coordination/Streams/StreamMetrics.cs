@@ -22,32 +22,18 @@ internal static class StreamMetrics
     public static readonly Counter<long> Reclaimed = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.stream.reclaimed",
         "{message}",
-        "Pending entries claimed from another consumer, or from before a restart or reconnect.");
+        "Pending entries taken from a silent consumer.");
 
     public static readonly Counter<long> Vanished = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.stream.vanished", "{message}", "Entries that were deleted from the stream while they were pending.");
-
-    public static readonly Counter<long> Dropped = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.stream.dropped", "{message}",
-        "Entries that were removed from the pending entries list from outside while they waited for their retry.");
-
-    public static readonly Counter<long> LostInFailover = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.stream.lost_in_failover",
-        "{message}",
-        "Handled entries that are missing from the stream on the new primary.");
-
-    public static readonly Counter<long> SharedNames = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.stream.shared_names",
-        "{instance}",
-        "Detections of another running instance with the same consumer name.");
 
     public static readonly Counter<long> Failures = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.stream.failures",
         "{failure}",
         "Failed attempts of a consumer's own work, such as reading or acknowledging.");
 
-    public static readonly UpDownCounter<long> Partitions = CoordinationDiagnostics.Meter.CreateUpDownCounter<long>(
-        "redis.stream.partitions", "{partition}", "Partitions of the group's stream that this process reads.");
+    public static readonly Counter<long> Handled = CoordinationDiagnostics.Meter.CreateCounter<long>(
+        "redis.stream.handled", "{message}", "Deliveries, by outcome.");
 
     public static readonly Histogram<double> DeliveryDuration = CoordinationDiagnostics.Duration(
         "redis.stream.delivery.duration", "Time between an event and the first call to its handler.");
@@ -119,10 +105,28 @@ internal static class StreamMetrics
     /// </summary>
     public static void Begin(TagList tags)
     {
-        Counter<long>[] rare = [DeadLettered, Retries, Reclaimed, Vanished, Dropped, LostInFailover, SharedNames];
+        Counter<long>[] rare = [DeadLettered, Retries, Reclaimed, Vanished];
         foreach (var counter in rare)
         {
             counter.Add(0, tags);
+        }
+    }
+
+    /// <summary>Counts the events that the queue has moved by itself.</summary>
+    public static void CountQueued(StreamPart part, string group, long reclaimed, long retries, long skipped)
+    {
+        if (reclaimed + retries + skipped == 0)
+        {
+            return;
+        }
+
+        var tags = Tags(part, group);
+        Reclaimed.Add(reclaimed, tags);
+        Retries.Add(retries, tags);
+        if (skipped > 0)
+        {
+            tags.Add("redis.stream.outcome", "skipped");
+            Handled.Add(skipped, tags);
         }
     }
 

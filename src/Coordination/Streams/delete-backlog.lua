@@ -1,24 +1,38 @@
 #!lua flags=allow-oom
--- Acknowledges up to 500 waiting entries of a fairness key. KEYS: see key-queues.lua. ARGV: group, key, the cursor or ''.
--- Returns {the next cursor or '', the number of entries, {event type, event id} of each entry that was delivered before}.
---@include key-queues
-local key = ARGV[2]
-local start = ARGV[3] == '' and '[' .. key .. '\0' or '(' .. ARGV[3]
-local members = redis.call('ZRANGE', unfinished, start, '(' .. key .. '\1', 'BYLEX', 'LIMIT', 0, 500)
-local count, delivered = 0, {}
-for _, member in ipairs(members) do
-  local ticket = parse_member(member)
-  local pending = pending_of(ticket)
-  if pending and pending[2] == BACKLOG then
-    local entry = redis.call('HGET', attempts, ticket.id) and redis.call('XRANGE', stream, ticket.id, ticket.id)[1]
-    if entry then
-      delivered[#delivered + 1] = { field_of(entry, 'event_type') or '', field_of(entry, 'event_id') or stream .. ':' .. ticket.id }
-    end
-    count = count + redis.call('XACK', stream, group, ticket.id)
-    redis.call('ZREM', ready, ticket.text)
-    redis.call('ZREM', delayed, ticket.text)
-    finish(ticket)
+-- Acknowledges some of a tenant's waiting events. KEYS: see queue-keys.lua. ARGV: group, tenant, the cursor or ''.
+-- Returns {the next cursor or '', the number of events, {event type, event id} of each event that was delivered before}.
+--@include queue-keys
+--@include tickets
+local PAGE = 500
+local tenant, count, delivered = ARGV[2], 0, {}
+
+-- Scans the sets in the order in which events move through them, so that no event is missed.
+local sets = { blocked, unreadable, delayed, ready }
+local number, cursor = string.match(ARGV[3] == '' and '1 0' or ARGV[3], '^(%d) (%d+)$')
+local set = sets[tonumber(number)]
+
+local function delete(ticket)
+  local _, id, lane = parse_ticket(ticket)
+  local entry = redis.call('HDEL', attempts, id) == 1 and redis.call('XRANGE', stream, id, id)[1]
+  if entry then push(delivered, { field_of(entry, 'event_type') or '', field_of(entry, 'event_id') or stream .. ':' .. id }) end
+  count = count + redis.call('XACK', stream, group, id)
+  change_size(tenant, -1)
+  if set ~= blocked then advance_lane(tenant, lane) end
+end
+
+if set == blocked or set == ready then
+  local tickets = pop(set, tenant .. '\0', PAGE)
+  for _, ticket in ipairs(tickets) do delete(ticket) end
+  cursor = tickets[PAGE] and '1' or '0'
+else
+  local members
+  cursor, members = unpack(redis.call('ZSCAN', set, cursor, 'COUNT', PAGE))
+  for i = 1, #members, 2 do
+    local ticket = set == unreadable and string.match(members[i], '%z(.*)$') or members[i]
+    if parse_ticket(ticket) == tenant and redis.call('ZREM', set, members[i]) == 1 then delete(ticket) end
   end
 end
-update_keys()
-return { members[500] or '', count, delivered }
+flush()
+
+if cursor == '0' then number = number + 1 end
+return { sets[tonumber(number)] and number .. ' ' .. cursor or '', count, delivered }

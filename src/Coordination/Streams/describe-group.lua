@@ -1,37 +1,31 @@
--- KEYS: stream, state of the group, dead letters, due times of the schedule. ARGV: group.
--- Returns an empty array if the group does not exist; otherwise an array of
+-- KEYS: see queue-keys.lua. ARGV: group. Returns an empty array if the group does not exist; otherwise an array of
 --   the lag, which includes overdue scheduled events, or -1 if it is unknown;
---   the number of pending entries;
---   the age of the oldest pending entry in ms, or -1;
---   the number of consumers;
+--   the number of events that are running or wait for a retry;
+--   the age in ms of the oldest unfinished event that the group has read, or -1;
 --   the number of dead letters;
---   the ms since a consumer last requested entries, or -1 if no entries are waiting;
+--   the ms for which events have waited without a call from any consumer, or -1 if none is waiting;
 --   1 if the group is paused.
---@include find-group
---@include server-ms
+--@include queue-keys
 if not info then return {} end
-local age = -1
+local function time_of(id) return tonumber(string.match(id, '^%d+')) end
+
+local age, waiting_since = -1, tonumber(redis.call('ZRANGE', schedule, 0, 0, 'WITHSCORES')[2]) or now
 if info['pending'] > 0 then
-  local oldest = redis.call('XPENDING', KEYS[1], name)[2]
-  age = math.max(0, server_ms() - tonumber(string.match(oldest, '^%d+')))
+  local oldest = time_of(redis.call('XPENDING', stream, group)[2])
+  age = math.max(0, now - oldest)
+  waiting_since = math.min(waiting_since, oldest)
 end
+
 local lag = info['lag'] or -1
 -- After a failover, the lag that Redis reports can be too high by hundreds of thousands, and is never corrected. The reason is that a
 -- replica counts fewer reads than its primary (seen with Redis 7.0.15). If fewer than 100 entries are waiting, count them instead.
-local waiting = #redis.call('XRANGE', KEYS[1], '(' .. info['last-delivered-id'], '+', 'COUNT', 100)
-if waiting < 100 then lag = waiting end
-if lag >= 0 then lag = lag + redis.call('ZCOUNT', KEYS[4], '-inf', server_ms()) end
--- The entries in the queues of fairness keys are pending for Redis, but no instance has them. See key-queues.lua.
-local pending, consumers, silence = info['pending'], info['consumers'], -1
-for _, reply in ipairs(redis.call('XINFO', 'CONSUMERS', KEYS[1], name)) do
-  local consumer = fields_of(reply)
-  if consumer['name'] == '(backlog)' then
-    if lag >= 0 then lag = lag + consumer['pending'] end
-    pending = pending - consumer['pending']
-    consumers = consumers - 1
-  end
-  if silence < 0 or consumer['idle'] < silence then silence = consumer['idle'] end
-end
-if lag == 0 then silence = -1 end
-local is_paused = redis.call('HGET', KEYS[2], 'paused') and 1 or 0
-return { lag, pending, age, consumers, redis.call('XLEN', KEYS[3]), silence, is_paused }
+local unread = redis.call('XRANGE', stream, '(' .. info['last-delivered-id'], '+', 'COUNT', 100)
+if #unread < 100 then lag = #unread end
+if unread[1] then waiting_since = math.min(waiting_since, time_of(unread[1][1])) end
+
+local queued = redis.call('ZCARD', ready) + redis.call('ZCARD', blocked) + redis.call('ZCARD', unreadable)
+if lag >= 0 then lag = lag + queued + redis.call('ZCOUNT', schedule, '-inf', now) end
+
+local is_paused, seen = unpack(redis.call('HMGET', state, 'paused', 'seen'))
+local silence = lag == 0 and -1 or math.max(0, now - math.max(waiting_since, seen or 0))
+return { lag, math.max(0, info['pending'] - queued), age, redis.call('XLEN', dead_letters), silence, is_paused and 1 or 0 }

@@ -1,6 +1,6 @@
--- KEYS: see key-queues.lua. ARGV: group, count. Returns {key, its unfinished entries, 1 if it is paused} for the largest keys, and for the
+-- KEYS: see queue-keys.lua. ARGV: group, count. Returns {key, its unfinished entries, 1 if it is paused} for the largest keys, and for the
 -- paused ones. A key can occur twice. Only reads data.
---@include key-queues
+--@include queue-keys
 local found = {}
 local function add(keys)
   for _, key in ipairs(keys) do

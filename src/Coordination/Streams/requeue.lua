@@ -1,17 +1,28 @@
--- KEYS: dead letters, stream. ARGV: id of the dead letter, then optionally names and values that replace all its fields.
+-- KEYS: dead letters, stream. ARGV: id of the dead letter, then optionally names and values that replace all its fields, and the
+-- channel that wakes consumers.
 -- Returns the id of the new entry, or nil if the dead letter does not exist.
 -- The script appends before it deletes. So if XADD fails, for example because the key has another type, the dead letter is kept.
 --@include pack-fields
+local channel = table.remove(ARGV)
 local letter = redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1])[1]
 if not letter or letter[2][1] ~= 'dead_group' then return false end
--- The first seven fields were added by dead-letter.lua.
+-- The first seven fields were added by settle.lua.
 local fields, source = {}, ARGV[2] and ARGV or letter[2]
+local may_have_id = false
 for i = ARGV[2] and 2 or 15, #source, 2 do
+  may_have_id = may_have_id or source[i] == 'event_id' or source[i] == 'packed_fields'
   if source[i] ~= 'only_for_group' then
     fields[#fields + 1] = source[i]
     fields[#fields + 1] = source[i + 1]
   end
 end
+-- An event without an id is identified by its first entry, so that its named writes do not repeat.
+if not may_have_id then
+  fields[#fields + 1] = 'event_id'
+  fields[#fields + 1] = KEYS[2] .. ':' .. letter[2][4]
+end
 local id = redis.call('XADD', KEYS[2], '*', 'only_for_group', letter[2][2], unpack(pack_fields(fields)))
 redis.call('XDEL', KEYS[1], ARGV[1])
+-- Consumers also poll, so they still find the work if this user may not publish.
+redis.pcall('PUBLISH', channel, 'entries')
 return id

@@ -1,27 +1,26 @@
--- Restarts a group by replacing it with one whose epoch (see find-group.lua) is higher. KEYS: stream, state of the
--- group, the count of erased entries. ARGV: group, the id after which the new group reads, its epoch or 0 to change
--- nothing, the channel that wakes consumers.
+-- Restarts a group with a higher epoch. KEYS: see queue-keys.lua. ARGV: group, the id after which the group reads, its
+-- new epoch or 0 to change nothing, the channel that wakes consumers.
 -- Returns the epoch before the call, or -1 if entries are missing.
---@include find-group
-local after = ARGV[2]
-if after ~= '$' and redis.call('EXISTS', KEYS[1]) == 1 then
-  local stream = fields_of(redis.call('XINFO', 'STREAM', KEYS[1]))
+--@include queue-keys
+local epoch, after = tonumber(redis.call('HGET', state, 'epoch')) or 0, ARGV[2]
+if after ~= '$' and redis.call('EXISTS', stream) == 1 then
+  local facts = fields_of(redis.call('XINFO', 'STREAM', stream))
   -- Redis does not record the last trimmed id. It is known only to be lower than the id of the first remaining entry.
-  local first = stream['first-entry'] and stream['first-entry'][1] or stream['last-generated-id']
-  local may_be_missing = id_before(ARGV[2], first) or id_before(ARGV[2], stream['max-deleted-entry-id'])
+  local first = facts['first-entry'] and facts['first-entry'][1] or facts['last-generated-id']
+  local may_be_missing = id_before(after, first) or id_before(after, facts['max-deleted-entry-id'])
   -- Nobody should handle erased entries again, so they do not count as missing.
-  local erased = redis.call('HGET', KEYS[3], 'entries') or 0
-  if stream['entries-added'] > stream['length'] + erased and may_be_missing then return -1 end
+  local erased_count = redis.call('HGET', erased, 'entries') or 0
+  if facts['entries-added'] > facts['length'] + erased_count and may_be_missing then return -1 end
   -- With a position in the future, the group would silently skip new events until then.
-  if id_before(stream['last-generated-id'], after) then after = '$' end
+  if id_before(facts['last-generated-id'], after) then after = '$' end
 end
+-- WAIT covers only the writes of its own connection, so a retry must write too. A full Redis refuses only a first write.
+if ARGV[3] ~= '0' then redis.call('HSET', state, 'epoch', epoch) end
 if tonumber(ARGV[3]) > epoch then
-  redis.call('XGROUP', 'CREATE', KEYS[1], ARGV[1] .. '#' .. ARGV[3], after, 'MKSTREAM')
-  redis.call('HSET', KEYS[2], 'epoch', ARGV[3])
-  redis.call('XGROUP', 'DESTROY', KEYS[1], name)
-  redis.pcall('PUBLISH', ARGV[4], 'state')
-elseif ARGV[3] ~= '0' then
-  -- WAIT covers only the writes of its own connection, so a retry must write too.
-  redis.call('HSET', KEYS[2], 'epoch', epoch)
+  if info then redis.call('XGROUP', 'DESTROY', stream, group) end
+  redis.call('XGROUP', 'CREATE', stream, group, after, 'MKSTREAM')
+  clear_queue()
+  redis.call('HSET', state, 'epoch', ARGV[3], 'seen', now)
+  wake_consumers(ARGV[4])
 end
 return epoch

@@ -18,11 +18,8 @@ internal abstract record Change(string Key)
         public bool KeepsTimeToLive { get; init; }
     }
 
-    /// <summary>
-    /// Appends an event to a stream. If the stream has partitions or fairness keys, a pub/sub message must also wake
-    /// its readers.
-    /// </summary>
-    public sealed record Append(string Key, RedisValue[] Fields, bool WakesReaders) : Change(Key);
+    /// <summary>Appends an event to a stream, and wakes its consumers.</summary>
+    public sealed record Append(string Key, RedisValue[] Fields) : Change(Key);
 
     /// <summary>Starts or replaces a timer of a stream. It is due after <paramref name="Delay"/> if there is one.</summary>
     public sealed record Schedule(string Key, string Timer, RedisValue[] Fields, DateTimeOffset DueAt, TimeSpan? Delay)

@@ -9,6 +9,7 @@ namespace AspireRedis.Coordination;
 internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter writer, DefaultDurability defaults)
     : IStorage
 {
+    private const int LargeEntryBytes = 20_000;
     private const int HeaderLength = StoredValue.VersionLength + 1;
 
     private static readonly RedisScript s_listScript = RedisScript
@@ -142,7 +143,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
     private static void ReportSize(CommitCall call, string stream, RedisValue[] fields)
     {
         var bytes = fields.Sum(field => field.Length());
-        if (bytes > ReadSize.LargeEntry)
+        if (bytes > LargeEntryBytes)
         {
             var key = StreamKeys.LargestOf(stream);
             call.Add("ZADD", key, "GT", bytes, "bytes");
@@ -282,10 +283,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
     {
         call.Add("XADD", append.Key, ["*", .. append.Fields]);
         ReportSize(call, append.Key, append.Fields);
-        if (append.WakesReaders)
-        {
-            call.Add("wake", key: null, ChannelOf(append.Key));
-        }
+        call.Add("wake", key: null, ChannelOf(append.Key));
     }
 
     private void AddTimer(CommitCall call, Change.Schedule timer)

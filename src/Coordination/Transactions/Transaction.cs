@@ -347,8 +347,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         var type = store.Events.Of(message.GetType());
         var part = type.PartOf(type.PartitionKeyOf(message));
         var fields = Encode(type, part, message, eventId ?? NewId(), store.Clock.GetUtcNow(), headers);
-        var wakesReaders = part.Number is not null || type.HasFairnessKey;
-        Add(new Change.Append(part.Key, fields, wakesReaders), type.Stream.Layout);
+        Add(new Change.Append(part.Key, fields), type.Stream.Layout);
         return fields;
     }
 

@@ -301,6 +301,7 @@ internal sealed class TransactionCall<T>(
                 throw lost.ReportFenceRejection();
             }
 
+            ThrowIfFenced(outcome);
             conflicts = outcome.Conflicts;
         }
 
@@ -342,6 +343,7 @@ internal sealed class TransactionCall<T>(
             throw lost.ReportFenceRejection();
         }
 
+        ThrowIfFenced(outcome);
         if (!outcome.IsApplied && commit.Records.Except(inherited).Any(key => IsContested(key, outcome.Conflicts)))
         {
             _locks = [.. NamedLocks.Union(LocksOf(commit.Records))];
@@ -475,10 +477,18 @@ internal sealed class TransactionCall<T>(
             throw new InvalidOperationException($"Nothing was written. {work.Remedy}");
         }
 
-        // Otherwise, an instance that has lost its partition could commit an earlier event after a later one.
-        if (work.Fence is { } fence && store.Storage.KeyOf(fence) is { } key && HashTag.Of(key) == commit.Partition)
+        // Otherwise, an instance that has lost its event could commit it after a later one.
+        if (work.Fence is { } fence && work.Marks.Keys.Home == commit.Partition)
         {
-            commit.Leases.Add(fence);
+            commit.Reads[fence.Field.Address] = fence.Version;
+        }
+    }
+
+    private void ThrowIfFenced(CommitOutcome outcome)
+    {
+        if (!outcome.IsApplied && Work?.Fence is { } fence && outcome.Conflicts.Contains(fence.Field.Address))
+        {
+            throw new LeaseLostException(fence.Field.Key);
         }
     }
 }

@@ -106,6 +106,6 @@ end
 
 local result = table.concat(results, '\n')
 if sequence > 0 then redis.call('SET', receipt, ARGV[1] .. ':' .. result, 'PX', ARGV[2]) end
--- Consumers also poll, so a missing permission only delays them.
+-- Consumers also poll, so they still find the work if this user may not publish.
 for _, wake_up in pairs(wake_ups) do redis.pcall('PUBLISH', unpack(wake_up)) end
 return result

@@ -12,9 +12,10 @@ public sealed class ConfigurationTests
     public void Settings_of_one_consumer_group_override_the_settings_for_all_groups()
     {
         var options = Read<ConsumerGroupOptions>("mailers", ("Consumer:MaxConcurrency", "3"), ("Consumer:MaxDeliveries", "4"),
-            ("Consumer:mailers:MaxDeliveries", "5"), ("Consumer:sales:MaxDeliveries", "6"), ("Consumer:Name", "pod-1"));
+            ("Consumer:mailers:MaxDeliveries", "5"), ("Consumer:sales:MaxDeliveries", "6"), ("Consumer:mailers:SkippedEvents:0", "audited"));
 
-        Assert.Equal((3, 5, 7, "pod-1"), (options.MaxConcurrency, options.MaxDeliveries, options.BatchSize, options.Consumer));
+        Assert.Equal((3, 5, 7), (options.MaxConcurrency, options.MaxDeliveries, options.BatchSize));
+        Assert.Equal(["audited"], options.SkippedEvents);
     }
 
     [Fact]
@@ -22,7 +23,7 @@ public sealed class ConfigurationTests
     {
         var options = Read<ConsumerGroupOptions>("mailers");
 
-        Assert.Equal((30, "me"), (options.MaxDeliveries, options.Consumer));
+        Assert.Equal(30, options.MaxDeliveries);
     }
 
     [Fact]
@@ -50,7 +51,7 @@ public sealed class ConfigurationTests
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration.AddInMemoryCollection(configuration.Select(c => KeyValuePair.Create(c.Key, c.Value)));
         builder.AddRedisCoordination().AddHandler<Numbered, Mailer>(
-            "mailers", group => (group.BatchSize, group.MaxDeliveries, group.Consumer) = (7, 30, "me"));
+            "mailers", group => (group.BatchSize, group.MaxDeliveries) = (7, 30));
         using var host = builder.Build();
         return host.Services.GetRequiredService<IOptionsMonitor<T>>().Get(name);
     }

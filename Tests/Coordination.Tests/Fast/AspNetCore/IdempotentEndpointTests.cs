@@ -593,7 +593,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     {
         await using var connection = await ConnectionMultiplexer.ConnectAsync($"{redis.ConnectionString},allowAdmin=true");
         var keys = (string[])(await connection.GetDatabase().ExecuteAsync("KEYS", "*"))!;
-        return [.. keys.Where(key => !key.StartsWith("commit:", StringComparison.Ordinal) && key != InstanceReporter.Key
+        return [.. keys.Where(key => !key.StartsWith("commit:", StringComparison.Ordinal) && key != InstanceReports.Key
             && !key.EndsWith(":partitions", StringComparison.Ordinal))];
     }
 

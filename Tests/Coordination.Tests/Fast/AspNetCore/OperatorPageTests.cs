@@ -90,14 +90,14 @@ public sealed class OperatorPageTests
         {
             var crashed = reporter.Describe() with { Id = $"{Guid.Empty:N}{service}", Service = service };
             var json = JsonSerializer.Serialize(crashed, ReportJson.Default.InstanceReport);
-            await database.HashSetAsync(InstanceReporter.Key, crashed.Id, $"1000 {json}");
+            await database.HashSetAsync(InstanceReports.Key, crashed.Id, $"1000 {json}");
         }
-        await database.HashSetAsync(InstanceReporter.Key, "unreadable", "1000 {}");
+        await database.HashSetAsync(InstanceReports.Key, "unreadable", "1000 {}");
         Assert.False(Assert.Single(await InstancesAsync(host, "Worker")).GetProperty("isRunning").GetBoolean());
 
         using var worker = await StartWorkerAsync(host);
 
-        Assert.False(await database.HashExistsAsync(InstanceReporter.Key, $"{Guid.Empty:N}Worker"));
+        Assert.False(await database.HashExistsAsync(InstanceReports.Key, $"{Guid.Empty:N}Worker"));
         Assert.Single(await InstancesAsync(host, "Other"));
         await worker.StopAsync();
     }

@@ -42,7 +42,7 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
         for (var deployment = 0; deployment < 4; deployment++)
         {
             await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{deployed}"),
-                new() { Group = "g", Consumer = "c", MaxDeliveries = 1, DrainTimeout = TimeSpan.Zero }, WaitForEverAsync);
+                new() { Group = "g", MaxDeliveries = 1, DrainTimeout = TimeSpan.Zero }, WaitForEverAsync);
 
             await group.ReceivedAsync(1);
             Assert.Equal(1, group.Received.Single().DeliveryCount);

@@ -1,8 +1,5 @@
-using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using Microsoft.Extensions.Logging.Abstractions;
-using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Fast.Streams;
@@ -89,50 +86,22 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
-    public async Task Consumer_stops_reading_at_MaxPending_and_does_not_retry_events_early()
+    public async Task Failed_events_wait_in_Redis_and_are_not_retried_early()
     {
         const int Events = 60;
-        var (clock, day) = (new FakeTimeProvider(DateTimeOffset.UtcNow), TimeSpan.FromDays(1));
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
-        await client.AppendNumbersAsync("{overflow}", 0, Events);
-        var isDown = true;
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{overflow}"),
-            new() { Group = "g", BatchSize = 1, MaxPending = 50, RetryDelay = day, MaxRetryDelay = day, MinIdle = TimeSpan.FromHours(1) },
-            (_, _) => Volatile.Read(ref isDown) ? throw new TimeoutException() : Task.CompletedTask);
-        await group.RetryScheduledAsync(50);
-        var pending = await client.Database.StreamPendingMessagesAsync("{overflow}", "g", Events, RedisValue.Null);
-        Assert.Equal(50, pending.Count(entry => entry.DeliveryCount == 1));
-        Assert.Equal((50, 10), (group.Received.Count, (await client.Groups.DescribeAsync("{overflow}", "g"))!.Lag));
-
-        Volatile.Write(ref isDown, false);
-
-        await Eventually.TrueAsync(async () =>
-        {
-            clock.Advance(TimeSpan.FromHours(3));
-            return await client.Groups.DescribeAsync("{overflow}", "g") is { Lag: 0, Pending: 0, DeadLetters: 0 };
-        }, "all events are handled");
-        Assert.Equal(Events, group.Received.Numbers().Distinct().Count());
-    }
-
-    [Fact]
-    public async Task Handled_event_frees_its_payload_while_awaiting_acknowledgement()
-    {
+        var day = TimeSpan.FromDays(1);
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var topic = Numbered.Topic("{unacknowledged}");
-        using var handlers = new SemaphoreSlim(1);
-        var group = new GroupContext(client.Deployment, topic.Part, "c", new(), TimeProvider.System, NullLogger.Instance)
-        {
-            Marks = client.MarksOf(topic),
-            Handlers = handlers,
-        };
-        var inFlight = new InFlightEntries(TimeProvider.System, 10);
-        var entry = inFlight.Add([new StreamEntryReply("1-1", topic.Encode(new Numbered(1), "event"))])[0];
-        entry.Value = new Numbered(1);
+        await client.AppendNumbersAsync("{overflow}", 0, Events + 1);
 
-        await new Acknowledger(group, inFlight).AddAsync(entry);
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{overflow}"),
+            new() { Group = "g", RetryDelay = day, MaxRetryDelay = day },
+            (message, _) => message.Value.Number < Events ? throw new TimeoutException() : Task.CompletedTask);
 
-        Assert.Empty(entry.Fields);
-        Assert.Null(entry.Value);
+        await group.RetryScheduledAsync(Events);
+        await group.AcknowledgedAsync(1);
+        Assert.Equal(0, await client.Database.PendingOfAsync("{overflow}", "g", group.Name));
+        Assert.True(await client.Groups.DescribeAsync("{overflow}", "g") is { Lag: 0, Pending: Events });
+        Assert.Equal(Events + 1, group.Received.Count);
     }
 
     /// <summary>Fills a server, and waits until a group has handled all its events.</summary>

@@ -43,7 +43,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         });
 
         await (succeeds ? group.AcknowledgedAsync(1) : group.DeadLetteredAsync(1));
-        Assert.Equal(["1 ", """2 {"ended":1,"failures":1}""", """3 {"ended":2,"failures":2}"""], seen);
+        Assert.Equal(["1 ", """2 {"failures":1}""", """3 {"failures":2}"""], seen);
         Assert.False(await client.Database.KeyExistsAsync(attempts));
     }
 
@@ -57,11 +57,11 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         // Simulates further deliveries. Each time, another event in the same read crashed the consumer before it handled these events.
         for (var life = 2; life <= 6; life++)
         {
-            await client.Database.StreamClaimAsync("{neighbours}", "g", "c", 0, ids);
+            await client.Database.ExecuteAsync("XCLAIM", ["{neighbours}", "g", "c", 0, .. ids.Cast<object>(), "IDLE", 60_000]);
         }
 
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{neighbours}"),
-            new() { Group = "g", Consumer = "c", MaxDeliveries = 3, MinIdle = TimeSpan.FromHours(1) });
+            new() { Group = "g", MaxDeliveries = 3, RetryDelay = TimeSpan.FromMilliseconds(5) });
 
         await group.AcknowledgedAsync(5);
         Assert.Equal(0, await client.Database.PendingAsync("{neighbours}", "g"));
@@ -73,9 +73,8 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
     public static TheoryData<string, NameValueEntry[], string> Undecodable => new()
     {
         { "no-version", [new("number", 1)], "no field 'schema_version'" },
-        { "earlier-version", [new("schema_version", 0), new("number", 1)], "unknown schema version '0'" },
-        { "no-number", [new("schema_version", "2b"), new("number", 1)], "unknown schema version '2b'" },
-        { "other-type", [new("event_type", "lettered"), new("schema_version", 1), new("number", 1)], "unknown event type 'lettered'" },
+        { "earlier-version", [new("schema_version", 0), new("number", 1)], "invalid schema version '0'" },
+        { "no-number", [new("schema_version", "2b"), new("number", 1)], "invalid schema version '2b'" },
         { "not-a-number", [new("schema_version", 1), new("number", "one")], "cannot be read" },
         { "not-json", [new("schema_version", 1), new("number", "{")], "cannot be read" },
         { "too-large", [new("schema_version", 1), new("number", "99999999999")], "cannot be read" },

@@ -43,10 +43,10 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
         await using var one = Run(first);
         await using var other = Run(second);
 
-        // Each instance has eight workers, so 13 of them must wait.
+        // Each instance asks for one more permit.
         var queue = new LeaseKeys("ratelimit:group-concurrency:{few}").Companion("concurrency:queue");
-        await Eventually.TrueAsync(async () => await first.Database.ListLengthAsync(queue) == 13
-            && one.Received.Count + other.Received.Count == 3, "three handlers run, and all others wait for a permit");
+        await Eventually.TrueAsync(async () => await first.Database.ListLengthAsync(queue) == 2
+            && one.Received.Count + other.Received.Count == 3, "three handlers run, and both instances wait for a permit");
 
         gate.SetResult();
         await Eventually.TrueAsync(() => one.Received.Count + other.Received.Count == 40, "all events are handled");

@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Harness;
 using StackExchange.Redis;
 
@@ -10,23 +9,7 @@ public sealed class LargeEntryTests(RedisFixture redis) : IClassFixture<RedisFix
     private const int Size = 256 * 1024;
     private const int Entries = 60;
 
-    // Allows twice the limit, because the size of a read is estimated from earlier entries.
-    private const long Most = 2 * ReadSize.MaxBytes;
-
-    [Fact]
-    public void Events_queued_behind_the_same_ordering_key_use_only_a_few_megabytes()
-    {
-        // The reader continues beyond such entries, so the number of pending entries does not show their memory.
-        var inFlight = new InFlightEntries(TimeProvider.System, maxCount: 1000);
-        var queues = new OrderingQueues(group: null!, inFlight);
-        NameValueEntry[] fields = [new("text", new byte[Size])];
-        var entries = inFlight.Add([.. Enumerable.Range(1, Entries).Select(id => new StreamEntryReply($"{id}-0", fields))]);
-
-        var turns = entries.Count(entry => queues.TryTakeTurn(entry, "one"));
-
-        Assert.Equal(1, turns);
-        Assert.InRange(entries.Count(entry => entry.IsLoaded) * (long)Size, 1, ReadSize.MaxBytes / 2);
-    }
+    private const long Most = 8 * 1024 * 1024;
 
     [Fact]
     public async Task Consumer_reads_ahead_only_a_few_megabytes()

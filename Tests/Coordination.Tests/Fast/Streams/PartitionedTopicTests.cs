@@ -45,16 +45,15 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
             && await client.GroupsOf(topic).DescribeAsync(topic.Name, "g") is { Pending: 0, DeadLetters: 10 }, "all events have ended");
         // These keys belong to the whole stream or record type.
         var keys = await KeysAsync(client);
-        string[] whole = ["events:n:partitions", "events:n:members:g", "progress-events:n:partitions"];
+        string[] whole = ["events:n:partitions", "progress-events:n:partitions"];
         Assert.Superset(whole.ToHashSet(), keys);
         Assert.All(keys.Except(whole), key => Assert.Matches(@"^[^{]*\{numbers:[0-3]\}[^{]*$", key));
         Assert.Equal("events:n:{numbers:3}", topic.Keys.Last());
-        foreach (var suffix in (string[])["", ":dead", ":fence:g"])
+        foreach (var suffix in (string[])["", ":dead"])
         {
             Assert.Contains($"{topic.KeyOf("0")}{suffix}", keys);
         }
         Assert.Contains(keys, key => key.StartsWith($"handled:{topic.Partitions!.TagOf("0")}:events:n:g:", StringComparison.Ordinal));
-        Assert.Contains($"partition_lock:events:n:g:{topic.Partitions!.TagOf("0")}", keys);
         foreach (var key in topic.Keys)
         {
             Assert.All(await client.Database.StreamRangeAsync(key), e => Assert.Equal(key, topic.KeyOf($"{(int)e["number"] % 10}")));

@@ -18,7 +18,7 @@ public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBa
 
         Assert.Equal(s_all, entries.Select(entry => string.Join(' ', Third("{journal}").Decode(entry.Values).Parts)));
         var newer = Assert.Throws<StreamDecodeException>(() => Second("{journal}").Decode(entries[2].Values));
-        Assert.True(newer.IsNewerVersion);
+        Assert.Equal(new EventFormat("named", 3), newer.UnknownFormat);
     }
 
     [Fact]

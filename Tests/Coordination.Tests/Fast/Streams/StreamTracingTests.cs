@@ -16,7 +16,7 @@ public sealed class StreamTracingTests(RedisFixture redis) : IClassFixture<Redis
         using var request = new ActivitySource("test").StartActivity("request")!;
         await client.PublishAsync(Numbered.Topic("{traced}"), new Numbered(1), "event-1");
         Activity.Current = null;
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{traced}"), new() { Group = "g", Consumer = "c" });
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{traced}"), new() { Group = "g" });
 
         await Eventually.TrueAsync(() => ended.Any(a => a.OperationName == "process {traced}"), "the event is handled");
 

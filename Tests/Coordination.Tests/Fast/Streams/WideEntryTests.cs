@@ -49,7 +49,7 @@ public sealed class WideEntryTests(RedisFixture redis) : IClassFixture<RedisFixt
         var id = await client.Database.StreamAddAsync("{narrow}:dead", "dead_group", "g");
 
         await client.Deployment.EvaluateAsync(
-            RedisScript.Load<RedisDeadLetters>("requeue"), ["{narrow}:dead", "{narrow}"], [id, "only_for_group", "g", "number", 7]);
+            RedisScript.Load<RedisDeadLetters>("requeue"), ["{narrow}:dead", "{narrow}"], [id, "only_for_group", "g", "number", 7, "wake"]);
 
         Assert.Equal([new("only_for_group", "g"), new("number", "7")], (await client.Database.StreamRangeAsync("{narrow}"))[0].Values);
     }

@@ -80,7 +80,7 @@ public sealed class OneTransactionTests
     private static IEnumerable<string> Describe(List<string> command)
     {
         var keys = command.FindAll(argument => argument.Contains("{default}", StringComparison.Ordinal));
-        if (command.Contains(InstanceReporter.Key))
+        if (command.Contains(InstanceReports.Key))
         {
             return [];
         }

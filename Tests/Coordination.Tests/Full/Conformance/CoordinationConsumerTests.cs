@@ -11,7 +11,7 @@ public sealed class CoordinationConsumerTests(RedisFixture redis)
         await using var client = new TestClient(await RedisDeployment.ConnectAsync(subscription.ConnectionString), TimeProvider.System);
         var options = new ConsumerGroupOptions
         {
-            Group = Subscription.Group, Consumer = subscription.Consumer, MinIdle = subscription.MinIdle, MaxDeliveries = 1000,
+            Group = Subscription.Group, MinIdle = subscription.MinIdle, MaxDeliveries = 1000,
         };
         await using var group = new RunningGroup<Numbered>(
             client, Numbered.Topic(subscription.Stream), options, (message, token) => handle(message.Value.Number).WaitAsync(token));

@@ -1,5 +1,4 @@
 using AspireRedis.Harness;
-using AspireRedis.LocalServers;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Tests.Full.Managed;
@@ -9,7 +8,7 @@ public sealed class FormerPrimaryTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task All_connections_leave_a_former_primary_that_is_still_writable(bool onlyConsumerStays)
+    public async Task All_connections_leave_a_former_primary_that_is_still_writable(bool onlySubscriptionsStay)
     {
         await using var servers = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         var former = servers.Server;
@@ -24,9 +23,9 @@ public sealed class FormerPrimaryTests
 
         await promoted.ExecuteAsync(default, "REPLICAOF", "NO", "ONE");
         proxy.Redirect(servers.ConnectionString.Replace($":{former.Node.Port}", $":{promoted.Node.Port}", StringComparison.Ordinal));
-        if (onlyConsumerStays)
+        if (onlySubscriptionsStay)
         {
-            await CloseAllButConsumerAsync(former);
+            await former.ExecuteAsync(default, "CLIENT", "KILL", "TYPE", "normal");
         }
 
         await using var other = await TestHost.StartAsync(proxy.ConnectionString);
@@ -39,16 +38,6 @@ public sealed class FormerPrimaryTests
         }, "the subscription uses the new primary");
         Assert.NotEmpty(listener.Gaps);
         Assert.Single(host.Log.Lines, line => line.Level == LogLevel.Warning && line.Text.Contains("promoted", StringComparison.Ordinal));
-    }
-
-    private static async Task CloseAllButConsumerAsync(RedisProcess server)
-    {
-        var clients = (string)(await server.ExecuteAsync(default, "CLIENT", "LIST"))!;
-        var lines = clients.Split('\n', StringSplitOptions.RemoveEmptyEntries);
-        foreach (var line in lines.Where(line => !line.Contains("-g", StringComparison.Ordinal)))
-        {
-            await server.ExecuteAsync(default, "CLIENT", "KILL", "ID", line["id=".Length..line.IndexOf(' ', StringComparison.Ordinal)]);
-        }
     }
 
     private sealed class Crediting : ITransactionalHandler<Credited>

@@ -13,51 +13,32 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
     [Fact]
     public async Task Dependency_outage_followed_by_a_replica_outage_creates_no_dead_letter()
     {
+        const int Events = 20;
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
-        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
-        await using var client = await TestClient.ConnectAsync(own.ConnectionString, clock);
-        await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromMilliseconds(50) });
-        var (topic, handled, published, isDown) = (Numbered.Topic("{week}"), new ConcurrentDictionary<int, bool>(), 0, true);
-        using var measured = new StreamMeasurements(topic.Name);
-        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", Durability = Durability.Replica },
-            (message, _) => Volatile.Read(ref isDown) ? throw new HttpRequestException("The dependency is unavailable.")
-                : Task.FromResult(handled[message.Value.Number] = true), writer);
-
-        await PassAsync(minutes: 30, () => group.Received.Any(m => m.Value.Number == published - 1));
-        Assert.Empty(handled);
-        Assert.Contains(group.Received, m => m.DeliveryCount > 10);
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromMilliseconds(200) });
+        using var measured = new StreamMeasurements("{week}");
         var replica = own.Redis[own.Redis.Topology.Replicas[0]];
+        var options = new ConsumerGroupOptions { Group = "g", Durability = Durability.Replica, MaxDeliveries = 2 };
+
+        // After its first failure, each event has only one delivery left.
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{week}"), options,
+            (message, _) => message.DeliveryCount == 1 ? throw new HttpRequestException() : Task.CompletedTask, writer);
+        await client.AppendNumbersAsync("{week}", 0, Events);
+        await group.RetryScheduledAsync(Events);
         replica.Freeze();
-        Volatile.Write(ref isDown, false);
-        await PassAsync(minutes: 10, () => measured.Sum("redis.stream.handled", "interrupted") > 0);
+        await client.AppendNumbersAsync("{week}", Events, 1);
+        await Eventually.TrueAsync(() => measured.Sum("redis.stream.failures") > 5, "several calls miss the replica");
         replica.Thaw();
 
-        await Eventually.TrueAsync(async () =>
-        {
-            clock.Advance(TimeSpan.FromSeconds(10));
-            return handled.Count == published && await client.PendingAsync(topic) == 0;
-        }, "every event is handled");
+        await group.AcknowledgedAsync(Events + 1);
         Assert.False(await client.Database.KeyExistsAsync("{week}:dead"));
-
-        // Publishes events twice a minute, and lets the group catch up before the clock advances.
-        async Task PassAsync(int minutes, Func<bool> hasCaughtUp)
-        {
-            for (var end = clock.GetUtcNow().AddMinutes(minutes); clock.GetUtcNow() < end; clock.Advance(TimeSpan.FromSeconds(30)))
-            {
-                await client.AppendNumbersAsync(topic.Name, (published += 2) - 2, 2);
-                await Eventually.TrueAsync(() =>
-                {
-                    clock.Advance(TimeSpan.FromMilliseconds(100));
-                    return hasCaughtUp();
-                }, "the group tries the new events");
-            }
-        }
     }
 
     [Fact]
     public async Task Handler_can_postpone_an_event_without_it_counting_as_a_failed_attempt()
     {
-        var (clock, delay) = (new FakeTimeProvider(DateTimeOffset.UtcNow), TimeSpan.FromSeconds(30));
+        var (clock, delay) = (TimeProvider.System, TimeSpan.FromMilliseconds(300));
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
         await client.AppendNumbersAsync("{later}", 0, 1);
         var times = new ConcurrentQueue<DateTimeOffset>();
@@ -67,11 +48,7 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
             return times.Count < 3 ? throw new RetryLaterException(delay) : Task.CompletedTask;
         });
 
-        await Eventually.TrueAsync(() =>
-        {
-            clock.Advance(TimeSpan.FromSeconds(times.IsEmpty ? 0 : 2));
-            return times.Count == 3;
-        }, "the event is delivered three times");
+        await group.AcknowledgedAsync(1);
 
         Assert.All(times.Zip(times.Skip(1), (one, next) => next - one), waited => Assert.True(waited >= delay, $"{waited}"));
         Assert.Equal([1, 1, 1], group.Received.Select(m => m.DeliveryCount));
@@ -117,11 +94,11 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
             hasTimeout ? new() { Group = "g", MaxDeliveries = 1, HandlerTimeout = s_soon } : new() { Group = "g", DrainTimeout = s_soon },
             (_, token) => Task.WhenAny(Task.Delay(Timeout.Infinite, token))))
         {
-            await group.ReceivedAsync(1);
+            await (hasTimeout ? group.DeadLetteredAsync(1) : group.ReceivedAsync(1));
         }
 
         var status = (await client.Groups.DescribeAsync(stream, "g"))!;
-        Assert.Equal(hasTimeout ? (1L, 0L) : (0L, 1L), (status.DeadLetters, status.Pending));
+        Assert.Equal(hasTimeout ? (1L, 0L) : (0L, 1L), (status.DeadLetters, status.Lag!.Value));
     }
 
     [Fact]
@@ -130,7 +107,8 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await CrashAsync(client, "{survivor}", events: 1, crashes: 5);
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{survivor}"),
-            new() { Group = "g", Consumer = "c", MaxDeliveries = 3, RetryDelay = s_soon }, (_, _) => throw new IOException("no"));
+            new() { Group = "g", MaxDeliveries = 3, RetryDelay = s_soon, MinIdle = TimeSpan.FromSeconds(2) },
+            (_, _) => throw new IOException("no"));
 
         await DeadLetterAsync(client, "{survivor}");
 
@@ -143,29 +121,22 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
         const int Events = 20;
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await CrashAsync(client, "{poisoned}", Events, crashes: 3);
-        var crash = new TaskCompletionSource<byte[]?[]>();
-        // The dump is the state that a crash during the handler of event 5 leaves behind.
-        await using (new RunningGroup<Numbered>(client, Numbered.Topic("{poisoned}"), Options(), async (message, _) =>
+        RunningGroup<Numbered>? crashing = null;
+        await using var first = crashing = new(client, Numbered.Topic("{poisoned}"), Options(), async (message, _) =>
         {
-            await Task.Delay(message.Value.Number == 5 ? TimeSpan.Zero : s_soon, CancellationToken.None);
-            if (message.Value.Number == 5)
-            {
-                crash.SetResult(await Task.WhenAll(
-                    client.Database.KeyDumpAsync("{poisoned}"), client.Database.KeyDumpAsync("{poisoned}:attempts:g")));
-            }
-        }))
-        {
-            var dumps = await crash.Task.WaitAsync(Eventually.DefaultBound);
-            await client.Database.KeyRestoreAsync("{restarted}", dumps[0]!);
-            await client.Database.KeyRestoreAsync("{restarted}:attempts:g", dumps[1]!);
-        }
+            crashing!.IsCutOff |= message.Value.Number == 5;
+            await Task.Delay(s_soon, CancellationToken.None);
+        });
+        await Eventually.TrueAsync(() => first.IsCutOff, "event 5 has crashed its instance");
 
-        await using var next = new RunningGroup<Numbered>(client, Numbered.Topic("{restarted}"), Options());
+        await using var next = new RunningGroup<Numbered>(client, Numbered.Topic("{poisoned}"), Options());
 
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{restarted}", "g") == 0, "no event is pending");
-        Assert.Equal("5", (await DeadLetterAsync(client, "{restarted}")).Fields["number"]);
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{poisoned}", "g") == 0, "no event is pending");
+        Assert.Equal("5", (await DeadLetterAsync(client, "{poisoned}")).Fields["number"]);
+        first.IsCutOff = false;
 
-        static ConsumerGroupOptions Options() => new() { Group = "g", Consumer = "c", MaxDeliveries = 3 };
+        static ConsumerGroupOptions Options()
+            => new() { Group = "g", MaxDeliveries = 3, MinIdle = TimeSpan.FromSeconds(2), RetryDelay = s_soon };
     }
 
     /// <summary>Appends events, and delivers them several times to the consumer c, which never reports a result.</summary>

@@ -1,5 +1,4 @@
 using AspireRedis.Harness;
-using AspireRedis.Puppet.Holding;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Full.Streams;
@@ -7,22 +6,6 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 /// <summary>Tests consumers that have more work than memory, in Redis or in their process.</summary>
 public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
-    [Fact]
-    public async Task Consumer_at_its_pending_limit_recovers_when_the_ordering_key_function_throws()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.AppendNumbersAsync("{stuck}", 0, 100);
-        var lookUps = 0;
-        var topic = Numbered.Topic("{stuck}").With(events => events.OrderingKey
-            = numbered => numbered.Number > 0 ? "a" : lookUps++ == 0 ? throw new TimeoutException() : "b");
-
-        await using var group = new RunningGroup<Numbered>(client, topic,
-            new() { Group = "g", BatchSize = 10, MaxPending = 20, RetryDelay = TimeSpan.FromMilliseconds(200) },
-            (message, _) => message is { Value.Number: 1, DeliveryCount: < 3 } ? throw new TimeoutException() : Task.CompletedTask);
-
-        await Eventually.TrueAsync(() => group.Received.Numbers().Distinct().Count() == 100, "all events are handled");
-    }
-
     [Fact]
     public async Task Large_events_after_small_ones_are_not_read_far_ahead()
     {
@@ -43,6 +26,6 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
         });
 
         await group.ReceivedAsync(384);
-        Assert.InRange(most * Size, 1, 2 * ReadSize.MaxBytes);
+        Assert.InRange(most * Size, 1, 8 * 1024 * 1024);
     }
 }

@@ -2,7 +2,6 @@ using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Coordination.Tests.Full.Streams;
 
@@ -10,11 +9,11 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class ConsumerConnectionTests
 {
     [Fact]
-    public async Task All_partitions_of_a_consumer_share_one_connection_and_wake_on_notifications()
+    public async Task Consumer_with_many_partitions_opens_no_connection_of_its_own()
     {
         await using var own = await OwnServers.StartAsync();
-        // This clock never advances, so no reader polls.
-        await using var client = await TestClient.ConnectAsync(own.ConnectionString, new FakeTimeProvider());
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var connections = (await ClientsAsync(client)).Length;
         var topic = Numbered.Topic("woken", 16);
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
 
@@ -24,7 +23,7 @@ public sealed class ConsumerConnectionTests
             await Eventually.TrueAsync(() => group.Received.Count == 10 * (round + 1), "all events in this round are handled");
         }
 
-        Assert.Single(await ClientsAsync(client), line => line.Contains("woken", StringComparison.Ordinal));
+        Assert.InRange((await ClientsAsync(client)).Length, 1, connections);
     }
 
     [Fact]
@@ -53,7 +52,7 @@ public sealed class ConsumerConnectionTests
         await using var client = await TestClient.ConnectAsync($"{own.ConnectionString},user=app,password=secret");
         var topic = Numbered.Topic("managed", partitions);
         await using var group = new RunningGroup<Numbered>(
-            client, topic, new() { Group = "g", Durability = Durability.Replica, BlockTimeout = TimeSpan.FromHours(1) });
+            client, topic, new() { Group = "g", Durability = Durability.Replica });
 
         await admin.PublishAsync(topic, Enumerable.Range(0, 10).Select(n => new Numbered(n)));
 
@@ -65,25 +64,22 @@ public sealed class ConsumerConnectionTests
     [Fact]
     public async Task Reconnecting_with_many_pending_retries_sends_few_commands()
     {
-        const int Events = 5000;
+        const int Events = 10_000;
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
         var topic = Numbered.Topic("{many}").With(events => events.OrderingKey = numbered => $"{numbered.Number}");
         await client.PublishAsync(topic, Enumerable.Range(0, Events).Select(n => new Numbered(n)));
         var hour = TimeSpan.FromHours(1);
         await using var group = new RunningGroup<Numbered>(client, topic,
-            new() { Group = "g", RetryDelay = hour, MaxRetryDelay = hour, MinIdle = hour }, (_, _) => throw new TimeoutException());
-        await group.ReceivedAsync(Events);
+            new() { Group = "g", RetryDelay = hour, MaxRetryDelay = hour, MinIdle = hour }, (_, _) => throw new FormatException());
+        await group.RetryScheduledAsync(Events);
         await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
 
-        foreach (var line in (await ClientsAsync(client)).Where(line => line.Contains("{many}-g", StringComparison.Ordinal)))
-        {
-            await client.Database.ExecuteAsync("CLIENT", "KILL", "ID", line.Split(' ')[0]["id=".Length..]);
-        }
+        await own.Server.ExecuteAsync(default, "CLIENT", "KILL", "USER", "default");
         await client.PublishAsync(topic, new Numbered(Events));
 
         await Eventually.TrueAsync(() => group.Received.Count == Events + 1, "the next event is delivered");
-        // A single request with the ids of all entries would be larger, and would have more arguments than some services accept.
+        // A request with the ids of all entries would be larger, and would have more arguments than some services accept.
         var statistics = (await client.Connection.GetServers()[0].InfoAsync("stats")).Single().ToDictionary();
         Assert.InRange(long.Parse(statistics["total_net_input_bytes"], null), 1, 20 * Events);
     }
@@ -97,7 +93,7 @@ public sealed class ConsumerConnectionTests
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
         var topic = Numbered.Topic("crowded", partitions);
         await using var app = await TestHost.StartAsync(
-            own.ConnectionString, redis => redis.ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g"));
+            $"{own.ConnectionString},name=crowded", redis => redis.ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g"));
         await Eventually.TrueAsync(async () => (await ClientsAsync(admin)).Any(IsOfGroup), "the group is connected");
 
         await admin.Database.ExecuteAsync("CONFIG", "SET", "maxclients", 1);
@@ -108,7 +104,9 @@ public sealed class ConsumerConnectionTests
 
         await Eventually.HoldsAsync(async () => Assert.Contains(
             "Group g of crowded cannot read", (await app.ConsumerHealthAsync()).Description, StringComparison.Ordinal), "health is degraded");
-        Assert.Contains(app.Log.Lines, line => line.Level == LogLevel.Warning && line.Text.Contains("cannot read", StringComparison.Ordinal));
+        await Eventually.TrueAsync(
+            () => app.Log.Lines.Any(line => line.Level == LogLevel.Warning && line.Text.Contains("cannot read", StringComparison.Ordinal)),
+            "the failure is logged");
         await admin.Database.ExecuteAsync("CONFIG", "SET", "maxclients", 100);
         await Eventually.TrueAsync(async () => (await app.ConsumerHealthAsync()).Status == HealthStatus.Healthy, "the group reads again");
 

@@ -52,30 +52,31 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
     }
 
     [Fact]
-    public async Task Event_that_keeps_crashing_the_same_consumer_becomes_a_dead_letter()
+    public async Task Event_that_keeps_crashing_its_consumers_becomes_a_dead_letter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{lethal}", 1, 1);
-        // Simulates a consumer that reads the event and crashes before it acknowledges the event. MinIdle is longer than the test.
-        await client.Database.ReadWithoutAcknowledgingAsync("{lethal}", "g", "stable", 1);
-        for (var life = 2; life <= 4; life++)
+        var options = new ConsumerGroupOptions
         {
-            await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{lethal}"),
-                new() { Group = "g", Consumer = "stable", MaxDeliveries = 3, MinIdle = TimeSpan.FromHours(1),
-                DrainTimeout = TimeSpan.Zero }, StuckAsync);
+            Group = "g", MaxDeliveries = 3, MinIdle = TimeSpan.FromMilliseconds(500), DrainTimeout = TimeSpan.Zero,
+        };
+        List<Task> crashes = [];
+        for (var life = 1; life <= 4; life++)
+        {
+            var group = new RunningGroup<Numbered>(client, Numbered.Topic("{lethal}"), options, (_, token) => Task.Delay(-1, token));
             await group.ReceivedAsync(1);
             Assert.Equal(life, group.Received.Single().DeliveryCount);
+            group.IsCutOff = true;
+            crashes.Add(group.DisposeAsync().AsTask());
         }
 
-        await using var last = new RunningGroup<Numbered>(client, Numbered.Topic("{lethal}"),
-            new() { Group = "g", Consumer = "stable", MaxDeliveries = 3, MinIdle = TimeSpan.FromHours(1) });
-        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{lethal}:dead"), "the event is a dead letter");
+        await using var last = new RunningGroup<Numbered>(client, Numbered.Topic("{lethal}"), options);
+
+        await last.DeadLetteredAsync(1);
         Assert.Empty(last.Received);
         var dead = (await client.Database.StreamRangeAsync("{lethal}:dead")).Single().Fields();
         Assert.Equal(("not handled in 4 deliveries", "4"), (dead["dead_reason"], dead["dead_deliveries"]));
-
-        // As in a crash, the delivery never has a result.
-        static Task StuckAsync(Delivered<Numbered> message, CancellationToken cancellationToken) => new TaskCompletionSource().Task;
+        await Task.WhenAll(crashes);
     }
 
     [Fact]
@@ -89,7 +90,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
             new() { Group = "g", MaxConcurrency = 1, RetryDelay = s_soon });
         await group.ReceivedAsync(1);
         await group.AcknowledgedAsync(1);
-        await group.RetryScheduledAsync(1);
+        await Eventually.TrueAsync(() => group.Consumer.Problems.Any(), "the group reports the refused dead letter");
         Assert.Equal(1, await client.Database.PendingAsync("{blocked}", "g"));
         await client.Database.KeyDeleteAsync("{blocked}:dead");
 

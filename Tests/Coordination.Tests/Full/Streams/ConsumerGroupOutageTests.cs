@@ -1,5 +1,3 @@
-using System.Globalization;
-using System.Text.RegularExpressions;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.Puppet.Holding;
@@ -7,10 +5,10 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Full.Streams;
 
-public sealed partial class ConsumerGroupOutageTests
+public sealed class ConsumerGroupOutageTests
 {
     [Fact]
-    public async Task Rejected_acknowledgements_are_retried_on_the_same_connection()
+    public async Task Group_that_may_not_acknowledge_takes_no_event_and_names_the_permission()
     {
         await using var own = await OwnServers.StartAsync();
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
@@ -18,25 +16,13 @@ public sealed partial class ConsumerGroupOutageTests
         await using var client = await TestClient.ConnectAsync($"{own.ConnectionString},user=app,password=secret");
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{refused}"), new() { Group = "g" });
         await client.AppendNumbersAsync("{refused}", 0, 10);
-        await Eventually.TrueAsync(async () => await StatisticAsync("commandstats", RefusedAcknowledgements()) > 2, "Redis rejects the acknowledgements");
-        var connections = await StatisticAsync("stats", Connections());
+        await Eventually.TrueAsync(
+            () => group.Consumer.Problems.Any(problem => problem.Contains("XACK", StringComparison.Ordinal)), "the group is degraded");
+        Assert.Empty(group.Received);
 
-        await Eventually.TrueAsync(async () => await StatisticAsync("commandstats", RefusedAcknowledgements()) > 12, "the acknowledgements are retried");
-
-        Assert.Equal(connections, await StatisticAsync("stats", Connections()));
         await admin.Database.ExecuteAsync("ACL", "SETUSER", "app", "+xack");
-        await Eventually.TrueAsync(async () => await admin.Database.PendingAsync("{refused}", "g") == 0, "no event is pending");
-
-        async Task<int> StatisticAsync(string section, Regex pattern)
-            => int.Parse(pattern.Match((string)(await admin.Database.ExecuteAsync("INFO", section))!).Groups[1].Value,
-                CultureInfo.InvariantCulture);
+        await group.AcknowledgedAsync(10);
     }
-
-    [GeneratedRegex("cmdstat_xack:.*rejected_calls=([0-9]+)")]
-    private static partial Regex RefusedAcknowledgements();
-
-    [GeneratedRegex("total_connections_received:([0-9]+)")]
-    private static partial Regex Connections();
 
     [Fact]
     public async Task Consumer_resumes_without_losing_acknowledged_events_after_a_server_crash()
@@ -110,7 +96,7 @@ public sealed partial class ConsumerGroupOutageTests
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{deleted}"),
-            new() { Group = "g", BlockTimeout = TimeSpan.FromHours(1) });
+            new() { Group = "g" });
         await client.AppendNumbersAsync("{deleted}", 1, 1);
         await group.ReceivedAsync(1);
 
@@ -125,25 +111,19 @@ public sealed partial class ConsumerGroupOutageTests
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{cut}"),
+        await using var consumer = await TestClient.ConnectAsync(own.ConnectionString);
+        await using var group = new RunningGroup<Numbered>(consumer, Numbered.Topic("{cut}"),
             new() { Group = "g", MinIdle = TimeSpan.FromHours(1) });
         for (var round = 0; round < 5; round++)
         {
-            await Task.WhenAll(client.AppendNumbersAsync("{cut}", round * 50, 50), KillReaderAsync());
+            await client.AppendNumbersAsync("{cut}", round * 50, 50);
+            await group.ReceivedAsync((round * 50) + 1);
+            await client.Database.ExecuteAsync("CLIENT", "KILL", "USER", "default");
         }
 
         // MinIdle is longer than the test. The consumer itself must therefore find the entries that were assigned to it, but whose reply it
         // never received.
         await Eventually.TrueAsync(() => group.Received.Numbers().Distinct().Count() == 250, "each event is handled");
         await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{cut}", "g") == 0, "no event is pending");
-
-        async Task KillReaderAsync()
-        {
-            var clients = ((string)(await client.Database.ExecuteAsync("CLIENT", "LIST"))!).Split('\n');
-            foreach (var reader in clients.Where(c => c.Contains("{cut}-g", StringComparison.Ordinal)))
-            {
-                await client.Database.ExecuteAsync("CLIENT", "KILL", "ID", reader.Split(' ')[0]["id=".Length..]);
-            }
-        }
     }
 }

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using StackExchange.Redis;
@@ -45,13 +44,13 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{orphaned}", 0, 3);
         await using (var first = new RunningGroup<Numbered>(client, Numbered.Topic("{orphaned}"),
-            new() { Group = "g", Consumer = "first", RetryDelay = TimeSpan.FromHours(1), MaxRetryDelay = TimeSpan.FromHours(1) }, (_, _)
+            new() { Group = "g", RetryDelay = TimeSpan.FromSeconds(6) }, (_, _)
             => throw new InvalidOperationException("no")))
         {
             await first.ReceivedAsync(3);
         }
         await using var successor = new RunningGroup<Numbered>(client, Numbered.Topic("{orphaned}"),
-            new() { Group = "g", Consumer = "successor", MinIdle = TimeSpan.FromMilliseconds(300) });
+            new() { Group = "g", MinIdle = TimeSpan.FromMilliseconds(300) });
 
         await successor.ReceivedAsync(3);
         Assert.All(successor.Received, m => Assert.Equal(2, m.DeliveryCount));
@@ -113,11 +112,10 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
         await client.Database.ReadWithoutAcknowledgingAsync("{names}", "g", "dead", 5);
         await client.Database.ExecuteAsync("XGROUP", "CREATECONSUMER", "{names}", "g", "idle");
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{names}"),
-            new() { Group = "g", Consumer = "living", MinIdle = TimeSpan.FromMilliseconds(300),
-            ForgetConsumersAfter = TimeSpan.FromMilliseconds(600) });
+            new() { Group = "g", MinIdle = TimeSpan.FromMilliseconds(300) });
 
         await Eventually.TrueAsync(
-            async () => (await client.Database.StreamConsumerInfoAsync("{names}", "g")).Select(c => c.Name).SequenceEqual(["living"]),
+            async () => (await client.Database.StreamConsumerInfoAsync("{names}", "g")).All(c => c.Name is not ("dead" or "idle")),
             "the dead consumers are removed");
 
         await group.ReceivedAsync(5);
@@ -130,7 +128,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{kept-name}", 0, 1);
         await using var busy = new RunningGroup<Numbered>(client, Numbered.Topic("{kept-name}"),
-            new() { Group = "g", Consumer = "busy", BlockTimeout = TimeSpan.FromHours(1) },
+            new() { Group = "g" },
             async (_, cancellationToken) =>
             {
                 await Task.Delay(Timeout.Infinite, cancellationToken);
@@ -138,8 +136,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
         await busy.ReceivedAsync(1);
         await client.Database.ExecuteAsync("XGROUP", "CREATECONSUMER", "{kept-name}", "g", "idle");
         await using var other = new RunningGroup<Numbered>(client, Numbered.Topic("{kept-name}"),
-            new() { Group = "g", Consumer = "other", MinIdle = TimeSpan.FromMilliseconds(300),
-            ForgetConsumersAfter = TimeSpan.FromMilliseconds(300), MaxDeliveries = 1000 }, (_, _)
+            new() { Group = "g", MinIdle = TimeSpan.FromMilliseconds(300), MaxDeliveries = 1000 }, (_, _)
             => throw new InvalidOperationException("not mine"));
         await Eventually.TrueAsync(
             async () => (await client.Database.StreamConsumerInfoAsync("{kept-name}", "g")).All(c => c.Name != "idle"),
@@ -170,57 +167,38 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{given-back}", 0, 30);
         await using (var first = new RunningGroup<Numbered>(client, Numbered.Topic("{given-back}"),
-            new() { Group = "g", Consumer = "first", MaxConcurrency = 1, BatchSize = 10, DrainTimeout = TimeSpan.Zero },
+            new() { Group = "g", MaxConcurrency = 1, BatchSize = 10, DrainTimeout = TimeSpan.Zero },
             async (_, cancellationToken) =>
             {
                 await Task.Delay(Timeout.Infinite, cancellationToken);
             }))
         {
-            await Eventually.TrueAsync(async () => await client.Database.PendingOfAsync("{given-back}", "g", "first") >= 20,
-                "the consumer has read as many events as it may");
+            await first.ReceivedAsync(1);
         }
 
-        // MinIdle is longer than the idle time of the event in the handler, so the next instance receives only the events that were
-        // returned.
         await using var next = new RunningGroup<Numbered>(client, Numbered.Topic("{given-back}"),
-            new() { Group = "g", Consumer = "next", MinIdle = TimeSpan.FromSeconds(15) });
-        await next.ReceivedAsync(29);
-        Assert.All(next.Received.Where(m => m.Value.Number > 0), m => Assert.Equal(1, m.DeliveryCount));
+            new() { Group = "g", MinIdle = TimeSpan.FromHours(1) });
+        await next.ReceivedAsync(30);
+        Assert.All(next.Received, m => Assert.Equal(1, m.DeliveryCount));
     }
 
     [Fact]
-    public async Task Entry_that_was_deleted_or_never_delivered_is_not_reported_as_dropped()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.AppendNumbersAsync("{not-dropped}", 0, 3);
-        await client.Database.ReadWithoutAcknowledgingAsync("{not-dropped}", "g", "c", 2);
-        RedisValue[] ids = [.. (await client.Database.StreamRangeAsync("{not-dropped}")).Select(entry => entry.Id)];
-        await client.Database.ExecuteAsync("XGROUP", "DELCONSUMER", "{not-dropped}", "g", "c");
-        await client.Database.StreamDeleteAsync("{not-dropped}", [ids[0]]);
-
-        var reply = await client.Deployment.EvaluateAsync(
-            RedisScript.Load<RetrySchedule>("claim"), ["{not-dropped}", "{not-dropped}:attempts"], ["g", "c", 0, .. ids]);
-
-        Assert.Equal([ids[1]], (RedisValue[])reply[0]!);
-    }
-
-    [Fact]
-    public async Task Entry_deleted_while_it_waits_for_a_retry_is_reported()
+    public async Task Entry_deleted_while_it_waits_for_a_retry_is_reported_and_frees_its_key()
     {
         using var measured = new StreamMeasurements("{dropped}");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.AppendNumbersAsync("{dropped}", 0, 2);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{dropped}"),
-            new() { Group = "g", Consumer = "c", RetryDelay = TimeSpan.FromSeconds(6) },
+        var topic = Numbered.Topic("{dropped}").With(events => events.OrderingKey = _ => "all");
+        await client.PublishAsync(topic, [new Numbered(0), new Numbered(1)]);
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" },
             (message, _) => message.Value.Number == 0 ? throw new InvalidOperationException("no") : Task.CompletedTask);
-        await Eventually.TrueAsync(() => measured.Sum("redis.stream.handled", "failed") == 1 && group.Received.Count == 2, "the event has failed");
-        await group.AcknowledgedAsync(1);
         await group.RetryScheduledAsync(1);
-        Assert.Equal(1, await client.Database.PendingAsync("{dropped}", "g"));
 
-        await client.Database.ExecuteAsync("XGROUP", "DELCONSUMER", "{dropped}", "g", "c");
+        await client.Database.StreamDeleteAsync(topic.Key, [group.Received.First().EntryId]);
+        // This removes the second event from the pending entries, but the queue still has it.
+        await client.Database.ExecuteAsync("XGROUP", "DELCONSUMER", topic.Key, "g", "(backlog)");
 
-        await Eventually.TrueAsync(() => measured.Sum("redis.stream.dropped") == 1, "the dropped event is reported");
-        Assert.Equal(2, group.Received.Count);
+        await group.AcknowledgedAsync(1);
+        Assert.Equal(1, measured.Sum("redis.stream.vanished"));
+        Assert.False(await client.Database.KeyExistsAsync("{dropped}:dead"));
     }
 }

@@ -1,6 +1,5 @@
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Coordination.Tests.Full.Streams;
 
@@ -11,42 +10,81 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{killed}", 0, 20);
-        await using var puppet = PuppetProcess.Start("consume", [redis.ConnectionString, "{killed}", "g", "{killed}"]);
+        await using var puppet = PuppetProcess.Start("consume", [redis.ConnectionString, "{killed}", "g"]);
         await puppet.WaitForOutputAsync("holding");
-        await Eventually.TrueAsync(async () => await client.Database.PendingOfAsync("{killed}", "g", "{killed}") == 20,
-            "the consumer has read all events");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{killed}", "g") == 8,
+            "each worker has an event");
 
         puppet.Kill();
 
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{killed}"),
-            new() { Group = "g", Consumer = "successor", MinIdle = TimeSpan.FromSeconds(1) });
+            new() { Group = "g", MinIdle = TimeSpan.FromSeconds(1) });
         await group.ReceivedAsync(20);
         Assert.Equal(Enumerable.Range(0, 20), group.Received.Numbers());
-        Assert.All(group.Received, m => Assert.Equal(2, m.DeliveryCount));
+        Assert.All(group.Received, m => Assert.Equal(m.Value.Number < 8 ? 2 : 1, m.DeliveryCount));
         await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{killed}", "g") == 0, "no event is pending");
     }
 
     [Fact]
-    public async Task Entry_is_not_considered_idle_while_its_handler_is_running()
+    public async Task Outage_that_is_longer_than_MinIdle_causes_no_takeover()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.AppendNumbersAsync("{refreshed}", 0, 1);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{refreshed}"),
-            new() { Group = "g", Consumer = "{slow}", MinIdle = TimeSpan.FromSeconds(3), DrainTimeout = TimeSpan.Zero },
-            async (_, cancellationToken) =>
-            {
-                await Task.Delay(Timeout.Infinite, cancellationToken);
-            });
-        await group.ReceivedAsync(1);
+        var topic = Numbered.Topic("{outage}");
+        var options = new ConsumerGroupOptions { Group = "g", MinIdle = TimeSpan.FromSeconds(6), MaxConcurrency = 1 };
+        var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await client.PublishAsync(topic, new Numbered(0));
+        await using var owner = new RunningGroup<Numbered>(client, topic, options, (_, token) => gate.Task.WaitAsync(token));
+        await owner.ReceivedAsync(1);
 
-        var idle = 0L;
-        await Eventually.TrueAsync(async () =>
+        // No consumer reaches Redis, and then another one is the first to return.
+        owner.IsCutOff = true;
+        await Task.Delay(options.MinIdle * 1.1);
+        await client.PublishAsync(topic, new Numbered(1));
+        await using var other = new RunningGroup<Numbered>(client, topic, options);
+        await other.ReceivedAsync(1);
+        owner.IsCutOff = false;
+        gate.SetResult();
+
+        await owner.AcknowledgedAsync(1);
+        Assert.Equal([1], other.Received.Numbers());
+    }
+
+    [Fact]
+    public async Task Handler_that_stalls_does_not_hold_back_the_rest_of_its_run()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{stalled}", 0, 2000);
+
+        // After many quick events, a worker takes several at once.
+        await using var group = new RunningGroup<Numbered>(
+            client, Numbered.Topic("{stalled}"), new() { Group = "g", MaxConcurrency = 3, DrainTimeout = TimeSpan.Zero },
+            (message, token) => message.Value.Number is 1900 or 1901 ? Task.Delay(-1, token) : Task.CompletedTask);
+
+        await group.AcknowledgedAsync(1998);
+        await group.ReceivedAsync(2000);
+        Assert.Equal(Enumerable.Range(0, 2000), group.Received.Numbers());
+    }
+
+    [Fact]
+    public async Task Handlers_that_ignore_their_time_limit_free_their_workers_up_to_a_bound()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{deaf}", 0, 1);
+        var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var options = new ConsumerGroupOptions
         {
-            var before = idle;
-            idle = (await client.Database.StreamPendingMessagesAsync("{refreshed}", "g", 1, "{slow}")).Single().IdleTimeInMilliseconds;
-            return idle < before;
-        }, "the event's idle time is reset");
-        Assert.Single(group.Received);
+            Group = "g", MaxConcurrency = 1, HandlerTimeout = TimeSpan.FromSeconds(1), RetryDelay = TimeSpan.FromMilliseconds(1),
+        };
+
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{deaf}"), options, (_, _) => gate.Task);
+
+        await group.RetryScheduledAsync(2);
+        await Eventually.TrueAsync(
+            async () => await client.Groups.DescribeAsync("{deaf}", "g") is { Lag: 1, Pending: 0 }, "the retry finds no worker");
+        Assert.Contains(group.Consumer.Problems, problem => problem.StartsWith("2 handlers", StringComparison.Ordinal));
+        gate.SetResult();
+        await group.AcknowledgedAsync(1);
+        await Eventually.TrueAsync(() => !group.Consumer.Problems.Any(), "the group is healthy");
     }
 
     [Fact]
@@ -54,8 +92,7 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
     {
         const int Busy = 2500;
         const int Dead = 1200;
-        var clock = new FakeTimeProvider();
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{head}", 0, Busy + Dead + 1);
         await client.Database.ReadWithoutAcknowledgingAsync("{head}", "g", "busy", Busy);
         await client.Database.ReadWithoutAcknowledgingAsync("{head}", "g", "dead", Dead);
@@ -63,55 +100,33 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
         await client.Database.ExecuteAsync("XCLAIM", ["{head}", "g", "dead", 0, .. dead.Select(p => (object)p.MessageId), "IDLE", 7_200_000,
             "JUSTID"]);
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{head}"),
-            new() { Group = "g", Consumer = "successor", MinIdle = TimeSpan.FromHours(1) });
+            new() { Group = "g", MinIdle = TimeSpan.FromHours(1) });
 
         await group.ReceivedAsync(1);
 
-        // Advances the clock to the next search for dead consumers' events.
-        clock.Advance(TimeSpan.FromMinutes(20));
 
         await Eventually.TrueAsync(async () =>
         {
-            // Handlers wait for the acknowledgement. If the acknowledgement fails, it is retried after one second on this clock.
-            clock.Advance(TimeSpan.FromSeconds(1));
             return group.Received.Count > Dead && await client.Database.PendingAsync("{head}", "g") == Busy;
         }, "the successor handles its events, and only the busy consumer's event is pending");
         Assert.Equal(Enumerable.Range(Busy, Dead + 1), group.Received.Numbers());
         Assert.Equal(Busy, await client.Database.PendingOfAsync("{head}", "g", "busy"));
     }
 
-    [Theory]
-    [InlineData("{trimmed:other}", "successor")]
-    // With the same name, the consumer finds the entries when it starts, not when it searches for dead consumers.
-    [InlineData("{trimmed:same}", "dead")]
-    public async Task Entries_that_were_trimmed_while_pending_are_cleared(string key, string successor)
+    [Fact]
+    public async Task Entries_that_were_trimmed_while_pending_are_cleared()
     {
+        var key = "{trimmed}";
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync(key, 0, 10);
         await client.Database.ReadWithoutAcknowledgingAsync(key, "g", "dead", 10);
         Assert.Equal(6, await client.Database.StreamTrimAsync(key, 4));
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic(key),
-            new() { Group = "g", Consumer = successor, MinIdle = TimeSpan.FromMilliseconds(300) });
+            new() { Group = "g", MinIdle = TimeSpan.FromMilliseconds(300) });
 
         await Eventually.TrueAsync(async () => await client.Database.PendingAsync(key, "g") == 0, "no event is pending");
 
         Assert.Equal([6, 7, 8, 9], group.Received.Numbers());
         Assert.False(await client.Database.KeyExistsAsync($"{key}:dead"));
-    }
-
-    [Fact]
-    public async Task Instance_restarted_with_the_same_name_resumes_its_pending_events_immediately()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.AppendNumbersAsync("{resumed}", 0, 350);
-        await client.Database.ReadWithoutAcknowledgingAsync("{resumed}", "g", "stable", 320);
-        await client.Database.ReadWithoutAcknowledgingAsync("{resumed}", "g", "another", 10);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{resumed}"),
-            new() { Group = "g", Consumer = "stable", MinIdle = TimeSpan.FromHours(1) });
-
-        await group.ReceivedAsync(340);
-
-        Assert.Equal([.. Enumerable.Range(0, 320), .. Enumerable.Range(330, 20)], group.Received.Numbers());
-        Assert.All(group.Received, m => Assert.Equal(m.Value.Number < 320 ? 2 : 1, m.DeliveryCount));
     }
 }

@@ -41,7 +41,6 @@ public sealed class DivergedPrimaryTests
         var options = new ConsumerGroupOptions
         {
             Group = "g",
-            Consumer = "stable",
             DeleteHandled = deleteHandled,
             MaxDeliveries = ending == Ending.DeadLetter ? 1 : 10,
             RetryDelay = TimeSpan.FromMilliseconds(50),
@@ -72,12 +71,7 @@ public sealed class DivergedPrimaryTests
             await Eventually.TrueAsync(() => group.Received.Numbers().Contains(4), "the consumer reads from the new primary");
             await Eventually.TrueAsync(() => group.Received.Numbers().Contains(3), "the new primary's event is delivered");
             lost.SetResult();
-            await Eventually.TrueAsync(() => ending switch
-            {
-                Ending.Handled => measured.Sum("redis.stream.lost_in_failover") == 1,
-                Ending.DeadLetter => measured.Sum("redis.stream.handled", "dead_lettered") == 1,
-                _ => measured.Sum("redis.stream.retries") == 1,
-            }, "the lost event's handler has returned");
+            await Eventually.TrueAsync(() => measured.Sum("redis.stream.handled", "cancelled") == 1, "the lost event's handler has returned");
             await Eventually.TrueAsync(async () => await after.Database.PendingAsync(stream, "g") == 1,
                 "only the other event is acknowledged");
             Assert.False(await after.Database.KeyExistsAsync($"{stream}:dead"));

@@ -44,11 +44,11 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
         await client.Groups.CreateAsync("{crashed}", "g", StartPosition.Beginning);
 
         // The instance takes the first event, and never reports a result.
-        var taken = await client.Deployment.EvaluateAsync(
-            RedisScript.Load<RedisConsumerGroups>("take-turns"),
-            StreamKeys.QueuesOf("{crashed}", "g", epoch: 0),
-            ["g", "crashed", 8, 8, 0, "{}", -1, ""]);
-        Assert.Equal(1, taken[0].Length);
+        await using var crashed = new RunningGroup<Numbered>(
+            client, topic, new() { Group = "g", MinIdle = TimeSpan.FromMilliseconds(300), DrainTimeout = TimeSpan.Zero },
+            (_, token) => Task.Delay(-1, token));
+        await crashed.ReceivedAsync(1);
+        crashed.IsCutOff = true;
 
         await using var group = new RunningGroup<Numbered>(
             client, topic, new() { Group = "g", MinIdle = TimeSpan.FromMilliseconds(300) });
@@ -56,27 +56,6 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
         await group.AcknowledgedAsync(5);
         Assert.Equal([0, 1, 2, 3, 4], group.Received.Select(message => message.Value.Number));
         Assert.Equal([2, 1, 1, 1, 1], group.Received.Select(message => message.DeliveryCount));
-    }
-
-    [Fact]
-    public async Task Tenant_continues_if_its_running_event_has_returned_to_the_backlog()
-    {
-        await using var own = await OwnServers.StartAsync();
-        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
-        var topic = FairTopic("{returned}");
-        await client.PublishAsync(topic, [new Numbered(0), new Numbered(1)]);
-        await client.Groups.CreateAsync("{returned}", "g", StartPosition.Beginning);
-        var taken = await client.Deployment.EvaluateAsync(
-            RedisScript.Load<RedisConsumerGroups>("take-turns"),
-            StreamKeys.QueuesOf("{returned}", "g", epoch: 0),
-            ["g", "other", 1, 1, 0, "{}", -1, ""]);
-
-        // This state arises if instances with and without the fairness key take turns on a partition.
-        await client.Database.StreamClaimAsync("{returned}", "g", "(backlog)", 0, [(RedisValue)taken[0][0][0]]);
-        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MaxKeyConcurrency = 1 });
-
-        await group.AcknowledgedAsync(2);
-        Assert.Equal([0, 1], group.Received.Numbers());
     }
 
     [Fact]
@@ -91,7 +70,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
         var later = new RetryLaterException(TimeSpan.FromHours(1), RetryScope.FairnessKey);
         await using var group = new RunningGroup<Numbered>(
             client, withKey, new() { Group = "g" }, (message, _) => message.Value.Number == 0 ? throw later : Task.CompletedTask);
-        await group.RetryScheduledAsync(1);
+        await group.DeferredAsync(1);
 
         await client.PublishAsync(withoutKey, new Numbered(1));
 
@@ -159,7 +138,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
         await Eventually.HoldsAsync(async () =>
         {
             var status = await client.Groups.DescribeAsync("{waiting}", "g");
-            Assert.True(status is { Lag: 1, Consumers: 1 }, $"{status}");
+            Assert.True(status is { Lag: 1 }, $"{status}");
             Assert.True(status.OldestPendingAge > TimeSpan.FromSeconds(2), $"{status}");
             Assert.True(status.SilentFor < TimeSpan.FromSeconds(1), $"{status}");
         }, "the instance shows that it is running");

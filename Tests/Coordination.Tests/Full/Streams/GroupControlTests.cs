@@ -22,11 +22,10 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
         await using var other = Run("g");
         await client.PublishAsync(topic, new Numbered(0));
         await Eventually.TrueAsync(() => one.Received.Count + other.Received.Count > 3, "an event is being retried");
-        await Eventually.TrueAsync(async () => await client.Database.HashLengthAsync("{paused}:instances:g") == 2, "both instances run");
 
         Assert.True(await client.Groups.PauseAsync(topic.Name, "g"));
 
-        await Eventually.TrueAsync(async () => !await client.Database.KeyExistsAsync("{paused}:instances:g"), "both instances have stopped");
+        await Eventually.TrueAsync(async () => !await client.Database.KeyExistsAsync(StreamKeys.RunsOf(topic.Key, "g")), "no handler runs");
         Volatile.Write(ref isDown, false);
         var before = one.Received.Count + other.Received.Count;
         await client.AppendNumbersAsync(topic.Name, 1, 9);
@@ -36,7 +35,8 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
         await using var witness = Run("witness");
         await witness.ReceivedAsync(10);
         Assert.Equal(before, one.Received.Count + other.Received.Count + late.Received.Count);
-        Assert.True(await client.Groups.DescribeAsync(topic.Name, "g") is { IsPaused: true, Lag: 6, Pending: 4 });
+        var paused = (await client.Groups.DescribeAsync(topic.Name, "g"))!;
+        Assert.Equal((true, 10), (paused.IsPaused, paused.Lag + paused.Pending));
 
         Assert.True(await client.Groups.ResumeAsync(topic.Name, "g"));
 

@@ -26,7 +26,7 @@ public sealed class GroupCreationTests
             await group.ReceivedAsync(1);
             if (start == 1)
             {
-                await KillReadersAsync(client, "{full}-g");
+                await own.Server.ExecuteAsync(default, "CLIENT", "KILL", "USER", "default");
                 await Eventually.TrueAsync(async () => await client.Groups
                     .DescribeAsync("{full}", "g") is { Lag: 0, Pending: 0 }, "the group has read and acknowledged all events");
             }
@@ -72,15 +72,6 @@ public sealed class GroupCreationTests
     {
         await client.AppendNumbersAsync(stream, 0, 200);
         await client.Database.StreamCreateConsumerGroupAsync(stream, "g", "0");
-    }
-
-    private static async Task KillReadersAsync(TestClient client, string name)
-    {
-        var clients = ((string)(await client.Database.ExecuteAsync("CLIENT", "LIST"))!).Split('\n');
-        foreach (var reader in clients.Where(c => c.Contains(name, StringComparison.Ordinal)))
-        {
-            await client.Database.ExecuteAsync("CLIENT", "KILL", "ID", reader.Split(' ')[0]["id=".Length..]);
-        }
     }
 
     private sealed class Recorder : IEventHandler<Numbered>

@@ -49,7 +49,8 @@ public sealed class GroupRestartTests(RedisFixture redis) : IClassFixture<RedisF
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (topic, late) = (Numbered.Topic("{late}"), new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
         await client.PublishAsync(topic, new Numbered(1));
-        await using var old = new RunningGroup<Numbered>(client, topic, new() { Group = "g", DrainTimeout = TimeSpan.FromMinutes(5) }, (_, _) => late.Task);
+        await using var old = new RunningGroup<Numbered>(
+            client, topic, new() { Group = "g", MaxConcurrency = 1, DrainTimeout = TimeSpan.FromMinutes(5) }, (_, _) => late.Task);
         await old.ReceivedAsync(1);
         await client.Groups.RestartAsync(topic.Name, "g", StartPosition.Beginning);
         var failing = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -63,6 +64,23 @@ public sealed class GroupRestartTests(RedisFixture redis) : IClassFixture<RedisF
 
         await Eventually.TrueAsync(
             async () => (await client.DeadLetters.ListAsync(topic.Name)).Items is [{ Group: "g" }], "the event was still pending, and is a dead letter");
+    }
+
+    [Fact]
+    public async Task Handler_from_before_a_group_restart_cannot_commit()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("fenced", 2);
+        var lateCommit = new TaskCompletionSource<Exception?>(TaskCreationOptions.RunContinuationsAsynchronously);
+        await client.PublishAsync(topic, new Numbered(1));
+
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" }, async (message, token) =>
+        {
+            await client.GroupsOf(topic).RestartAsync(topic.Name, "g", StartPosition.End, CancellationToken.None);
+            lateCommit.SetResult(await Record.ExceptionAsync(() => Progress.AdvanceAsync(message.Context, message.Value, default)));
+        });
+
+        Assert.IsType<LeaseLostException>(await lateCommit.Task.WaitAsync(Eventually.DefaultBound));
     }
 
     [Fact]

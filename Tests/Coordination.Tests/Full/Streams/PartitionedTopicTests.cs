@@ -21,10 +21,10 @@ public sealed class PartitionedTopicTests
 
         await client.PublishAsync(topic, new Numbered(1));
 
-        await Eventually.TrueAsync(async () => await client.Database.KeyExistsAsync([$"{Key}:instances:g", $"{Key}:dead"]) == 2,
-            "the event has failed, and the consumer is registered");
-        Assert.Equal(["events:numbered:partitions", Key, $"{Key}:dead", $"{Key}:instances:g"],
-            (await KeysAsync(client)).Where(key => !key.StartsWith("commit:{default}:", StringComparison.Ordinal)).Order(StringComparer.Ordinal));
+        await group.DeadLetteredAsync(1);
+        var keys = await KeysAsync(client);
+        Assert.Empty(new[] { "events:numbered:partitions", Key, $"{Key}:dead" }.Except(keys));
+        Assert.All(keys.Except(["events:numbered:partitions"]), key => Assert.Contains("{default}", key, StringComparison.Ordinal));
     }
 
     private static async Task<HashSet<string>> KeysAsync(TestClient client)

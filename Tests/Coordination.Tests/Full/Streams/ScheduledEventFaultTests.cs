@@ -1,6 +1,5 @@
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Coordination.Tests.Full.Streams;
 
@@ -32,38 +31,19 @@ public sealed class ScheduledEventFaultTests(RedisFixture redis) : IClassFixture
     }
 
     [Fact]
-    public async Task Consumer_wakes_for_an_earlier_scheduled_event_and_polls_every_five_seconds()
+    public async Task Queue_wakes_its_consumer_for_a_new_event_and_for_an_earlier_timer()
     {
-        // The consumer's clock is stopped, so it never polls on its own.
-        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
-        await using var consumer = await TestClient.ConnectAsync(redis.ConnectionString, clock);
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{woken}");
         await client.EventsOf(topic).ScheduleAsync(new Numbered(0), TimeSpan.FromHours(1), "later");
-        await using var group = new RunningGroup<Numbered>(consumer, topic, new() { Group = "g" });
-        for (var number = 1; number <= 5; number++)
-        {
-            await client.EventsOf(topic).ScheduleAsync(new Numbered(number), TimeSpan.Zero, $"event-{number}");
-            await group.ReceivedAsync(number);
-        }
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
 
-        // Retries, because the last message can cause an extra poll.
-        await Eventually.HoldsAsync(
-            async () =>
-            {
-                var polls = await client.CallsAsync("zrange");
-                for (var round = 1; round <= 3; round++)
-                {
-                    clock.Advance(TimeSpan.FromSeconds(4));
-                    Assert.Equal(polls, await client.CallsAsync("zrange"));
-                    clock.Advance(TimeSpan.FromSeconds(1));
-                    // Each poll reads the events that are due, and then the time of the next one.
-                    polls += 2;
-                    await Eventually.TrueAsync(
-                        async () => await client.CallsAsync("zrange") >= polls, "the consumer polls", TimeSpan.FromSeconds(10));
-                    Assert.Equal(polls, await client.CallsAsync("zrange"));
-                }
-            },
-            "the consumer polls every five seconds", TimeSpan.FromMinutes(1));
+        // The first wake-up follows the subscription.
+        await group.Woken.WaitAsync(1);
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(1), TimeSpan.FromMilliseconds(50), "earlier");
+        await group.Woken.WaitAsync(2);
+        await group.AcknowledgedAsync(1);
+        await client.PublishAsync(topic, new Numbered(2));
+        await group.Woken.WaitAsync(3);
     }
 }

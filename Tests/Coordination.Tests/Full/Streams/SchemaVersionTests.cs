@@ -33,7 +33,7 @@ public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBa
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(Second("{unknown}"), new NamedParts("Alan", "Turing"));
         await using var older = new RunningGroup<Named>(client, First("{unknown}"),
-            new() { Group = "g", MinIdle = TimeSpan.FromSeconds(1), NewerVersionsWait = TimeSpan.FromSeconds(5) });
+            new() { Group = "g", MinIdle = TimeSpan.FromSeconds(1), UnreadableTimeout = TimeSpan.FromSeconds(5) });
         await older.PostponedAsync(1);
         Assert.Equal(1, await client.Database.PendingAsync("{unknown}", "g"));
 

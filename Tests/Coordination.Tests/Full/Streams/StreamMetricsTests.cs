@@ -80,12 +80,10 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
         await using (var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(1) }))
         {
             await Eventually.TrueAsync(() => metrics.Sum("redis.stream.handled", "handled") == 40, "all events are handled");
-            Assert.Equal(2, metrics.Sum("redis.stream.partitions"));
             await Eventually.TrueAsync(() => metrics.Last("redis.stream.lag", "0") == 0 && metrics.Last("redis.stream.lag", "1") == 0,
                 "the consumer reports both values");
             Assert.Null(metrics.Last("redis.stream.lag"));
         }
-        Assert.Equal(0, metrics.Sum("redis.stream.partitions"));
         Assert.Null(metrics.Last("redis.stream.lag", "0"));
         var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
         await using var publisher = await TestHost.StartAsync(
@@ -106,7 +104,7 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
         Assert.Null(await groups.DescribeAsync("{no-such-stream}", "g"));
         await client.Database.ReadWithoutAcknowledgingAsync("{lagging}", "g", "c", 3);
         var status = await groups.DescribeAsync("{lagging}", "g");
-        Assert.Equal((107L, 3L, 1L, 0L), (status!.Lag, status.Pending, status.Consumers, status.DeadLetters));
+        Assert.Equal((107L, 3L, 0L, 0L), (status!.Lag, status.Pending, status.Consumers, status.DeadLetters));
         Assert.InRange(status.OldestPendingAge!.Value, TimeSpan.Zero, TimeSpan.FromMinutes(1));
 
         // Deletes an unread entry, so that the server can no longer compute the lag.

@@ -53,7 +53,8 @@ public sealed class FinalCommitFaultTests
         await PublishAsync(host, 1, 2, 3);
 
         await Assert.ThrowsAsync<NotDurableException>(() => commit.Task.Unwrap().WaitAsync(Eventually.DefaultBound));
-        Assert.Equal((1, 3), (await host.Store.BalanceAsync("a"), Assert.Single(await host.Get<IConsumerGroups>().ListAsync()).Pending));
+        var status = Assert.Single(await host.Get<IConsumerGroups>().ListAsync());
+        Assert.Equal((1, 3), (await host.Store.BalanceAsync("a"), status.Pending + status.Lag));
         replica.Thaw();
         await UntilHandledAsync(host);
         Assert.Equal(123, await host.Store.BalanceAsync("a"));

@@ -33,7 +33,9 @@ public sealed class ClusterScalingTests
         var waiterChannel = await WaiterChannelAsync(cluster, removed, lockName);
         var committed = new int[AccountCount];
         using var enough = new CancellationTokenSource();
-        var load = Task.WhenAll(Enumerable.Range(0, 2 * AccountCount).Select(worker => Task.Run(() => WorkAsync(worker))));
+        var workers = Enumerable.Range(0, 2 * AccountCount).Select(worker => Task.Run(() => WorkAsync(worker))).ToList();
+        // Ends with the first worker, so that the test reports a failed call instead of a lack of progress.
+        var load = Task.WhenAny(workers).Unwrap();
         await UntilProgressAsync();
 
         // Growing: the new shard gets half of the slots. Shrinking: another shard gets the rest, and the empty shard leaves.
@@ -55,7 +57,7 @@ public sealed class ClusterScalingTests
         cluster[removed].Kill();
         await UntilProgressAsync();
         await enough.CancelAsync();
-        await load;
+        await Task.WhenAll(workers);
 
         for (var account = 0; account < AccountCount; account++)
         {

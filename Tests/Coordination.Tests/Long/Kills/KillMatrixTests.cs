@@ -35,12 +35,10 @@ public sealed class KillMatrixTests(KillMatrix matrix, RedisFixture redis) : ICl
         {
             // Each process needs new events, because a previous process may have handled all events before it was killed.
             await log.AppendAsync(70);
-            // Every two successive processes use the same consumer name. The second process continues with the first one's pending events,
-            // and a process with another name claims the remaining events.
-            await using var worker = StartWorker(kind, redis.ConnectionString, log.Stream, $"consumer-{life / 2}", mails, point, 10);
+            await using var worker = StartWorker(kind, redis.ConnectionString, log.Stream, mails, point, 10);
             Assert.Equal(PuppetProcess.KilledExitCode, await worker.WaitForExitAsync(s_lifeBound));
         }
-        await using var last = StartWorker(kind, redis.ConnectionString, log.Stream, "last", mails);
+        await using var last = StartWorker(kind, redis.ConnectionString, log.Stream, mails);
         await DoneAsync(log, kind);
 
         await CheckAsync(fault, Lives, log, kind, mails);
@@ -54,16 +52,16 @@ public sealed class KillMatrixTests(KillMatrix matrix, RedisFixture redis) : ICl
         using var folder = new TemporaryDirectory();
         var mails = folder.Path;
         await using var log = await EventLog.ConnectAsync(redis.ConnectionString, $"{kind}:any-moment", Durability.Memory);
-        await using var survivor = StartWorker(kind, redis.ConnectionString, log.Stream, "survivor", mails);
+        await using var survivor = StartWorker(kind, redis.ConnectionString, log.Stream, mails);
         for (var life = 0; life < Lives; life++)
         {
-            await using var killed = StartWorker(kind, redis.ConnectionString, log.Stream, "killed", mails);
+            await using var killed = StartWorker(kind, redis.ConnectionString, log.Stream, mails);
             await Eventually.TrueAsync(
                 async () =>
                 {
                     // Before Redis 7.2, a consumer is listed only after it has read an entry.
                     await log.AppendAsync(1);
-                    return await HasReadAsync(log, kind, "killed");
+                    return await HasReadAsync(log, kind, killed);
                 },
                 "the consumer to be killed has read an event", s_lifeBound);
             await log.AppendAsync(300, atHalf: killed.Kill);
@@ -82,8 +80,8 @@ public sealed class KillMatrixTests(KillMatrix matrix, RedisFixture redis) : ICl
         await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 0, Sentinels = 0,
             Persistence = RedisPersistence.AofAlways });
         await using var log = await EventLog.ConnectAsync(servers.ConnectionString, "events", Durability.Memory);
-        await using var state = StartWorker(State, servers.ConnectionString, log.Stream, "one", mails);
-        await using var mailer = StartWorker(Mail, servers.ConnectionString, log.Stream, "one", mails);
+        await using var state = StartWorker(State, servers.ConnectionString, log.Stream, mails);
+        await using var mailer = StartWorker(Mail, servers.ConnectionString, log.Stream, mails);
         for (var kill = 0; kill < Kills; kill++)
         {
             var restarted = Task.CompletedTask;
@@ -108,8 +106,8 @@ public sealed class KillMatrixTests(KillMatrix matrix, RedisFixture redis) : ICl
         var mails = folder.Path;
         await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions());
         await using var log = await EventLog.ConnectAsync(servers.ConnectionString, "events", Durability.Replica);
-        await using var state = StartWorker(State, servers.ConnectionString, log.Stream, "one", mails);
-        await using var mailer = StartWorker(Mail, servers.ConnectionString, log.Stream, "one", mails);
+        await using var state = StartWorker(State, servers.ConnectionString, log.Stream, mails);
+        await using var mailer = StartWorker(Mail, servers.ConnectionString, log.Stream, mails);
 
         await log.AppendAsync(600, atHalf: servers.Server.Kill);
 
@@ -121,13 +119,14 @@ public sealed class KillMatrixTests(KillMatrix matrix, RedisFixture redis) : ICl
     }
 
     private static ServiceProcess StartWorker(
-        string kind, string connectionString, string stream, string consumer, string mails, CrashPoint point = CrashPoint.None, int nth = 1)
+        string kind, string connectionString, string stream, string mails, CrashPoint point = CrashPoint.None, int nth = 1)
         => PuppetProcess.Start(
-            "stream-worker", [kind, connectionString, stream, consumer, mails, point.ToString(),
+            "stream-worker", [kind, connectionString, stream, mails, point.ToString(),
             nth.ToString(CultureInfo.InvariantCulture)]);
 
-    private static async Task<bool> HasReadAsync(EventLog log, string group, string consumer)
-        => (await log.Database.StreamConsumerInfoAsync(log.Stream, group)).Any(c => c.Name == consumer);
+    private static async Task<bool> HasReadAsync(EventLog log, string group, ServiceProcess worker)
+        => (await log.Database.StreamConsumerInfoAsync(log.Stream, group))
+            .Any(c => c.Name.Contains($"-{worker.ProcessId}-", StringComparison.Ordinal));
 
     /// <summary>Waits until the group has no unread or pending events.</summary>
     private static Task DoneAsync(EventLog log, string group)

@@ -135,7 +135,7 @@ public sealed class ScheduledEventKillTests
             for (var life = 0; !stopping.IsCancellationRequested; life++)
             {
                 consumers.Enqueue(PuppetProcess.Start(
-                    "stream-worker", ["state", connectionString, s_topic.Key, $"consumer-{life}", "-", nameof(CrashPoint.None), "1"]));
+                    "stream-worker", ["state", connectionString, s_topic.Key, "-", nameof(CrashPoint.None), "1"]));
                 if (consumers.Count > 3)
                 {
                     await using var oldest = consumers.Dequeue();

@@ -36,13 +36,15 @@ public sealed class TenantKillTests(ITestOutputHelper output)
             }
         });
         using var stopping = new CancellationTokenSource();
-        var publishing = Task.WhenAll(s_tenants.Select(tenant => PublishAsync(host, tenant, stopping.Token)));
+        // Events without their keys form one sequence, so only one handler runs at a time.
+        var slowdown = publisherHasKeys ? 1 : 10;
+        var publishing = Task.WhenAll(s_tenants.Select(tenant => PublishAsync(host, tenant, slowdown, stopping.Token)));
         var workers = new Queue<ServiceProcess>(Enumerable.Range(0, Workers).Select(_ => StartWorker()));
         try
         {
             for (var round = 1; round <= Rounds; round++)
             {
-                await WaitForProgressAsync(host);
+                await WaitForProgressAsync(host, 500 / slowdown);
                 await using var oldest = workers.Dequeue();
                 Assert.False(oldest.HasExited, oldest.Output);
                 oldest.Kill();
@@ -89,9 +91,9 @@ public sealed class TenantKillTests(ITestOutputHelper output)
         await servers.Redis[primary].StartAsync();
     }
 
-    private static async Task WaitForProgressAsync(TestHost host)
+    private static async Task WaitForProgressAsync(TestHost host, int events)
     {
-        var goal = await CountEffectsAsync() + 500;
+        var goal = await CountEffectsAsync() + events;
         await Eventually.TrueAsync(async () => await CountEffectsAsync() >= goal, "the group makes progress", s_bound);
 
         async Task<int> CountEffectsAsync()
@@ -136,7 +138,7 @@ public sealed class TenantKillTests(ITestOutputHelper output)
     }
 
     /// <summary>Publishes at a steady rate. A repeated call can append duplicates, which have the same event id.</summary>
-    private async Task PublishAsync(TestHost host, string tenant, CancellationToken stopping)
+    private async Task PublishAsync(TestHost host, string tenant, int slowdown, CancellationToken stopping)
     {
         for (var number = 0; !stopping.IsCancellationRequested; number++)
         {
@@ -148,7 +150,7 @@ public sealed class TenantKillTests(ITestOutputHelper output)
 
             if (tenant != "busy" || number >= Backlog)
             {
-                await Task.Delay(TimeSpan.FromMilliseconds(150), CancellationToken.None);
+                await Task.Delay(TimeSpan.FromMilliseconds(150 * slowdown), CancellationToken.None);
             }
         }
 

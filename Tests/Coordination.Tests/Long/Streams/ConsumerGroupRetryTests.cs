@@ -14,7 +14,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
         var minIdle = TimeSpan.FromSeconds(3);
         var failed = 0L;
         await using var failing = new RunningGroup<Numbered>(client, Numbered.Topic("{patient}"),
-            new() { Group = "g", Consumer = "failing", MinIdle = minIdle, RetryDelay = 5 * minIdle, MaxRetryDelay = 5 * minIdle },
+            new() { Group = "g", MinIdle = minIdle, RetryDelay = 5 * minIdle, MaxRetryDelay = 5 * minIdle },
             (message, _) =>
             {
                 if (message.DeliveryCount > 1)
@@ -26,7 +26,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
             });
         await failing.ReceivedAsync(1);
         await using var other = new RunningGroup<Numbered>(client, Numbered.Topic("{patient}"),
-            new() { Group = "g", Consumer = "other", MinIdle = minIdle });
+            new() { Group = "g", MinIdle = minIdle });
 
         await Eventually.TrueAsync(() => failing.Received.Count + other.Received.Count == 2, "one of the two consumers retries the event");
 

@@ -21,7 +21,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
         {
             var appending = client.AppendNumbersAsync("{any-moment}", i, 1);
             await using var group = new RunningGroup<Numbered>(client, topic,
-                new() { Group = "g", Consumer = "same", BlockTimeout = s_block });
+                new() { Group = "g" });
             // Stops the group at different times, from before it is connected to long after its blocking read has started.
             await Task.Delay(i % 20);
             await group.StopAsync();
@@ -31,7 +31,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
         }
         Assert.True(clock.Elapsed < s_block, $"{clock.Elapsed}");
 
-        await using var last = new RunningGroup<Numbered>(client, topic, new() { Group = "g", Consumer = "same" });
+        await using var last = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
         await Eventually.TrueAsync(() => received.Concat(last.Received.Numbers()).Distinct().Count() == 60,
             "all events are handled");
         await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{any-moment}", "g") == 0, "no event is pending");

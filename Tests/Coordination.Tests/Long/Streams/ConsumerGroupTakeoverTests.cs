@@ -13,28 +13,25 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
         var minIdle = TimeSpan.FromSeconds(3);
         var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         await client.AppendNumbersAsync("{slow}", 0, 30);
-        // The reads return 4, 7 and 10 entries, because the consumer starts with small reads until it knows how large the entries are. One
-        // event is in the handler. The others are in the consumer's queue, or in a read that does not fit into the queue.
         await using var slow = new RunningGroup<Numbered>(client, topic,
-            new() { Group = "g", Consumer = "{slow}", MaxConcurrency = 1, BatchSize = 10, MinIdle = minIdle }, async (_, _) =>
+            new() { Group = "g", MaxConcurrency = 1, BatchSize = 10, MinIdle = minIdle }, async (_, _) =>
             {
                 await gate.Task;
             });
-        await Eventually.TrueAsync(async () => await client.Database.PendingOfAsync("{slow}", "g", "{slow}") == 21,
-            "the consumer has read as many events as it may");
+        await slow.ReceivedAsync(1);
         // Adds a dead consumer's events, for which the slow consumer has no room either.
         await client.Database.ReadWithoutAcknowledgingAsync("{slow}", "g", "dead", 3);
-        await using var other = new RunningGroup<Numbered>(client, topic, new() { Group = "g", Consumer = "other", MinIdle = minIdle });
+        await using var other = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MinIdle = minIdle });
         await Eventually.TrueAsync(async () => await client.Database.PendingOfAsync("{slow}", "g", "dead") == 0,
             "a consumer claims the dead consumer's events");
 
         // Waits long enough for the other consumer to claim any events whose idle time the slow consumer does not reset.
         await Task.Delay(2 * minIdle);
-        Assert.DoesNotContain(other.Received, m => m.Value.Number < 21);
+        Assert.DoesNotContain(other.Received, m => m.Value.Number == 0);
 
         gate.SetResult();
         await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{slow}", "g") == 0, "all events are handled");
         Assert.Equal(Enumerable.Range(0, 30), slow.Received.Concat(other.Received).Numbers());
-        Assert.All(slow.Received, m => Assert.Equal(m.Value.Number < 21 ? 1 : 2, m.DeliveryCount));
+        Assert.All(slow.Received, m => Assert.Equal(m.Value.Number == 0 ? 1 : 2, m.DeliveryCount));
     }
 }

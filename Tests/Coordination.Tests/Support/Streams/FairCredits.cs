@@ -40,7 +40,7 @@ internal sealed class FairCredits : IEventHandler<Credited>
             var status = Assert.Single(await groups.ListAsync());
             Assert.True(status is { Lag: 0, Pending: 0, DeadLetters: 0 }, $"{status}");
             var stream = host.Get<DeploymentRoot>().Types.Events.StreamOf(status.Stream).Parts[0].Key;
-            foreach (var key in StreamKeys.DataOf(stream, "g"))
+            foreach (var key in StreamKeys.QueueOf(stream, "g")[2..12])
             {
                 Assert.False(await host.Database.KeyExistsAsync(key), key.ToString());
             }

@@ -97,7 +97,8 @@ function adviceFor(row, group) {
   return {
     dead: `The group ${row.group} has given up. Fix the cause, and then requeue the event. Only this group receives it again.`,
     pending: row.error ? "The group retries this event by itself. Fix the cause. A retry that you request counts as an attempt."
-      : "A consumer has received this event, and has not finished it yet.",
+      : row.consumer ? "A consumer has received this event, and has not finished it yet."
+      : "This event waits for its turn, or for an instance that can read it.",
     waiting: row.group ? "The group has not received this event yet. If it stays here, check that the group's service is running."
       : "This stream has no consumer group.",
     done: "The handler has returned, or the group has skipped or given up the event. If an effect is missing, read its log.",

@@ -110,7 +110,7 @@ export function story(root, { id = "" }, leaving) {
       h("div.toolbar", status(), h("a", { href: linkTo("events", { search: id }) }, "Search all events for this text")),
       h("div.story", table(["Time", "Event", "Consumer groups"], timeline(), !isRunning && sources.length === 0
         && "No event has a field with this value. Streams keep done events only for their retention period.")),
-      h("p.muted", "An event is also done for a group that has no handler for its type. Select a group for the details."));
+      h("p.muted", "An event is also done for a group that skips its type. Select a group for the details."));
   }
 
   return state => {

@@ -1,8 +1,6 @@
-using Microsoft.Extensions.Logging;
-
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>One call of an <see cref="IBatchHandler{T}"/>, both on Redis and in memory.</summary>
+/// <summary>One call of an <see cref="IBatchHandler{T}"/>.</summary>
 /// <remarks>
 /// The batch uses the final commit of its first event. This commit also marks each other event as handled, as that
 /// event's own commit would.
@@ -20,13 +18,8 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
     /// <returns>true if all events can be acknowledged; false if each must be delivered again by itself.</returns>
     /// <param name="all">The events, which may include duplicates.</param>
     /// <param name="route">The route of the events.</param>
-    /// <param name="callAsync">Calls a handler within the group's timeout.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    public static async Task<bool> RunAsync(
-        List<Delivery> all,
-        EventRoute route,
-        Func<Func<Delivery, CancellationToken, Task>, Delivery, Task> callAsync,
-        CancellationToken cancellationToken)
+    public static async Task<bool> RunAsync(List<Delivery> all, EventRoute route, CancellationToken cancellationToken)
     {
         var distinct = all.DistinctBy(delivery => delivery.Context.EventId).ToList();
         var resuming = distinct.Select(delivery => delivery.TryResumeAsync(cancellationToken));
@@ -46,7 +39,8 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
         var batch = new BatchDelivery(unhandled);
         try
         {
-            await callAsync((_, token) => batch.CallHandlerAsync(route, token), batch.First).ConfigureAwait(false);
+            await batch.First.CallAsync((_, token) => batch.CallHandlerAsync(route, token), cancellationToken)
+                .ConfigureAwait(false);
         }
         catch (BatchConflictException)
         {
@@ -54,16 +48,6 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
         }
 
         return batch._isApplied || !batch._hasTriedToCommit;
-    }
-
-    public static void LogFailure(ILogger logger, Exception failure, string group, string stream, int count)
-    {
-        var isBlameless = failure is OperationCanceledException || RedisFailure.IsOutage(failure);
-        logger.Log(
-            isBlameless ? LogLevel.Debug : LogLevel.Warning,
-            failure,
-            "Group {Group} failed to handle a batch of {Count} entries of {Stream}, and retries them one at a time.",
-            group, count, stream);
     }
 
     /// <inheritdoc cref="EventBatch{T}.CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>

@@ -10,40 +10,33 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// </remarks>
 internal sealed class Delivery : UnitOfWork
 {
-    private readonly ConsumerGroupOptions _options;
-    private readonly ILogger _logger;
+    private readonly GroupContext _group;
 
-    public Delivery(
-        IMarkStore store,
-        string streamName,
-        string? eventName,
-        EventContext context,
-        ConsumerGroupOptions options,
-        ILogger logger)
+    private Delivery(GroupContext group, EventRun run, QueuedEvent queued, EventContext context)
         : base(
-            store,
-            StreamKeys.MarksOf(streamName, context.Stream, context.Group, context.Epoch, eventName, context.EventId),
+            group.Marks,
+            StreamKeys.MarksOf(group.Stream.Name, run.Part.Key, group.Name, run.Epoch, queued.EventName, context.EventId),
             lifetime: null)
     {
-        _options = options;
-        _logger = logger;
+        _group = group;
         MayExceedMemory = true;
+        Fence = new WriteFence(run.Fence, EventRun.FenceVersion);
+        FaultAfterWrite = queued.FaultAfterWrite;
+        IsGivingUp = queued.Attempts.GivenUp is not null;
+        IsRepeated = queued.IsRepeated;
         Context = context with { Work = this };
     }
 
     public EventContext Context { get; }
 
     /// <summary>Gets the event; null if no handler is called.</summary>
-    public object? Event { get; init; }
+    public object? Event { get; private init; }
 
     /// <summary>Gets a value indicating whether this is a call of an <see cref="IGiveUpHandler{T}"/>.</summary>
-    public bool IsGivingUp { get; init; }
+    public bool IsGivingUp { get; }
 
-    /// <summary>
-    /// Gets a value indicating whether an earlier delivery may have committed something: in a retry, a takeover or a
-    /// requeue.
-    /// </summary>
-    public bool IsRepeated { get; init; }
+    /// <inheritdoc cref="QueuedEvent.IsRepeated"/>
+    public bool IsRepeated { get; }
 
     public override string Remedy
         => "An event can be delivered again, so each write of its handler must say whether it repeats. "
@@ -54,62 +47,36 @@ internal sealed class Delivery : UnitOfWork
     // The commit of a give-up handler does not finish the event, because an operator may requeue the dead letter.
     protected override string CommitField => IsGivingUp ? "give-up" : base.CommitField;
 
-    /// <summary>
-    /// Calls a handler, and waits even if it ignores its token. A retry while it still runs could handle events out of
-    /// order.
-    /// </summary>
-    /// <param name="handlerAsync">The handler.</param>
-    /// <param name="clock">The clock for the timeout.</param>
-    /// <param name="onOverdue">Called as soon as the handler exceeds its timeout.</param>
-    /// <param name="drained">A token that cancels the handler.</param>
-    /// <exception cref="TimeoutException">The handler has exceeded its timeout.</exception>
-    public Task CallAsync(
-        Func<Delivery, CancellationToken, Task> handlerAsync,
-        TimeProvider clock,
-        Action<TimeoutException>? onOverdue,
-        CancellationToken drained)
+    /// <exception cref="StreamDecodeException">This instance cannot read the entry.</exception>
+    public static Delivery Decode(GroupContext group, EventRun run, QueuedEvent queued, EventRoute? route)
     {
-        if (_options.HandlerTimeout is { } timeLimit)
+        if (route is null)
         {
-            return CallWithinAsync(timeLimit);
+            throw new StreamDecodeException($"unknown event type '{queued.EventName}'")
+            {
+                UnknownFormat = new EventFormat(queued.EventName!, EventType.VersionOf(queued.Fields)),
+            };
         }
 
-        return RunAsync(handlerAsync, drained);
-
-        async Task CallWithinAsync(TimeSpan limit)
-        {
-            var message = $"The handler has exceeded the HandlerTimeout of {limit}.";
-            using var timeout = new CancellationTokenSource(limit, clock);
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, drained);
-            using var reporting = timeout.Token.Register(() => onOverdue?.Invoke(new TimeoutException(message)));
-            try
-            {
-                await RunAsync(handlerAsync, either.Token).ConfigureAwait(false);
-            }
-            catch (OperationCanceledException e) when (timeout.IsCancellationRequested)
-            {
-                throw new TimeoutException(message, e);
-            }
-        }
+        var context = ContextOf(group, run, queued, StreamFields.HeadersOf(queued.Fields));
+        return new Delivery(group, run, queued, context) { Event = route.Type.Decode(queued.Fields) };
     }
 
-    /// <summary>Calls the handler, unless an earlier delivery has finished the event.</summary>
-    private async Task RunAsync(
-        Func<Delivery, CancellationToken, Task> handlerAsync,
-        CancellationToken cancellationToken)
-    {
-        if (IsRepeated && !IsGivingUp && await TryResumeAsync(cancellationToken).ConfigureAwait(false))
-        {
-            return;
-        }
+    /// <summary>Returns a delivery that can only look for an earlier commit.</summary>
+    public static Delivery WithoutEvent(GroupContext group, EventRun run, QueuedEvent queued)
+        => new(group, run, queued, ContextOf(group, run, queued, StreamFields.NoHeaders));
 
+    /// <summary>Calls a handler. Throws if the event needs another delivery.</summary>
+    public async Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
         try
         {
             await handlerAsync(this, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (HasCommitted)
         {
-            _logger.LogWarning(
+            _group.Logger.LogWarning(
                 e,
                 "A handler of group {Group} failed after its final commit. Entry {EntryId} of {Stream} is not retried.",
                 Context.Group, Context.EntryId, Context.Stream);
@@ -118,6 +85,11 @@ internal sealed class Delivery : UnitOfWork
         {
             throw new InvalidOperationException(
                 "RetryScope.FairnessKey needs an event with a FairnessKey. Set it with ConfigureEvent.", e);
+        }
+        catch (RetryLaterException e) when (e.Scope == RetryScope.FairnessKey && Context.FairnessKey is "")
+        {
+            // The event was published without its key. The other such events may belong to other tenants.
+            throw new RetryLaterException(e.Delay);
         }
 
         if (!HasCommitted)
@@ -128,7 +100,7 @@ internal sealed class Delivery : UnitOfWork
 
         if (MayHaveMarks && !IsClosedAtHome && !IsGivingUp)
         {
-            await Marks.CloseAsync(_options.DeduplicationPeriod, CancellationToken.None).ConfigureAwait(false);
+            await Marks.CloseAsync(_group.Options.DeduplicationPeriod, CancellationToken.None).ConfigureAwait(false);
         }
     }
 
@@ -141,7 +113,26 @@ internal sealed class Delivery : UnitOfWork
             return false;
         }
 
-        await Marks.CloseAsync(_options.DeduplicationPeriod, CancellationToken.None).ConfigureAwait(false);
+        await Marks.CloseAsync(_group.Options.DeduplicationPeriod, CancellationToken.None).ConfigureAwait(false);
         return true;
+    }
+
+    private static EventContext ContextOf(
+        GroupContext group,
+        EventRun run,
+        QueuedEvent queued,
+        IReadOnlyDictionary<string, string> headers)
+    {
+        return new EventContext(queued.Field(StreamFields.RawEventId) ?? $"{run.Part.Key}:{queued.Id}")
+        {
+            DeliveryCount = queued.Attempts.Counted,
+            FairnessKey = group.Routes.HasFairnessKey ? queued.Field(StreamFields.RawFairnessKey) ?? "" : null,
+            Group = group.Name,
+            Epoch = run.Epoch,
+            Stream = run.Part.Key,
+            EntryId = queued.Id,
+            OccurredAt = StreamFields.OccurredAtOf(queued.Id, queued.Fields),
+            Headers = headers,
+        };
     }
 }

@@ -1,7 +1,7 @@
 namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>
-/// The rules for retrying an event and for giving up on it, both on Redis and in memory. No method has side effects.
+/// The rules for retrying an event and for giving up on it. No method has side effects.
 /// </summary>
 internal static class DeliveryRules
 {
@@ -12,7 +12,7 @@ internal static class DeliveryRules
 
     /// <summary>Returns the next step after a handler or an <see cref="IGiveUpHandler{T}"/> has thrown.</summary>
     /// <param name="options">The options of the group.</param>
-    /// <param name="attempts">The attempts so far, including the current one.</param>
+    /// <param name="attempts">The earlier deliveries.</param>
     /// <param name="failure">The exception.</param>
     /// <param name="isCancelled">true if the consumer has cancelled the handler.</param>
     public static DeliveryDecision Decide(
@@ -28,7 +28,7 @@ internal static class DeliveryRules
 
         if (failure is RetryLaterException later)
         {
-            return new DeliveryDecision(EntryOutcome.Deferred, attempts.End(), later.Delay, failure);
+            return new DeliveryDecision(EntryOutcome.Deferred, attempts, later.Delay, failure);
         }
 
         if (RedisFailure.IsOutage(failure))
@@ -49,7 +49,7 @@ internal static class DeliveryRules
         var isPermanent = failure is PermanentFailureException;
         if (!isPermanent && failures < options.MaxDeliveries)
         {
-            var failed = attempts.End() with { Failures = failures };
+            var failed = attempts with { Failures = failures };
             var delay = options.RetryDelayAfter(attempts.Failures);
             return new DeliveryDecision(EntryOutcome.Failed, failed, delay, failure);
         }
@@ -66,19 +66,22 @@ internal static class DeliveryRules
     }
 
     /// <summary>Returns the decision for a delivery that an outage has interrupted.</summary>
-    public static DeliveryDecision AfterOutage(
+    private static DeliveryDecision AfterOutage(
         this ConsumerGroupOptions options,
         EntryAttempts attempts,
         Exception? failure)
     {
         var delay = options.RetryDelayAfter(Math.Min(attempts.Interruptions, MaxOutageDoublings));
-        var interrupted = attempts.End() with { Interruptions = attempts.Interruptions + 1 };
+        var interrupted = attempts with { Interruptions = attempts.Interruptions + 1 };
         return new DeliveryDecision(EntryOutcome.Interrupted, interrupted, delay, failure);
     }
 
     /// <summary>Returns true if so many deliveries had no result that the event may be crashing the process.</summary>
     public static bool SuspectsCrashes(this ConsumerGroupOptions options, EntryAttempts attempts)
-        => attempts.Open > Math.Min(options.MaxDeliveries, MaxCrashes);
+        => attempts.Crashes >= Math.Min(options.MaxDeliveries, MaxCrashes);
+
+    public static TimeoutException TimeoutOf(this ConsumerGroupOptions options, Exception? cause)
+        => new($"The handler has exceeded the HandlerTimeout of {options.HandlerTimeout}.", cause);
 
     /// <summary>Returns the longest time before a retry.</summary>
     public static TimeSpan RetryDelayAfter(this ConsumerGroupOptions options, long doublings)
@@ -98,12 +101,12 @@ internal static class DeliveryRules
 
 /// <summary>The end of a delivery, and what follows it.</summary>
 /// <param name="Outcome">The outcome of the delivery.</param>
-/// <param name="Attempts">The new state of the entry.</param>
+/// <param name="Attempts">The attempts to store; null to leave them as they are.</param>
 /// <param name="Delay">The longest time before the retry.</param>
 /// <param name="Failure">The exception that operators see while the entry waits for its retry; null if there is none.</param>
 internal readonly record struct DeliveryDecision(
     EntryOutcome Outcome,
-    EntryAttempts Attempts,
+    EntryAttempts? Attempts = null,
     TimeSpan Delay = default,
     Exception? Failure = null)
 {
@@ -113,17 +116,17 @@ internal readonly record struct DeliveryDecision(
     /// <summary>Gets the events that must wait for the delay.</summary>
     public RetryScope Scope => (Failure as RetryLaterException)?.Scope ?? RetryScope.Event;
 
-    public bool IsRetry => Outcome is EntryOutcome.Failed or EntryOutcome.Interrupted or EntryOutcome.Deferred;
+    /// <summary>Gets the marks that the acknowledgement lets expire; null if the event has none.</summary>
+    public MarkKeys? Marks { get; init; }
+
+    public bool IsAcknowledged => Outcome is EntryOutcome.Handled or EntryOutcome.Skipped;
+
+    /// <summary>Gets the format of an event that waits for another instance; otherwise, null.</summary>
+    public EventFormat? UnknownFormat => (Failure as StreamDecodeException)?.UnknownFormat;
 
     /// <summary>Returns the delay. Unless the handler has chosen it, it is randomly shortened by up to half.</summary>
     public TimeSpan DelayWithJitter()
     {
-        if (Scope == RetryScope.Group)
-        {
-            // The GroupHold delays this event too, so that resuming the group ends both waits.
-            return TimeSpan.Zero;
-        }
-
         if (Outcome == EntryOutcome.Deferred)
         {
             return Delay;

@@ -3,34 +3,36 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <summary>Specifies how a delivery ended and what happens to the entry.</summary>
 internal enum EntryOutcome
 {
-    /// <summary>The handler succeeded. The consumer group must acknowledge the entry.</summary>
+    /// <summary>The delivery has not ended. The consumer keeps the entry.</summary>
+    Running,
+
+    /// <summary>The delivery has not started. The entry returns to its place in the queue.</summary>
+    Returned,
+
+    /// <summary>The handler has succeeded. The entry is acknowledged.</summary>
     Handled,
 
-    /// <summary>The entry is not meant for this group, or a failover has lost it. No handler was called.</summary>
+    /// <summary>The group skips the event's type, or the entry was deleted. The entry is acknowledged.</summary>
     Skipped,
 
-    /// <summary>
-    /// The event has failed. The entry will be retried, and the failure counts towards MaxDeliveries.
-    /// </summary>
+    /// <summary>The event has failed. It will be retried, and the failure counts towards MaxDeliveries.</summary>
     Failed,
 
-    /// <summary>Redis or its replicas were unavailable. The entry will be retried.</summary>
+    /// <summary>Redis or its replicas were unavailable. The event will be retried.</summary>
     Interrupted,
 
-    /// <summary>The handler has thrown a <see cref="RetryLaterException"/>.</summary>
+    /// <summary>The event will be retried without blame, for example after a <see cref="RetryLaterException"/>.</summary>
     Deferred,
 
-    /// <summary>The handler was cancelled. The entry stays pending for another instance.</summary>
+    /// <summary>The consumer has cancelled the handler. The entry returns to its place in the queue.</summary>
     Cancelled,
 
-    /// <summary>
-    /// The handler has failed for the last time. The delivery continues with the <see cref="IGiveUpHandler{T}"/>.
-    /// </summary>
+    /// <summary>The handler has failed for the last time. The next delivery calls the <see cref="IGiveUpHandler{T}"/>.</summary>
     GivenUp,
 
-    /// <summary>The entry was moved to the dead letters, which also acknowledges it.</summary>
+    /// <summary>The entry is moved to the dead letters, which also acknowledges it.</summary>
     DeadLettered,
 
-    /// <summary>The entry has a newer schema version. It stays pending for an upgraded instance.</summary>
-    Postponed,
+    /// <summary>The entry keeps its place, and waits for an instance that can read it.</summary>
+    Unreadable,
 }

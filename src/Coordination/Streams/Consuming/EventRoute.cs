@@ -1,28 +1,18 @@
 using Microsoft.Extensions.DependencyInjection;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>Routes the events of one type to a consumer group's handler.</summary>
-/// <param name="EventName">The name of the event type.</param>
-/// <param name="Decode">Returns the event in an entry.</param>
-/// <param name="OrderingKeyOf">Returns the ordering key of an event; null if the events are not ordered.</param>
+/// <param name="Type">The event type.</param>
 /// <param name="HandleAsync">Calls the handler.</param>
 /// <param name="GiveUpAsync">Calls the handler's <see cref="IGiveUpHandler{T}"/> with a reason; null if it has none.</param>
 internal sealed record EventRoute(
-    string EventName,
-    Func<NameValueEntry[], object> Decode,
-    Func<object, string?>? OrderingKeyOf,
+    EventType Type,
     Func<Delivery, CancellationToken, Task> HandleAsync,
     Func<Delivery, string, CancellationToken, Task>? GiveUpAsync = null)
 {
     /// <summary>Gets the function that calls an <see cref="IBatchHandler{T}"/>; null if the handler takes single events.</summary>
     public Func<BatchDelivery, CancellationToken, Task>? HandleBatchAsync { get; private init; }
-
-    public bool HasFairnessKey { get; private init; }
-
-    /// <inheritdoc cref="EventType.FindQueue"/>
-    public Func<NameValueEntry[], KeyQueue?> FindQueue { get; private init; } = _ => null;
 
     public bool IsBatched => HandleBatchAsync is not null;
 
@@ -31,11 +21,7 @@ internal sealed record EventRoute(
         where T : class
         where THandler : IEventHandler<T>
     {
-        return new(type.Name, type.Decode, type.OrderingKeyOf, HandleAsync, GiveUpOf<T, THandler>(scopes))
-        {
-            HasFairnessKey = type.HasFairnessKey,
-            FindQueue = type.FindQueue,
-        };
+        return new(type, HandleAsync, GiveUpOf<T, THandler>(scopes));
 
         Task HandleAsync(Delivery delivery, CancellationToken token)
         {
@@ -49,11 +35,9 @@ internal sealed record EventRoute(
         where T : class
         where THandler : IBatchHandler<T>
     {
-        return new(type.Name, type.Decode, type.OrderingKeyOf, HandleOneAsync, GiveUpOf<T, THandler>(scopes))
+        return new(type, HandleOneAsync, GiveUpOf<T, THandler>(scopes))
         {
             HandleBatchAsync = HandleAsync,
-            HasFairnessKey = type.HasFairnessKey,
-            FindQueue = type.FindQueue,
         };
 
         Task HandleOneAsync(Delivery delivery, CancellationToken token)

@@ -2,23 +2,24 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>Finds the handler and the ordering key of an entry. Safe for concurrent use.</summary>
-internal sealed class EventRoutes(EventRoute[] routes)
+/// <summary>Decides what a group does with each entry of a stream. Safe for concurrent use.</summary>
+internal sealed class EventRoutes(EventRoute[] routes, ConsumerGroupOptions options)
 {
-    private readonly RedisValue[] _eventNames = Array.ConvertAll(routes, route => StreamFields.Raw(route.EventName));
+    private readonly RedisValue[] _eventNames = Array.ConvertAll(routes, route => StreamFields.Raw(route.Type.Name));
 
     public IEnumerable<EventRoute> All => routes;
 
-    /// <summary>Returns the route for an entry's event type; null if the group has no handler for it.</summary>
-    public EventRoute? Of(InFlightEntry entry) => Of(entry.Fields);
+    public bool HasFairnessKey { get; } = routes.Any(route => route.Type.HasFairnessKey);
 
-    /// <inheritdoc cref="Of(InFlightEntry)"/>
+    public bool HasBatches { get; } = routes.Any(route => route.IsBatched);
+
+    /// <summary>Returns the route for an entry's event type; null if the group has no handler for it.</summary>
     public EventRoute? Of(NameValueEntry[] fields)
     {
         var name = StreamFields.Find(fields, StreamFields.RawEventType);
         if (name.IsNull)
         {
-            // This library did not write the entry. The first route then explains why it cannot be read.
+            // This library did not write the entry. The first route then reads it, or explains why it cannot.
             return routes[0];
         }
 
@@ -26,36 +27,38 @@ internal sealed class EventRoutes(EventRoute[] routes)
         return index < 0 ? null : routes[index];
     }
 
-    /// <summary>Returns the route of an entry that may join a batch; otherwise, null.</summary>
-    /// <remarks>Only a first delivery may join one. Any other entry could be the cause of an earlier failure.</remarks>
-    public EventRoute? BatchRouteOf(InFlightEntry entry)
+    /// <summary>Returns the event's route if the event can be batched; otherwise, null.</summary>
+    /// <remarks>Only a first delivery may join one. Any other event could be the cause of an earlier failure.</remarks>
+    public EventRoute? BatchRouteOf(QueuedEvent queued)
     {
-        if (!entry.IsLoaded || entry.WasInBatch || entry.KeyFailure is not null || entry.IsRepeated)
+        if (!HasBatches || queued.IsRepeated || queued.IsDeleted)
         {
             return null;
         }
 
-        return Of(entry) is { IsBatched: true } route ? route : null;
+        return Of(queued.Fields) is { IsBatched: true } route ? route : null;
     }
 
-    /// <summary>Returns the ordering key of an entry; null if it has none. A failure makes the delivery fail later.</summary>
-    public string? OrderingKeyOf(InFlightEntry entry)
+    /// <summary>Returns the name that the entries with one ordering key share; empty if an entry is not ordered.</summary>
+    /// <remarks>All entries that lack the key of their ordered type share one lane.</remarks>
+    public string LaneOf(NameValueEntry[] fields)
     {
-        entry.KeyFailure = null;
-        if (Of(entry) is not { OrderingKeyOf: { } keyOf } route)
+        var hash = StreamFields.Find(fields, StreamFields.RawOrderingHash);
+        if (!hash.IsNull)
         {
-            return null;
+            return hash.ToString();
         }
 
-        try
-        {
-            entry.Value ??= route.Decode(entry.Fields);
-            return keyOf(entry.Value);
-        }
-        catch (Exception e)
-        {
-            entry.KeyFailure = e;
-            return null;
-        }
+        return Of(fields)?.Type.OrderingKeyOf is null ? "" : "*";
+    }
+
+    /// <summary>Returns true if the group skips a type for which it has no handler.</summary>
+    public bool Skips(string eventName) => options.SkipOtherEvents || options.SkippedEvents.Contains(eventName);
+
+    /// <summary>Returns true if this instance can handle or skip the events of a format.</summary>
+    public bool Knows(EventFormat format)
+    {
+        var route = Array.Find(routes, candidate => candidate.Type.Name == format.Type);
+        return route?.Type.CanRead(format) ?? Skips(format.Type);
     }
 }

@@ -29,12 +29,6 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
         }
     }
 
-    /// <summary>Returns true if Redis has rejected the command itself, so that a new connection would not help.</summary>
-    public static bool IsRefusal(Exception exception)
-    {
-        return exception is RedisServerException && RedisFailure.Of(exception) == RedisFailureKind.Final;
-    }
-
     /// <summary>Records a failure. To keep the log short, its repetitions are logged only for debugging.</summary>
     /// <param name="part">The partition, or the whole stream.</param>
     /// <param name="work">The words that follow "cannot", such as "read".</param>
@@ -48,16 +42,18 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
             return;
         }
 
+        var isRefusal = failure is RedisServerException && RedisFailure.Of(failure) == RedisFailureKind.Final;
+        level ??= isRefusal ? LogLevel.Warning : LogLevel.Debug;
         var isRepeated = _current.TryGetValue((part, work), out var previous)
             && IsRecent(previous.At)
+            && previous.Level >= level
             && previous.Failure.GetType() == failure.GetType();
-        _current[(part, work)] = new LastFailure(failure, clock.GetTimestamp());
+        _current[(part, work)] = new LastFailure(failure, level.Value, clock.GetTimestamp());
 
         var tags = StreamMetrics.Tags(part, group);
         tags.Add("redis.stream.work", work);
         StreamMetrics.Failures.Add(1, tags);
 
-        level ??= IsRefusal(failure) ? LogLevel.Warning : LogLevel.Debug;
         logger.Log(
             isRepeated ? LogLevel.Debug : level.Value,
             "Group {Group} of {Stream} cannot {Work} and keeps trying: {Reason}",
@@ -77,19 +73,7 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
         }
     }
 
-    /// <summary>Forgets the failures of a partition that this instance no longer consumes.</summary>
-    public void Clear(StreamPart part)
-    {
-        foreach (var key in _current.Keys)
-        {
-            if (key.Part == part)
-            {
-                Clear(part, key.Work);
-            }
-        }
-    }
-
     private bool IsRecent(long timestamp) => clock.GetElapsedTime(timestamp) < s_maxAge;
 
-    private sealed record LastFailure(Exception Failure, long At);
+    private sealed record LastFailure(Exception Failure, LogLevel Level, long At);
 }

@@ -10,10 +10,9 @@ internal sealed class HandlerTelemetry(GroupContext group)
     private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
         "messaging.process.duration", "Duration of processing operation.");
 
-    private static readonly Counter<long> s_handled = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.stream.handled", "{message}", "Deliveries, by outcome.");
+    private readonly TagList[] _tags = [.. group.Stream.Parts.Select(part => StreamMetrics.Tags(part, group.Name))];
 
-    public static ActivityContext ProducerOf(InFlightEntry entry)
+    public static ActivityContext ProducerOf(QueuedEvent entry)
     {
         var parent = entry.Field(StreamFields.RawTraceParent);
         var state = entry.Field(StreamFields.RawTraceState);
@@ -23,41 +22,46 @@ internal sealed class HandlerTelemetry(GroupContext group)
     /// <summary>
     /// Starts the span of a delivery. It is a child of the producer's span, so that both are in one trace.
     /// </summary>
-    public Activity? Start(InFlightEntry entry)
+    public Activity? Start(StreamPart part, QueuedEvent entry)
     {
         if (!CoordinationDiagnostics.ActivitySource.HasListeners())
         {
             return null;
         }
 
-        var activity = Start(ProducerOf(entry), [entry]);
-        activity?.SetTag("messaging.message.id", (string?)entry.EventId);
+        var activity = Start(part, ProducerOf(entry), [entry]);
+        activity?.SetTag("messaging.message.id", entry.Field(StreamFields.RawEventId));
         activity?.SetTag("redis.stream.entry_id", entry.Id);
         activity?.SetTag("redis.stream.delivery_count", entry.Attempts.Counted);
         return activity;
     }
 
     /// <summary>Starts the span of a batch. It has many producers, so it begins its own trace.</summary>
-    public Activity? Start(List<InFlightEntry> batch)
+    public Activity? Start(StreamPart part, IReadOnlyList<QueuedEvent> batch)
     {
-        return Start(parent: default, batch)?.SetTag("messaging.batch.message_count", batch.Count);
+        return Start(part, parent: default, batch)?.SetTag("messaging.batch.message_count", batch.Count);
     }
 
-    public void Record(EntryOutcome outcome, int count, long started, Activity? activity)
+    public void Record(StreamPart part, EntryOutcome outcome, int count, long started, Activity? activity)
     {
         var name = NameOf(outcome);
-        var tags = group.Tags;
+        var tags = _tags[part.Number ?? 0];
         tags.Add("redis.stream.outcome", name);
-        s_handled.Add(count, tags);
+        StreamMetrics.Handled.Add(count, tags);
         s_duration.Record(group.Clock.GetElapsedTime(started).TotalSeconds, tags);
         activity?.SetTag("redis.stream.outcome", name);
     }
 
     /// <summary>Records the time between an event and the first call of its handler.</summary>
-    public void RecordDelay(Delivery delivery, DateTimeOffset startedAt)
+    public void RecordDelay(StreamPart part, Delivery delivery, DateTimeOffset startedAt)
     {
+        if (delivery.Context.DeliveryCount > 1)
+        {
+            return;
+        }
+
         var delay = startedAt - delivery.Context.OccurredAt;
-        StreamMetrics.DeliveryDuration.Record(Math.Max(0, delay.TotalSeconds), group.Tags);
+        StreamMetrics.DeliveryDuration.Record(Math.Max(0, delay.TotalSeconds), _tags[part.Number ?? 0]);
     }
 
     private static string NameOf(EntryOutcome outcome) => outcome switch
@@ -66,19 +70,19 @@ internal sealed class HandlerTelemetry(GroupContext group)
         EntryOutcome.Skipped => "skipped",
         EntryOutcome.Cancelled => "cancelled",
         EntryOutcome.DeadLettered => "dead_lettered",
-        EntryOutcome.Postponed or EntryOutcome.Deferred => "postponed",
+        EntryOutcome.Unreadable or EntryOutcome.Deferred => "postponed",
         EntryOutcome.Interrupted => "interrupted",
         _ => "failed",
     };
 
-    private Activity? Start(ActivityContext parent, List<InFlightEntry> entries)
+    private Activity? Start(StreamPart part, ActivityContext parent, IReadOnlyList<QueuedEvent> entries)
     {
         // The OpenTelemetry conventions require a link to each producer.
         var links = entries.Select(ProducerOf)
             .Where(producer => producer != default)
             .Select(producer => new ActivityLink(producer));
         var activity = CoordinationDiagnostics.ActivitySource
-            .StartActivity(ActivityKind.Consumer, parent, group.Tags, links, name: $"process {group.Part.Stream}");
+            .StartActivity(ActivityKind.Consumer, parent, _tags[part.Number ?? 0], links, name: $"process {part.Stream}");
         activity?.SetTag("messaging.operation.type", "process");
         activity?.SetTag("messaging.operation.name", "XREADGROUP");
         activity?.SetTag("messaging.client.id", group.Consumer);

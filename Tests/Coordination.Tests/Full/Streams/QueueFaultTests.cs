@@ -1,0 +1,229 @@
+using System.Collections.Concurrent;
+using System.Text.Json.Serialization;
+using AspireRedis.Coordination.Streams.Consuming;
+using AspireRedis.Coordination.Streams.Queue;
+using AspireRedis.Harness;
+using Microsoft.Extensions.Logging.Abstractions;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Full.Streams;
+
+/// <summary>Tests the queue with slow calls, hung handlers, and entries that other programs have written.</summary>
+public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFixture>, IAsyncLifetime
+{
+    private static readonly TimeSpan s_short = TimeSpan.FromMilliseconds(100);
+
+    private readonly TestTopic<Webhook> _plain = new($"{{{Guid.NewGuid():N}}}");
+    private readonly ConsumerGroupOptions _options = new() { Group = $"g{Guid.NewGuid():N}", DrainTimeout = TimeSpan.Zero };
+    private TestClient _client = null!;
+
+    private TestTopic<Webhook> Fair => _plain.With(events => events.FairnessKey = call => call.Tenant);
+
+    public async Task InitializeAsync() => _client = await TestClient.ConnectAsync(redis.ConnectionString);
+
+    public async Task DisposeAsync() => await _client.DisposeAsync();
+
+    [Fact]
+    public async Task Permit_that_arrives_during_a_slow_call_is_used_in_the_next_call()
+    {
+        _options.MaxGroupConcurrency = 1;
+        var stream = _plain.Type.Stream;
+        var group = new GroupContext(stream, new([], _options), _options, _client.MarksOf(_plain), _client.Clock, NullLogger.Instance);
+        using var limits = new GroupLimits(_client.Limiters, group, stream.Parts[0], () => { }, CancellationToken.None);
+        var request = new ExchangeRequest(0, [], Workers: 1, RunLength: 1, Held: null, IsStopping: false);
+        var permits = 0;
+
+        for (var call = 0; call < 30 && permits == 0; call++)
+        {
+            await limits.ExchangeAsync(request, async limited =>
+            {
+                permits = limited.Workers;
+                await Task.Delay(5 * s_short);
+                return new ExchangeReply([], [], HasMore: permits == 0);
+            });
+        }
+
+        Assert.Equal(1, permits);
+    }
+
+    [Fact]
+    public async Task Handler_is_cancelled_when_its_group_permit_expires_during_an_outage()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(servers.ConnectionString);
+        _options.MaxGroupConcurrency = 1;
+        _options.MinIdle = TimeSpan.FromSeconds(2);
+        await client.PublishAsync(_plain, Webhooks(1));
+        var cancelled = new TestSignal("Cancelled");
+        await using var group = new RunningGroup<Webhook>(client, _plain, _options, (_, token) =>
+        {
+            token.Register(() => cancelled.Raise());
+            return Task.Delay(-1, token);
+        });
+        await group.ReceivedAsync(1);
+
+        servers.Server.Freeze();
+        await cancelled.WaitAsync(1);
+        servers.Server.Thaw();
+
+        await group.ReceivedAsync(2);
+    }
+
+    [Fact]
+    public async Task Slow_partition_gets_workers_while_another_one_has_a_backlog()
+    {
+        var topic = new TestTopic<Webhook>("slow", events =>
+        {
+            events.Partitions = new Partitions("slow", 2);
+            events.PartitionKey = call => $"{call.Number}";
+        });
+        _options.MaxConcurrency = 2;
+        await _client.PublishAsync(topic, Webhooks(900));
+
+        await using var group = new RunningGroup<Webhook>(_client, topic, _options, (_, token) => Task.Delay(4 * s_short, token))
+        {
+            Latency = 7 * s_short,
+        };
+
+        await Eventually.TrueAsync(
+            () => group.Received.Count(call => call.Context.Stream == topic.Type.Stream.Parts[0].Key) >= 2,
+            "the slow partition is served");
+    }
+
+    [Fact]
+    public async Task Hung_handlers_of_one_tenant_leave_workers_for_other_tenants()
+    {
+        _options.MaxConcurrency = 2;
+        _options.MaxKeyConcurrency = 1;
+        _options.HandlerTimeout = s_short;
+        var never = new TaskCompletionSource();
+        await _client.PublishAsync(Fair, Webhooks(10));
+        await using var group = new RunningGroup<Webhook>(
+            _client, Fair, _options, (call, _) => call.Value.Tenant == "other" ? Task.CompletedTask : never.Task);
+        await group.DeferredAsync(1);
+
+        await _client.PublishAsync(Fair, new Webhook("other", 0));
+
+        await group.AcknowledgedAsync(1);
+        Assert.Equal(2, group.Received.Count(call => call.Value.Tenant != "other"));
+    }
+
+    [Fact]
+    public async Task Event_that_keeps_pausing_its_tenant_does_not_starve_the_newer_events()
+    {
+        _options.MaxKeyConcurrency = 1;
+        await _client.PublishAsync(Fair, Webhooks(10));
+
+        await using var group = new RunningGroup<Webhook>(_client, Fair, _options, (call, _)
+            => call.Value.Number == 0 ? throw new RetryLaterException(s_short, RetryScope.FairnessKey) : Task.CompletedTask);
+
+        await group.AcknowledgedAsync(9);
+    }
+
+    [Fact]
+    public async Task Entries_without_a_type_or_a_key_stay_in_order_if_the_handled_type_is_ordered()
+    {
+        foreach (var call in Webhooks(5))
+        {
+            await AddAsync(_plain, call, "event_type", RedisValue.Null);
+        }
+
+        ConcurrentQueue<int> finished = [];
+        var ordered = _plain.With(events => events.OrderingKey = call => call.Tenant);
+        await using var group = new RunningGroup<Webhook>(_client, ordered, _options, async (call, token) =>
+        {
+            await Task.Delay(call.Value.Number == 0 ? s_short : TimeSpan.Zero, token);
+            finished.Enqueue(call.Value.Number);
+        });
+
+        await group.AcknowledgedAsync(5);
+        Assert.Equal([0, 1, 2, 3, 4], finished);
+    }
+
+    [Fact]
+    public async Task Large_entry_of_another_program_lowers_the_size_of_reads()
+    {
+        await AddAsync(_plain, new Webhook("a", 0), "padding", new string('x', 1_000_000));
+
+        await using var group = new RunningGroup<Webhook>(_client, _plain, _options);
+
+        await group.AcknowledgedAsync(1);
+        Assert.True(await _client.Database.SortedSetScoreAsync(StreamKeys.LargestOf(_plain.Keys.Single()), "bytes") > 1_000_000);
+    }
+
+    [Fact]
+    public async Task Unreadable_entry_with_a_binary_tenant_becomes_a_dead_letter()
+    {
+        _options.UnreadableTimeout = s_short;
+        await AddAsync(Fair.With(events => events.Version = 2), new Webhook("a", 0), "fairness_key", new byte[] { 255, 1 });
+
+        await using var group = new RunningGroup<Webhook>(_client, Fair, _options);
+
+        await group.DeadLetteredAsync(1);
+    }
+
+    [Fact]
+    public async Task New_instance_finds_its_version_behind_a_hundred_unknown_types()
+    {
+        var newer = _plain.With(events => events.Version = 2);
+        foreach (var call in Webhooks(100))
+        {
+            await AddAsync(_plain, call, "event_type", $"unknown-{call.Number}");
+        }
+
+        await using (var old = new RunningGroup<Webhook>(_client, _plain, _options))
+        {
+            await old.PostponedAsync(100);
+            await _client.PublishAsync(newer, Webhooks(1));
+            await old.PostponedAsync(101);
+        }
+
+        await using var group = new RunningGroup<Webhook>(_client, newer, _options);
+
+        await group.AcknowledgedAsync(1);
+    }
+
+    [Fact]
+    public async Task New_subtype_waits_even_if_another_property_knows_its_discriminator()
+    {
+        var newer = new TestTopic<NewRefund>("{refunds}", events => events.Name = "refund");
+        await _client.PublishAsync(newer, new NewRefund(new CardPayment(), new CardPayout()));
+        await using var old = new RunningGroup<OldRefund>(_client, new("{refunds}", events => events.Name = "refund"), _options);
+        await old.PostponedAsync(1);
+        await old.StopAsync();
+
+        await using var group = new RunningGroup<NewRefund>(_client, newer, _options);
+
+        await group.AcknowledgedAsync(1);
+    }
+
+    private static IEnumerable<Webhook> Webhooks(int count) => Enumerable.Range(0, count).Select(number => new Webhook("a", number));
+
+    /// <summary>Appends an entry with <c>XADD</c>, and replaces one field. A null value removes the field.</summary>
+    private Task<RedisValue> AddAsync(TestTopic<Webhook> topic, Webhook call, string name, RedisValue value)
+    {
+        var fields = topic.Encode(call, $"{call.Number}").Where(field => field.Name != name).Append(new(name, value));
+        return _client.Database.StreamAddAsync(topic.Keys.Single(), [.. fields.Where(field => !field.Value.IsNull)]);
+    }
+
+    public sealed record Webhook(string Tenant, int Number);
+
+    public sealed record OldRefund(Payment Payment, OldPayout Payout);
+
+    public sealed record NewRefund(Payment Payment, NewPayout Payout);
+
+    [JsonDerivedType(typeof(CardPayment), "card")]
+    public abstract record Payment;
+
+    public sealed record CardPayment : Payment;
+
+    [JsonDerivedType(typeof(CashPayout), "cash")]
+    public abstract record OldPayout;
+
+    public sealed record CashPayout : OldPayout;
+
+    [JsonDerivedType(typeof(CardPayout), "card")]
+    public abstract record NewPayout;
+
+    public sealed record CardPayout : NewPayout;
+}

@@ -1,0 +1,86 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Text.Json;
+using AspireRedis.Coordination.Diagnostics;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Reads the reports of all instances, the only record of which ones are running. Safe for concurrent use.</summary>
+internal sealed class InstanceReports(RedisDeployment deployment)
+{
+    public const string Key = "redis:instances";
+
+    public static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(20);
+
+    private static readonly TimeSpan s_refreshInterval = TimeSpan.FromMilliseconds(500);
+
+    private readonly Lock _lock = new();
+    private volatile List<InstanceReport> _latest = [];
+    private Task _refresh = Task.CompletedTask;
+    private long _refreshedAt;
+
+    /// <summary>Returns the number of running instances of a group.</summary>
+    /// <remarks>If the reports are unavailable, the last ones count, because the group may be on a shard that works.</remarks>
+    public async Task<int> CountConsumersAsync(ConsumerGroupRegistration group, CancellationToken cancellationToken)
+    {
+        lock (_lock)
+        {
+            // Pages and health checks ask for many groups at once.
+            if (_refresh.IsCompleted && Stopwatch.GetElapsedTime(_refreshedAt) > s_refreshInterval)
+            {
+                _refreshedAt = Stopwatch.GetTimestamp();
+                _refresh = ReadAllAsync(CancellationToken.None).Observed();
+            }
+        }
+
+        await _refresh.WaitAsync(s_refreshInterval, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return _latest.Count(report => report.IsRunning && report.Groups.Contains(group));
+    }
+
+    public async Task<List<InstanceReport>> ReadAllAsync(CancellationToken cancellationToken)
+    {
+        var values = await deployment.RunAsync(
+            Key,
+            database => database.HashValuesAsync(Key, CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken).ConfigureAwait(false);
+        var reports = values.Select(Parse).OfType<InstanceReport>().ToList();
+
+        // Ages are measured from the newest report, not from the current time. Otherwise, all instances would seem to
+        // have stopped while Redis refuses writes.
+        var oldest = reports.Max(report => report.At) - MaxAge;
+        _latest = reports.ConvertAll(report => report with { IsRunning = report.IsRunning && report.At > oldest });
+        return [.. _latest];
+    }
+
+    /// <summary>Deletes the reports of a service's instances that are not running, and returns their number.</summary>
+    public async Task<long> ForgetAsync(string service, CancellationToken cancellationToken)
+    {
+        var reports = await ReadAllAsync(cancellationToken).ConfigureAwait(false);
+        var stopped = reports.Where(report => report.Service == service && !report.IsRunning);
+        RedisValue[] ids = [.. stopped.Select(report => report.Id)];
+        return await deployment.RunAsync(
+            Key,
+            database => database.HashDeleteAsync(Key, ids),
+            repeatable: true,
+            cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Parses a stored report: the server's time in Unix milliseconds, a space, and the report as JSON.</summary>
+    /// <returns>null for a report that this version cannot read, so that it does not hide the others.</returns>
+    private static InstanceReport? Parse(RedisValue value)
+    {
+        try
+        {
+            var parts = value.ToString().Split(' ', 2);
+            var at = DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(parts[0], CultureInfo.InvariantCulture));
+            var report = JsonSerializer.Deserialize(parts[^1], ReportJson.Default.InstanceReport);
+            return report is null ? null : report with { At = at };
+        }
+        catch (Exception e) when (e is JsonException or FormatException or OverflowException or ArgumentException)
+        {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,27 @@
+using System.Globalization;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The names that a program must know to read an event.</summary>
+/// <param name="Type">The name of the event's type.</param>
+/// <param name="Version">The schema version.</param>
+/// <param name="Subtype">The JSON discriminator of a derived class in the event; empty if none is in question.</param>
+internal sealed record EventFormat(string Type, int Version, string Subtype = "")
+{
+    /// <summary>Gets the text under which Redis stores the format.</summary>
+    public string Key => FormattableString.Invariant(
+        $"{Uri.EscapeDataString(Type)} {Version} {Uri.EscapeDataString(Subtype)}");
+
+    public static EventFormat Parse(string key)
+    {
+        var parts = key.Split(' ');
+        var version = int.Parse(parts[1], CultureInfo.InvariantCulture);
+        return new EventFormat(Uri.UnescapeDataString(parts[0]), version, Uri.UnescapeDataString(parts[2]));
+    }
+
+    public override string ToString()
+    {
+        var subtype = Subtype.Length == 0 ? "" : $" with the subtype '{Subtype}'";
+        return $"'{Type}' of version {Version}{subtype}";
+    }
+}

@@ -1,0 +1,101 @@
+-- The part of exchange.lua that takes runs away from silent consumers.
+--
+-- A consumer with runs has a field in the hash of owners: the number of its last call, and its deadline. Deadlines use
+-- a clock that runs only while consumers of the group reach Redis, so an outage makes no consumer seem silent.
+local CLOCK = '(clock)'
+local own_record, clock_record = unpack(redis.call('HMGET', owners, consumer, CLOCK))
+local last_sequence = tonumber(string.match(own_record or '0', '^%d+'))
+local clock, ticked_at = string.match(clock_record or '0 0', '^(%d+) (%d+)$')
+local whole_ms = math.floor(now)
+clock = clock + math.max(0, math.min(whole_ms - ticked_at, 2 * settings.heartbeat))
+
+local function owner_of(run_id)
+  return string.match(run_id, '^(.*) ')
+end
+
+-- Deletes the records and the slots of silent consumers. Returns the set of the other owners, without the caller.
+local function expire_owners()
+  local living, has_expired = {}, false
+  for name, record in pairs(clock_record and fields_of(redis.call('HGETALL', owners)) or {}) do
+    if name ~= CLOCK and name ~= consumer then
+      if tonumber(string.match(record, '%d+$')) >= clock then
+        living[name] = true
+      else
+        redis.call('HDEL', owners, name)
+        has_expired = true
+      end
+    end
+  end
+  for _, slot in ipairs(has_expired and redis.call('ZRANGE', slots, 0, -1) or {}) do
+    local owner = owner_of(string.match(slot, '%z(.*)$'))
+    if owner ~= consumer and not living[owner] then redis.call('ZREM', slots, slot) end
+  end
+  return living
+end
+
+local function count_crashes(id, count)
+  local is_valid, record = pcall(cjson.decode, redis.call('HGET', attempts, id) or '{}')
+  if not is_valid or type(record) ~= 'table' then record = {} end
+  record.crashes = (tonumber(record.crashes) or 0) + count
+  redis.call('HSET', attempts, id, cjson.encode(record))
+  reply.recovered = reply.recovered + 1
+end
+
+-- Requeues the runs of silent consumers, and those whose reply the caller never got.
+-- Returns whether the caller keeps a run, and whether the recovery is complete.
+local function recover_runs(living)
+  local is_held, is_kept, budget = {}, {}, MAX_EVENTS
+  for _, id in ipairs(request.held) do is_held[id] = true end
+  for _, id in ipairs(redis.call('HKEYS', runs)) do
+    local owner = owner_of(id)
+    local is_own = owner == consumer and own_record
+    if is_own and (is_held[id] or budget <= 0) then
+      is_kept[id] = true
+    elseif not living[owner] and budget > 0 then
+      local run = load_run(id)
+      for _, entry_id in ipairs(run.ids) do
+        if entry_id ~= '' and not is_own then count_crashes(entry_id, 1) end
+      end
+      settle(run, '', NO_DETAILS)
+      budget = budget - #run.ids - 3
+    end
+  end
+  flush()
+  for _, id in ipairs(request.held) do
+    if not is_kept[id] then push(reply.lost, id) end
+  end
+  return next(is_kept) ~= nil, budget > 0
+end
+
+-- Queues the entries that another program has read in this group and left pending, and removes unused consumer names.
+local function adopt_entries(living)
+  for _, listed in ipairs(redis.call('XINFO', 'CONSUMERS', stream, group)) do
+    local other = fields_of(listed)
+    local name = other['name']
+    if name ~= BACKLOG and name ~= consumer and not living[name] and reply.recovered < MAX_STEPS then
+      if other['pending'] > 0 then
+        local ids, entries = {}, {}
+        local count = math.min(MAX_STEPS, max_read)
+        for i, pending in ipairs(redis.call('XPENDING', stream, group, 'IDLE', settings.minIdle, '-', '+', count, name)) do
+          ids[i] = pending[1]
+          entries[i] = redis.call('XRANGE', stream, ids[i], ids[i])[1] or { ids[i], {} }
+          count_crashes(ids[i], pending[4])
+        end
+        assign(BACKLOG, ids, 'JUSTID')
+        sort(entries)
+      elseif other['idle'] > settings.minIdle then
+        redis.pcall('XGROUP', 'DELCONSUMER', stream, group, name)
+      end
+    end
+  end
+end
+
+local function save_owner(has_runs)
+  local time = string.format('%.0f %.0f', clock, whole_ms)
+  if has_runs then
+    redis.call('HSET', owners, CLOCK, time, consumer, string.format('%s %.0f', request.sequence, clock + settings.minIdle))
+  elseif clock_record then
+    redis.call('HDEL', owners, consumer, CLOCK)
+    if redis.call('EXISTS', owners) == 1 then redis.call('HSET', owners, CLOCK, time) end
+  end
+end
