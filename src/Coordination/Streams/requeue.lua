@@ -17,7 +17,7 @@ for i = ARGV[2] and 2 or 15, #source, 2 do
   end
 end
 -- An event without an id is identified by its first entry, so that its named writes do not repeat.
-if not may_have_id then
+if not may_have_id and letter[2][4] then
   fields[#fields + 1] = 'event_id'
   fields[#fields + 1] = KEYS[2] .. ':' .. letter[2][4]
 end
