@@ -72,7 +72,12 @@ public sealed class ConsumerConnectionTests
         var hour = TimeSpan.FromHours(1);
         await using var group = new RunningGroup<Numbered>(client, topic,
             new() { Group = "g", RetryDelay = hour, MaxRetryDelay = hour, MinIdle = hour }, (_, _) => throw new FormatException());
-        await group.RetryScheduledAsync(Events);
+        // Each wait has a time limit, which all these exceptions together can exceed on a busy machine.
+        for (var failed = 500; failed <= Events; failed += 500)
+        {
+            await group.RetryScheduledAsync(failed);
+        }
+
         await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
 
         await own.Server.ExecuteAsync(default, "CLIENT", "KILL", "USER", "default");
