@@ -109,6 +109,20 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
+    public async Task Handler_from_before_a_group_restart_stops_counting_towards_its_tenant_limit()
+    {
+        _options.MaxKeyConcurrency = 1;
+        await _client.PublishAsync(Fair, Webhooks(1));
+        await using var group = new RunningGroup<Webhook>(
+            _client, Fair, _options, (call, token) => Task.Delay(call.Context.Epoch == 0 ? -1 : 0, token));
+        await group.ReceivedAsync(1);
+
+        await _client.Groups.RestartAsync(Fair.Name, _options.Group, StartPosition.Beginning);
+
+        await group.AcknowledgedAsync(1);
+    }
+
+    [Fact]
     public async Task Event_that_keeps_pausing_its_tenant_does_not_starve_the_newer_events()
     {
         _options.MaxKeyConcurrency = 1;

@@ -119,6 +119,7 @@ if request.held then
   local living, is_complete = expire_owners(), nil
   has_runs, is_complete = recover_runs(living)
   if is_complete then adopt_entries(living) end
+  free_unused_slots()
   tidy_tenants()
 end
 

@@ -33,6 +33,14 @@ local function expire_owners()
   return living
 end
 
+-- Deletes the caller's slots whose runs were deleted by a restart of the group. The operator may not access the slots.
+local function free_unused_slots()
+  for _, slot in ipairs(own_record and redis.call('ZRANGE', slots, 0, -1) or {}) do
+    local tenant, id = string.match(slot, '^(%Z*)%z(.*)$')
+    if owner_of(id) == consumer and not redis.call('HGET', runs, id) then delete_run({ id = id, tenant = tenant }) end
+  end
+end
+
 local function count_crashes(id, count)
   local is_valid, record = pcall(cjson.decode, redis.call('HGET', attempts, id) or '{}')
   if not is_valid or type(record) ~= 'table' then record = {} end

@@ -41,9 +41,6 @@ end
 
 -- Deletes all tickets and runs. Running handlers can then no longer commit, and their consumers cancel them.
 local function clear_queue()
-  for _, slot in ipairs(redis.call('ZRANGE', slots, 0, -1)) do
-    if redis.call('HGET', runs, string.match(slot, '%z(.*)$')) then redis.call('ZREM', slots, slot) end
-  end
   redis.call('UNLINK', unpack(KEYS, 3, 12))
 end
 
