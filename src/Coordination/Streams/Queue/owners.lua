@@ -104,6 +104,6 @@ local function save_owner(has_runs)
     redis.call('HSET', owners, CLOCK, time, consumer, string.format('%s %.0f', request.sequence, clock + settings.minIdle))
   elseif clock_record then
     redis.call('HDEL', owners, consumer, CLOCK)
-    if redis.call('EXISTS', owners) == 1 then redis.call('HSET', owners, CLOCK, time) end
+    if redis.call('HGETALL', owners)[1] then redis.call('HSET', owners, CLOCK, time) end
   end
 end
