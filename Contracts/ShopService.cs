@@ -28,7 +28,7 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
         .Publishes("events:order-paid", "events:order-ended", "events:items-sold", "email_stream")
         .Channels("order-changed")
         .RateLimits()
-        .IdempotencyKeys());
+        .IdempotencyKeys("orders"));
 
     /// <summary>Gets the service that sends the emails.</summary>
     public static ShopService Notifications { get; } = new("Notifications.Worker", new RedisAccessRules()

@@ -79,6 +79,8 @@ internal sealed record Order(
 
     public bool HasEndedUnpaid => Status is OrderStatus.Rejected or OrderStatus.Cancelled;
 
+    public bool WasPlaced => Lines.Count > 0;
+
     public bool WasPaid => Status is OrderStatus.Confirmed or OrderStatus.Refunded;
 
     public decimal Total => Lines.Sum(line => line.Quantity * line.UnitPrice);
@@ -124,18 +126,6 @@ internal sealed record Order(
             return new OrderChange(this, new ReservationPaid(OrderId, sku));
         }
         return new OrderChange(this, new OrderEnded(OrderId, [sku]));
-    }
-
-    /// <summary>Returns whether this is the stand-in for an order whose id was created before a given time.</summary>
-    public bool IsMissingAndOlderThan(DateTimeOffset time)
-    {
-        if (Lines.Count > 0 || !Guid.TryParseExact(OrderId, "N", out var id) || id.Version != 7)
-        {
-            return false;
-        }
-        // Such an id begins with its time in milliseconds.
-        var createdAt = Convert.ToInt64(OrderId[..12], fromBase: 16);
-        return createdAt < time.ToUnixTimeMilliseconds();
     }
 
     public OrderView ToView() => new(OrderId, Status, UserId!, Total, Lines, PlacedAt);

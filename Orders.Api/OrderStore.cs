@@ -20,13 +20,9 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     // The state machine tolerates duplicates, so Redis need not remember which events have been applied.
     private static readonly TransactionOptions s_repeatable = new() { IsRepeatable = true };
 
-    /// <summary>
-    /// Declares the indexes. Order ids begin with a timestamp, so the customer index, which sorts by id, is already
-    /// chronological.
-    /// </summary>
     public static void DeclareIndexes(RecordBuilder<Order> record)
     {
-        record.Index(OfCustomer, order => order.UserId);
+        record.Index(OfCustomer, order => order.UserId, orderBy: order => order.PlacedAt);
         record.OrderedIndex(Paid, order => order.WasPaid ? order.ChangedAt : null);
         record.OrderedIndex(Unpaid, order => order.HasEndedUnpaid ? order.ChangedAt : null);
     }
@@ -53,18 +49,11 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     }
 
     /// <summary>Stores a new order, and publishes its event.</summary>
-    /// <returns>false if the order has already ended, because its reservation was overdue.</returns>
-    public static async Task<bool> TryPlaceAsync(IRedisTransaction tx, Order order, Recipient recipient)
+    public static void Place(IRedisTransaction tx, Order order, Recipient recipient)
     {
-        var earlier = await tx.GetAsync<Order>(order.OrderId);
-        if (earlier is not null)
-        {
-            return earlier.UserId is not null;
-        }
         tx.Set(order.OrderId, order);
         tx.Set(order.OrderId, recipient);
         tx.Publish(new OrderPlaced(order.OrderId, order.UserId!, order.Total));
-        return true;
     }
 
     /// <summary>Passes a trigger to an order's state machine, and commits the result.</summary>
@@ -78,15 +67,18 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     /// <returns>The order afterwards.</returns>
     public Task<Order> ApplyAsync(IRedisTransaction tx, string orderId, OrderTrigger trigger)
     {
-        return ChangeAsync(tx, orderId, (order, now) =>
+        return ChangeAsync(tx, orderId, (order, now) => order.On(trigger, now));
+    }
+
+    /// <summary>Refuses to handle a payment whose order may have been deleted because of its age.</summary>
+    /// <exception cref="PermanentFailureException">An operator must decide about the payment.</exception>
+    public void ThrowIfBeyondRetention(string orderId, DateTimeOffset placedAt)
+    {
+        if (placedAt < clock.GetUtcNow() - options.Value.RetentionPeriod)
         {
-            if (trigger == OrderTrigger.PaymentAuthorised && order.IsMissingAndOlderThan(now - options.Value.RetentionPeriod))
-            {
-                throw new PermanentFailureException(
-                    $"Order {orderId} has been deleted, and may have been delivered. Check whether its payment needs a refund.");
-            }
-            return order.On(trigger, now);
-        });
+            throw new PermanentFailureException(
+                $"Order {orderId} may have been delivered and deleted. Check whether its payment needs a refund.");
+        }
     }
 
     /// <summary>Passes a reminder about reserved items to an order's state machine, and commits the result.</summary>

@@ -32,7 +32,7 @@ redis.Partition(partitions.Orders)
     .Event<PaymentResult>(result => result.OrderId, UsePaymentsStream)
     .Event<PaymentOverdue>(overdue => overdue.OrderId, UsePaymentsStream)
     .Event<RefundRequested>(refund => refund.OrderId, UsePaymentsStream);
-redis.PartitionIdempotencyKeys(partitions.Orders)
+redis
     .AddHandler<OrderPlaced, PaymentHandler>("payments", group =>
     {
         // If the payment gateway is unavailable, this group retries for more than two days.
@@ -54,7 +54,7 @@ app.UseServiceDefaults();
 app.UseRateLimiter();
 app.UseShopPage();
 app.MapApiReference();
-app.MapOrderPlacement();
+app.MapOrderPlacement(partitions);
 app.MapOrders();
 // This service's Redis user may use all streams, so one page covers the whole shop.
 app.MapOperatorPage("/operations", page =>

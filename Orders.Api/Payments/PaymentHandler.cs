@@ -28,14 +28,22 @@ internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway)
         {
             // An order that has ended must not be charged. But an earlier attempt may have charged it, which needs a refund.
             isAuthorised = await gateway.GetResultAsync(message.OrderId, cancellationToken);
+            if (order is null && isAuthorised == true)
+            {
+                orders.ThrowIfBeyondRetention(message.OrderId, context.OccurredAt);
+            }
         }
         await orders.ApplyAsync(message.OrderId, TriggerOf(isAuthorised), cancellationToken);
     }
 
-    public Task HandleAsync(PaymentResult message, IRedisTransaction tx, EventContext context)
+    public async Task HandleAsync(PaymentResult message, IRedisTransaction tx, EventContext context)
     {
         var trigger = TriggerOf(message.IsAuthorised);
-        return orders.ApplyAsync(tx, message.OrderId, trigger);
+        var order = await orders.ApplyAsync(tx, message.OrderId, trigger);
+        if (!order.WasPlaced && message.IsAuthorised)
+        {
+            orders.ThrowIfBeyondRetention(message.OrderId, message.RequestedAt);
+        }
     }
 
     public async Task HandleAsync(RefundRequested message, EventContext context, CancellationToken cancellationToken)

@@ -25,7 +25,7 @@ internal sealed class SimulatedPaymentGateway(IRedisStore store, IOptions<OrderO
             {
                 payment = new SimulatedPayment(isAuthorised, clock.GetUtcNow() + delay);
                 tx.Set(orderId, payment, delay + OrderOptions.UnpaidRetentionPeriod);
-                tx.Schedule(new PaymentResult(orderId, isAuthorised), delay);
+                tx.Schedule(new PaymentResult(orderId, isAuthorised, clock.GetUtcNow()), delay);
             }
             return ResultOf(payment);
         }, new() { IsRepeatable = true }, cancellationToken);

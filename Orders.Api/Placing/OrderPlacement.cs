@@ -11,7 +11,7 @@ namespace AspireRedis.Orders.Placing;
 /// <summary>Handles <c>POST /orders</c>.</summary>
 internal static class OrderPlacement
 {
-    public static void MapOrderPlacement(this IEndpointRouteBuilder routes)
+    public static void MapOrderPlacement(this IEndpointRouteBuilder routes, ShopPartitions partitions)
     {
         routes.MapPost("/orders", PlaceAsync)
             .AllowAnonymous()
@@ -19,20 +19,25 @@ internal static class OrderPlacement
             .RequireIdempotencyKey(key =>
             {
                 key.IsOptional = true;
+                key.ApplicationName = ShopService.Orders.User;
+                key.Partitions = partitions.Orders;
                 // Refusals are kept only briefly. Otherwise, anyone could fill Redis with them.
                 key.ErrorRetentionPeriod = TimeSpan.FromMinutes(2);
                 key.Caller = UserIdOfAsync;
                 // After a failover, a client repeats its request in the other region.
                 key.IgnoreHost = true;
             })
+            .Produces<PlacedOrder>(StatusCodes.Status201Created)
+            .Produces<PlacedOrder>(StatusCodes.Status200OK)
             .WithTags("Orders")
             .WithSummary("Places an order.")
             .WithDescription("After a 503, repeat the request with the same Idempotency-Key. All requests with this key create one order. "
+                + "After 24 hours, a repetition gets that order with status 200. "
                 + "If an expectedPrice is outdated, the response is 409 with the current prices. "
                 + "With the header 'Durability: region', the response waits until the standby region has the order.");
     }
 
-    private static async Task<Results<CommitResult<Results<Created<PlacedOrder>, ProblemHttpResult>>, ProblemHttpResult>> PlaceAsync(
+    private static async Task<IResult> PlaceAsync(
         PlaceOrderRequest body,
         [FromHeader(Name = "Durability")]
         [AllowedValues(null, "region", ErrorMessage = "Durability must be 'region' if it is present.")]
@@ -59,8 +64,15 @@ internal static class OrderPlacement
             await store.TransactAsync(tx => tx.GetAsync<Order>("any"), options);
         }
 
-        // 2. Inventory.Api reserves all items or none. If this request fails afterwards, a timer returns them to stock.
+        // 2. A request has the same id even after its key has expired. It must then not reserve its items again.
         var orderId = request.Id;
+        var level = options.Durability ?? await store.GetDefaultDurabilityAsync();
+        if (await store.GetAsync<Order>(orderId) is not null)
+        {
+            return await request.CommitAsync(tx => FindEarlierAsync(tx, orderId, level), options);
+        }
+
+        // 3. Inventory.Api reserves all items or none. If this request fails afterwards, a timer returns them to stock.
         var lines = body.Lines
             .Select(line => new ReservationLine(line.Sku, line.Quantity!.Value, line.ExpectedPrice))
             .ToList();
@@ -71,31 +83,55 @@ internal static class OrderPlacement
             return TypedResults.Problem(answer.Refusal!);
         }
 
-        // 3. The final commit stores the order and the response, and publishes the order's event.
+        // 4. The final commit stores the order and the response, and publishes the order's event.
         var firstStep = new OrderStep(OrderStatus.Placed, clock.GetUtcNow());
         var order = new Order(orderId, body.UserId, answer.Reservation.Lines, [firstStep]);
-        var level = options.Durability ?? await store.GetDefaultDurabilityAsync();
         return await request.CommitAsync(tx => CommitAsync(tx, order, body.Email, level), options);
     }
 
-    private static async Task<Results<Created<PlacedOrder>, ProblemHttpResult>> CommitAsync(
-        IRedisTransaction tx,
-        Order order,
-        string email,
-        Durability level)
+    private static async Task<IResult> CommitAsync(IRedisTransaction tx, Order order, string email, Durability level)
     {
-        var isPlaced = await OrderStore.TryPlaceAsync(tx, order, new Recipient(email));
-        if (!isPlaced)
+        if (await tx.GetAsync<Order>(order.OrderId) is { } earlier)
+        {
+            return RespondWithEarlier(earlier, level);
+        }
+        OrderStore.Place(tx, order, new Recipient(email));
+        return TypedResults.Created($"/orders/{order.OrderId}", Describe(order, level));
+    }
+
+    private static async Task<IResult> FindEarlierAsync(IRedisTransaction tx, string orderId, Durability level)
+    {
+        if (await tx.GetAsync<Order>(orderId) is { } earlier)
+        {
+            return RespondWithEarlier(earlier, level);
+        }
+        // A failover has undone the commit of a simultaneous duplicate.
+        return TypedResults.Problem("Repeat the request.", statusCode: StatusCodes.Status503ServiceUnavailable);
+    }
+
+    private static IResult RespondWithEarlier(Order order, Durability level)
+    {
+        if (order.UserId is not null)
+        {
+            return TypedResults.Ok(Describe(order, level));
+        }
+        if (order.WasPlaced)
         {
             return TypedResults.Problem(
-                "The reservation has ended, and the items are back in stock. Order again with a new idempotency key.",
-                statusCode: StatusCodes.Status409Conflict,
-                title: "Reservation has ended",
-                type: ProblemTypes.ReservationEnded);
+                "This request has already placed an order, which has since been deleted.",
+                statusCode: StatusCodes.Status410Gone);
         }
+        return TypedResults.Problem(
+            "The reservation has ended, and the items are back in stock. Order again with a new idempotency key.",
+            statusCode: StatusCodes.Status409Conflict,
+            title: "Reservation has ended",
+            type: ProblemTypes.ReservationEnded);
+    }
+
+    private static PlacedOrder Describe(Order order, Durability level)
+    {
         var durability = level.ToString().ToLowerInvariant();
-        var placed = new PlacedOrder(order.OrderId, order.Status, order.Total, durability);
-        return TypedResults.Created($"/orders/{order.OrderId}", placed);
+        return new PlacedOrder(order.OrderId, order.Status, order.Total, durability);
     }
 
     /// <summary>Gives each customer separate idempotency keys. Guests have no token, so their id comes from the body.</summary>

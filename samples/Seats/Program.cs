@@ -19,7 +19,7 @@ app.MapPost("/seats/{id}/hold", (string id, string buyer, IIdempotentRequest req
         tx.Schedule(new HoldExpired(id), TimeSpan.FromSeconds(10), key: id);
         return Results.Ok();
     }))
-    .RequireIdempotencyKey(key => key.IsOneTransaction = true);   // A repeated request gets the first response.
+    .RequireIdempotencyKey();   // A repeated request gets the first response.
 
 app.Run();
 

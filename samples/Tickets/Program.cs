@@ -50,6 +50,12 @@ async Task<IResult> HoldAsync(IRedisTransaction tx, string id, string[] seats)
         return Results.Problem("Choose 1 to 10 seats, such as A1.", statusCode: 400);
     }
 
+    // A request that is repeated after its key has expired has the same id.
+    if (await tx.GetAsync<Booking>(id) is { } earlier)
+    {
+        return Results.Ok(earlier);
+    }
+
     var distinctSeats = seats.Distinct().ToArray();
     var holds = await Task.WhenAll(distinctSeats.Select(tx.GetAsync<Seat>));
     if (holds.Any(hold => hold is not null))

@@ -55,14 +55,13 @@ internal sealed class DeploymentRoot
             Clock,
             Logger<RedisStore>());
         Publisher = new EventPublisher(Store);
-        ConsumerGroups = backend.CreateConsumerGroups(types.Events, Store);
-        DeadLetters = backend.CreateDeadLetters(types.Events, Store);
+        ConsumerGroups = backend.CreateConsumerGroups(types.Events);
+        DeadLetters = backend.CreateDeadLetters(types.Events);
 
         var jobs = application.GetKeyedServices<JobDefinition>(name);
         JobStore = new JobStore(
             Store,
             backend.Storage,
-            Store,
             types.Records,
             backend.JobClock,
             jobs,
@@ -119,7 +118,7 @@ internal sealed class DeploymentRoot
         => new(Redis.Deployment, Types.Options.Durability ?? Durability.Memory, Logger<ServerRequirements>());
 
     public StreamMaintenance CreateStreamMaintenance()
-        => new(Redis.Deployment, Types.Events, Store, Clock, Logger<StreamMaintenance>());
+        => new(Redis.Deployment, Types.Events, Clock, Logger<StreamMaintenance>());
 
     public IndexSweeper CreateIndexSweeper() => new(Redis.Deployment, Store, Logger<IndexSweeper>());
 

@@ -26,9 +26,9 @@ internal interface IBackend
 
     IChannels Channels { get; }
 
-    IConsumerGroups CreateConsumerGroups(EventTypes events, IMarkStore marks);
+    IConsumerGroups CreateConsumerGroups(EventTypes events);
 
-    IDeadLetters CreateDeadLetters(EventTypes events, IMarkStore marks);
+    IDeadLetters CreateDeadLetters(EventTypes events);
 
     IEventQueue CreateQueue(GroupContext group);
 }

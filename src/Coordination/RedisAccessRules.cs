@@ -15,8 +15,6 @@ public sealed class RedisAccessRules
     private const string Strings = "+type +exists +get +mget +getrange +set +del +ttl +pttl +pexpire";
     private const string Hashes = "+hget +hmget +hgetall +hvals +hset +hdel +hincrby";
     private const string SortedSets = "+zadd +zrem +zcard +zcount +zrange +zrangebyscore +zrank +zscore";
-    private const string MarkHashes
-        = "+type +hget +hset +pexpire +persist +zadd +zrem +zrange +zrank +zscore +zcard +zcount";
     private const string Lists = "+rpush +lpop +lpos +lindex +lrange +lrem";
     private const string Messages = "+subscribe +unsubscribe +publish";
     private const string Streams
@@ -149,8 +147,9 @@ public sealed class RedisAccessRules
     public RedisAccessRules RateLimits() => Locks("ratelimit:");
 
     /// <summary>Allows <c>RequireIdempotencyKey</c>.</summary>
-    public RedisAccessRules IdempotencyKeys()
-        => Records("idempotency-claim").Locks("idempotency-lock:").WithMarks(["request"]);
+    /// <param name="application">The host's application name, or the value of <c>IdempotencyOptions.ApplicationName</c>.</param>
+    public RedisAccessRules IdempotencyKeys(string application)
+        => With(Strings, [application], name => [$"~idempotency:{StreamKeys.Escape(name)}:*"]);
 
     /// <summary>Returns the rules on one line, for <c>ACL SETUSER NAME on &gt;PASSWORD</c> or an ACL file.</summary>
     public override string ToString()
@@ -166,7 +165,7 @@ public sealed class RedisAccessRules
     private static string[] KeysOf(string stream) => [$"~{stream}", $"~{stream}:*"];
 
     private RedisAccessRules WithMarks(string[] families)
-        => With(MarkHashes, families, family => [$"~handled:*:{family}:*"]);
+        => With(Strings, families, family => [$"~handled:*:{family}:*"]);
 
     private RedisAccessRules With(string commands, string[] names, Func<string, string[]> patternsOf)
     {

@@ -70,17 +70,17 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
 
     public IChannels Channels { get; }
 
-    public RedisConsumerGroups CreateConsumerGroups(EventTypes events, IMarkStore marks)
-        => new(Deployment, events, Writer, Durability, marks, Instances.CountConsumersAsync);
+    public RedisConsumerGroups CreateConsumerGroups(EventTypes events)
+        => new(Deployment, events, Writer, Durability, Instances.CountConsumersAsync);
 
-    public RedisDeadLetters CreateDeadLetters(EventTypes events, IMarkStore marks) => new(Deployment, events, marks);
+    public RedisDeadLetters CreateDeadLetters(EventTypes events) => new(Deployment, events);
 
     public IEventQueue CreateQueue(GroupContext group) => new RedisQueue(group, Deployment, Writer, Durability, _rateLimiters);
 
-    IConsumerGroups IBackend.CreateConsumerGroups(EventTypes events, IMarkStore marks)
-        => CreateConsumerGroups(events, marks);
+    IConsumerGroups IBackend.CreateConsumerGroups(EventTypes events)
+        => CreateConsumerGroups(events);
 
-    IDeadLetters IBackend.CreateDeadLetters(EventTypes events, IMarkStore marks) => CreateDeadLetters(events, marks);
+    IDeadLetters IBackend.CreateDeadLetters(EventTypes events) => CreateDeadLetters(events);
 
     public async ValueTask DisposeAsync()
     {

@@ -17,7 +17,7 @@ public static class InboxExtensions
     /// <remarks>
     /// The function runs again for a duplicate event, and if the execution strategy retries, but only one run is
     /// committed. Each run starts without tracked entities. When the call has returned, the event is not retried, even
-    /// if the handler throws. If the call throws, you may call it again.
+    /// if the handler throws. If the call throws, the delivery has failed, even if you catch the exception.
     /// </remarks>
     /// <param name="context">The context of the delivery.</param>
     /// <param name="database">The EF Core context. It must have no tracked entities and no transaction.</param>
@@ -38,14 +38,14 @@ public static class InboxExtensions
     {
         ArgumentNullException.ThrowIfNull(context);
         ArgumentNullException.ThrowIfNull(transaction);
-        var outbox = OutboxInterceptor.Of(database).Outbox;
-        var delivery = (Delivery)context.Attempt;
-        return delivery.CommitElsewhereAsync(() =>
+        var delivery = context.Attempt;
+        return delivery.RunFinalCommitAsync(() =>
         {
+            var outbox = OutboxInterceptor.Of(database).Outbox;
             ThrowIfInUse(database);
             var mark = new InboxMark
             {
-                Id = InboxMark.IdOf(delivery.Marks.Keys, delivery.IsGivingUp),
+                Id = InboxMark.IdOf(delivery.Mark.DeliveryId, delivery.IsGivingUp),
                 CommitId = Guid.NewGuid(),
                 HandledAt = outbox.Now,
             };
@@ -86,7 +86,7 @@ public static class InboxExtensions
 
         try
         {
-            await RunAsync(delivery, database, function, mark, cancellationToken).ConfigureAwait(false);
+            await RunAsync(database, function, mark, cancellationToken).ConfigureAwait(false);
             return true;
         }
         catch (Exception)
@@ -105,14 +105,13 @@ public static class InboxExtensions
     }
 
     private static async Task RunAsync(
-        Delivery delivery, DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
+        DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
     {
         var facade = database.Database;
         var transaction = await facade.BeginTransactionAsync(cancellationToken).ConfigureAwait(false);
         await using var disposal = transaction.ConfigureAwait(false);
         s_committing.Value = database;
         await function().ConfigureAwait(false);
-        delivery.Writes.ThrowIfWriteCameLate();
         if (facade.CurrentTransaction != transaction)
         {
             throw new InvalidOperationException("The function passed to CommitAsync must not commit or roll back.");

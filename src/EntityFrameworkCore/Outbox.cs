@@ -95,9 +95,9 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     public Task<bool> HasDueEventsAsync(CancellationToken cancellationToken)
         => UseAsync(database => DueRows(database).AnyAsync(cancellationToken));
 
-    public Task<bool> HasHandledAsync(MarkKeys keys, CancellationToken cancellationToken)
+    public Task<bool> HasHandledAsync(string deliveryId, CancellationToken cancellationToken)
     {
-        var id = InboxMark.IdOf(keys);
+        var id = InboxMark.IdOf(deliveryId);
         return UseAsync(database => database.Set<InboxMark>().AnyAsync(mark => mark.Id == id, cancellationToken));
     }
 

@@ -89,12 +89,12 @@ public static class OutboxExtensions
     {
         var interceptor = OutboxInterceptor.Of(database);
         var isDeclared = isRepeatable || InboxExtensions.IsCommitting(database);
-        if (UnitOfWork.Current is { } work && !(isDeclared && work.AllowsRepeatableWrites))
+        if (UnitOfWork.Current is not null && !isDeclared)
         {
             throw new InvalidOperationException(
                 "A handler, a job or an idempotent request can run again, and would then publish twice. In a handler, "
                 + "use the outbox inside context.CommitAsync(database, ...). Otherwise, pass isRepeatable: true and a "
-                + "fixed eventId. An endpoint that is one Redis transaction cannot use the outbox.");
+                + "fixed eventId.");
         }
 
         interceptor.EventsOf(database).Add(interceptor.Outbox.CreateRow(write, published));

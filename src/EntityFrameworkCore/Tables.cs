@@ -66,6 +66,6 @@ public class InboxMark
 
     // The commit of an IGiveUpHandler gets a different id. Otherwise, the event would look handled if an operator later
     // requeues its dead letter.
-    internal static Guid IdOf(MarkKeys keys, bool isGivingUp = false)
-        => new(SHA256.HashData(Encoding.UTF8.GetBytes($"{isGivingUp}:{keys.HomeKey}")).AsSpan(0, 16));
+    internal static Guid IdOf(string deliveryId, bool isGivingUp = false)
+        => new(SHA256.HashData(Encoding.UTF8.GetBytes($"{isGivingUp}:{deliveryId}")).AsSpan(0, 16));
 }

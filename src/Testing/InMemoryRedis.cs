@@ -61,7 +61,7 @@ public sealed class InMemoryRedis
 
     /// <summary>
     /// Gets or sets a value indicating whether the first run of each transaction's function is discarded, as after a
-    /// conflict. The default is false.
+    /// conflict. The default is true, so that a side effect in such a function shows up in the first test.
     /// </summary>
     public bool RunTransactionsTwice
     {

@@ -40,14 +40,14 @@ internal sealed class MemoryBackend(
 
     public IChannels Channels { get; } = new MemoryChannels(state, types.Channels, loggers.CreateLogger<RedisChannels>());
 
-    public IConsumerGroups CreateConsumerGroups(EventTypes events, IMarkStore marks)
+    public IConsumerGroups CreateConsumerGroups(EventTypes events)
     {
-        return new MemoryConsumerGroups(state, events, marks);
+        return new MemoryConsumerGroups(state, events);
     }
 
-    public IDeadLetters CreateDeadLetters(EventTypes events, IMarkStore marks)
+    public IDeadLetters CreateDeadLetters(EventTypes events)
     {
-        return new MemoryDeadLetters(state, events, marks);
+        return new MemoryDeadLetters(state, events);
     }
 
     public IEventQueue CreateQueue(GroupContext group) => new MemoryQueue(state, host(), group);

@@ -4,7 +4,7 @@ using AspireRedis.Coordination.Diagnostics;
 namespace AspireRedis.Testing;
 
 /// <inheritdoc cref="IConsumerGroups"/>
-internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events, IMarkStore marks) : IConsumerGroups
+internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events) : IConsumerGroups
 {
     public Task<IReadOnlyList<ConsumerGroupStatus>> ListAsync(CancellationToken cancellationToken = default)
     {
@@ -43,11 +43,9 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
         return state.CallAsync(() => state.StreamOf(stream, events).CreateGroup(group, from), cancellationToken);
     }
 
-    public async Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default)
+    public Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default)
     {
-        var exists = await ChangeIfFoundAsync(stream, group, Delete, cancellationToken).ConfigureAwait(false);
-        await AbandonEarlierEpochsAsync(stream, group, cancellationToken).ConfigureAwait(false);
-        return exists;
+        return ChangeIfFoundAsync(stream, group, Delete, cancellationToken);
 
         void Delete(StoredGroup found)
         {
@@ -73,15 +71,13 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
         return ChangeIfFoundAsync(stream, group, found => found.Resume(), cancellationToken);
     }
 
-    public async Task<long> RestartAsync(
+    public Task<long> RestartAsync(
         string stream,
         string group,
         StartPosition from,
         CancellationToken cancellationToken = default)
     {
-        var epoch = await state.CallAsync(Restart, cancellationToken).ConfigureAwait(false);
-        await AbandonEarlierEpochsAsync(stream, group, cancellationToken).ConfigureAwait(false);
-        return epoch;
+        return state.CallAsync(Restart, cancellationToken);
 
         long Restart()
         {
@@ -208,36 +204,19 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
         return ChangeIfFoundAsync(stream, group, found => found.ResumeTenant(key), cancellationToken);
     }
 
-    public async Task<long> DeleteBacklogAsync(
+    public Task<long> DeleteBacklogAsync(
         string stream,
         string group,
         string key,
         CancellationToken cancellationToken = default)
     {
         KeyBacklog.Validate(key);
-        var deleted = await state.CallAsync(Delete, cancellationToken).ConfigureAwait(false);
-        foreach (var open in deleted.Where(open => open.IsRepeated))
+        return state.CallAsync(Delete, cancellationToken);
+
+        long Delete()
         {
-            var entry = open.Entry;
-            var eventId = StreamFields.Find(entry.Fields, StreamFields.RawEventId).ToString();
-            var keys = StreamKeys.MarksOf(stream, entry.Key, group, open.Epoch, entry.EventName, eventId);
-            await new Marks(marks, keys).ReleaseAsync(Marks.DefaultWindow, CancellationToken.None).ConfigureAwait(false);
-        }
-
-        return deleted.Count;
-
-        HashSet<OpenEntry> Delete()
-        {
-            if (Find(stream, group) is not { } found)
-            {
-                return [];
-            }
-
-            var waiting = found.Open
-                .Where(open => open.Entry.FairnessKey == key && open.Run is null)
-                .ToHashSet();
-            found.Open.RemoveAll(waiting.Contains);
-            return waiting;
+            var found = Find(stream, group);
+            return found?.Open.RemoveAll(open => open.Entry.FairnessKey == key && open.Run is null) ?? 0;
         }
     }
 
@@ -259,18 +238,6 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
 
             change(found);
             return true;
-        }
-    }
-
-    private async Task AbandonEarlierEpochsAsync(string stream, string group, CancellationToken cancellationToken)
-    {
-        var stored = state.Read(() => state.StreamOf(stream));
-        var epoch = state.Read(() => stored.Epochs.GetValueOrDefault(group));
-        var partitionKeys = state.Read(() => stored.Entries.Select(entry => entry.Key).ToHashSet());
-        foreach (var key in partitionKeys)
-        {
-            var keys = StreamKeys.MarksOf(stream, key, group, epoch - 1, null, eventId: "");
-            await Marks.AbandonAllAsync(marks, keys, cancellationToken).ConfigureAwait(false);
         }
     }
 

@@ -4,7 +4,7 @@ using AspireRedis.Coordination.Diagnostics;
 namespace AspireRedis.Testing;
 
 /// <inheritdoc cref="IDeadLetters"/>
-internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events, IMarkStore marks) : IDeadLetters
+internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events) : IDeadLetters
 {
     public Task<Page<DeadLetter>> ListAsync(
         string stream,
@@ -64,16 +64,9 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events, IM
         return state.CallAsync(() => Requeue(stream, id), cancellationToken);
     }
 
-    public async Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default)
+    public Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default)
     {
-        var deleted = await state.CallAsync(() => Delete(stream, id), cancellationToken).ConfigureAwait(false);
-        if (deleted is not { } keys)
-        {
-            return false;
-        }
-
-        await new Marks(marks, keys).ReleaseAsync(Marks.DefaultWindow, CancellationToken.None).ConfigureAwait(false);
-        return true;
+        return state.CallAsync(() => Delete(stream, id), cancellationToken);
     }
 
     private static bool IsBefore(string left, string right)
@@ -83,20 +76,10 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events, IM
 
     private StoredStream StreamOf(string stream) => state.StreamOf(stream, events);
 
-    /// <summary>Deletes a dead letter, and returns the keys of its marks; null if it does not exist.</summary>
-    private MarkKeys? Delete(string stream, string id)
+    private bool Delete(string stream, string id)
     {
         var stored = StreamOf(stream);
-        if (stored.FindDeadLetter(id) is not { } dead)
-        {
-            return null;
-        }
-
-        stored.DeadLetters.Remove(dead);
-        var group = dead.Letter.Group;
-        var epoch = stored.Epochs.GetValueOrDefault(group);
-        var eventId = dead.Letter.Fields[StreamFields.EventId];
-        return StreamKeys.MarksOf(stream, dead.Entry.Key, group, epoch, dead.Entry.EventName, eventId);
+        return stored.FindDeadLetter(id) is { } dead && stored.DeadLetters.Remove(dead);
     }
 
     private string? Requeue(string stream, string id)

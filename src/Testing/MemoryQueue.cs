@@ -128,7 +128,7 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     private void End(Assignment held)
     {
         _runs.Remove(held.Run.Id);
-        state.Hashes[held.Run.Fence.Key].Fields.Remove(held.Run.Id);
+        state.Hashes[held.Run.Fence.Key].Remove(held.Run.Id);
         TenantOf(held.Entries[0]).Running--;
         foreach (var open in held.Entries.Where(open => open.Run == held.Run))
         {

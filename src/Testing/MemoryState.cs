@@ -36,13 +36,13 @@ internal sealed class MemoryState
 
     public bool FailAfterEachWrite { get; set; }
 
-    public bool RunTransactionsTwice { get; set; }
+    public bool RunTransactionsTwice { get; set; } = true;
 
     public List<Type> RepliesToLose { get; } = [];
 
     public Dictionary<string, (StoredValue Stored, DateTimeOffset? ExpiresAt)> Records { get; } = [];
 
-    public Dictionary<string, (Dictionary<string, StoredValue> Fields, DateTimeOffset? ExpiresAt)> Hashes { get; } = [];
+    public Dictionary<string, Dictionary<string, StoredValue>> Hashes { get; } = [];
 
     public Dictionary<string, Dictionary<string, double>> Indexes { get; } = [];
 
@@ -119,7 +119,7 @@ internal sealed class MemoryState
     {
         if (HashField.Parse(key) is { } field)
         {
-            var fields = FieldsOf(field.Key) ?? [];
+            var fields = Hashes.GetValueOrDefault(field.Key) ?? [];
             return fields.GetValueOrDefault(field.Name, StoredValue.Missing);
         }
 
@@ -141,33 +141,16 @@ internal sealed class MemoryState
 
     public void Set(HashField field, StoredValue value)
     {
-        if (FieldsOf(field.Key) is null)
-        {
-            Hashes[field.Key] = ([], null);
-        }
-
-        Hashes[field.Key].Fields[field.Name] = value;
+        Hashes.TryAdd(field.Key, []);
+        Hashes[field.Key][field.Name] = value;
     }
 
-    /// <summary>Sets the time to live of a hash or, if it is null, removes it.</summary>
-    public void Expire(string key, TimeSpan? timeToLive)
+    public void Expire(string key, TimeSpan timeToLive)
     {
-        if (FieldsOf(key) is { } fields)
+        if (ValueOf(key) is { Value: not null } stored)
         {
-            Hashes[key] = (fields, Now + timeToLive);
+            Records[key] = (stored, Now + timeToLive);
         }
-    }
-
-    /// <summary>Starts the window for duplicates of an event, as its acknowledgement does in Redis.</summary>
-    public void ExpireMarks(MarkKeys? marks, TimeSpan window)
-    {
-        if (marks is null)
-        {
-            return;
-        }
-
-        Expire(marks.HomeKey, window);
-        Indexes.GetValueOrDefault(marks.UnfinishedKey)?.Remove(marks.HomeKey);
     }
 
     public void EnsureLayout(PartitionLayout layout, bool store)
@@ -222,16 +205,6 @@ internal sealed class MemoryState
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         cancellationToken.ThrowIfCancellationRequested();
         return Change(change);
-    }
-
-    private Dictionary<string, StoredValue>? FieldsOf(string key)
-    {
-        if (!Hashes.TryGetValue(key, out var hash) || hash.ExpiresAt <= Now)
-        {
-            return null;
-        }
-
-        return hash.Fields;
     }
 
     private void UpdateTime()

@@ -4,11 +4,9 @@ using AspireRedis.Coordination.Streams.Consuming;
 namespace AspireRedis.Testing;
 
 /// <summary>An entry that a group has not finished yet.</summary>
-internal sealed class OpenEntry(StoredEntry entry, long epoch)
+internal sealed class OpenEntry(StoredEntry entry)
 {
     public StoredEntry Entry => entry;
-
-    public long Epoch => epoch;
 
     /// <inheritdoc cref="EventRoutes.LaneOf"/>
     public string? Lane { get; set; }
@@ -25,8 +23,8 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
     /// <summary>Gets or sets a value indicating whether the entry stays only for <see cref="InMemoryRedis.DeliverEventsTwice"/>.</summary>
     public bool IsDuplicate { get; set; }
 
-    /// <inheritdoc cref="DeliveryDecision.Marks"/>
-    public MarkKeys? Marks { get; set; }
+    /// <inheritdoc cref="DeliveryDecision.Mark"/>
+    public Mark? Mark { get; set; }
 
     public DateTimeOffset RetryAt { get; set; }
 
@@ -124,7 +122,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     {
         if (entry.OnlyFor is null || entry.OnlyFor == name)
         {
-            Open.Add(new OpenEntry(entry, Epoch));
+            Open.Add(new OpenEntry(entry));
         }
     }
 
@@ -153,7 +151,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     {
         open.Attempts = decision.Attempts ?? open.Attempts;
         open.IsRepeated |= decision.Attempts is not null;
-        open.Marks ??= decision.Marks;
+        open.Mark ??= decision.Mark;
         open.UnknownFormat = decision.UnknownFormat;
         if (decision.Outcome == EntryOutcome.Running)
         {
@@ -168,7 +166,11 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
                 break;
             case EntryOutcome.Handled or EntryOutcome.Skipped:
                 Open.Remove(open);
-                state.ExpireMarks(open.Marks, options.DeduplicationPeriod);
+                if (open.Mark is { } mark)
+                {
+                    state.Expire(mark.Key, options.DeduplicationPeriod);
+                }
+
                 break;
             case EntryOutcome.DeadLettered:
                 Open.Remove(open);

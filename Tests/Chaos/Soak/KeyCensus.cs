@@ -18,21 +18,21 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
     private const string Tag = @"\{[^{}]+\}";
     private const string Id = "[0-9a-f]{32}";
     private const string Stream = $"(events:(order-(placed|paid|ended)|payments|items-sold|reservation-overdue)|email_stream):{Tag}";
-    private const string Lock = $"(inventory_lock|idempotency-lock|lock:[a-z-]+):{Tag}[^{{}}]*?";
+    private const string Lock = $"(inventory_lock|lock:[a-z-]+):{Tag}[^{{}}]*?";
 
     // The first kind that matches applies.
     private static readonly KeyKind[] s_kinds =
     [
         new("order or its recipient", false, $"(order|recipient):{Tag}:{Id}"),
-        new("marks of an event, job or request", false, $"handled:{Tag}:.+"),
-        new("idempotency key", false, $"idempotency-claim(:[a-z]+)?:{Tag}:{Id}"),
+        new("mark of an event or job", false, $"handled:{Tag}:.+"),
+        new("idempotency key", false, $"idempotency:orders:{Tag}:((key|request):{Id}|secret)"),
         new("receipt of a commit", false, $"commit:{Tag}:{Id}"),
         new("sold items", false, $"reserved-items:{Tag}:[^/]+/{Id}"),
         new("customer's orders", false, $"index:order:{Tag}:of-customer/.+"),
         new("notified mailbox", false, $"notified-mailbox:{Tag}:[0-9a-f]+"),
         new("abandoned lines of a caller", false, $"abandoned-lines:{Tag}:.+"),
         new("product", false, $"(product|product-sales|stock-change):{Tag}:.+"),
-        new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:(by-[a-z]+|paid|unpaid|is-offered/.+)|[a-z_:-]+:partitions"),
+        new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:(by-[a-z]+|paid|unpaid|is-offered/.+)|[^{{]+:partitions"),
         new("recurring job", false, $"(job|(index:)?recurring-job-[a-z]+):{Tag}:delete-old-orders.*"),
         new("instances of a consumer group", false, $"{Stream}:(instances|handler|state):.+"),
         new("reports of the instances", false, "redis:instances"),

@@ -46,29 +46,19 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Retried_handler_applies_each_write_once_even_in_different_partitions()
+    public async Task Partitioned_event_commits_once_in_the_declared_default_partition()
     {
         ConcurrentQueue<bool> commits = [];
-        await using var host = await StartAsync(new Script(async (_, _, context) =>
-        {
-            await context.OnceAsync("first", tx => tx.CreditAsync("a", 1));
-            FailIn(1);
-            await context.OnceAsync("second", tx => tx.CreditAsync("a", 10));
-            await context.OnceAsync("audit", tx => tx.Publish(new Audited("in another partition")));
-            FailIn(2);
-            commits.Enqueue(await context.CommitAsync(tx => tx.CreditAsync("b", 100)));
-
-            void FailIn(int delivery) => ArgumentOutOfRangeException.ThrowIfEqual(context.DeliveryCount, delivery);
-        }), new Partitions("accounts", 4));
+        var script = new Script(async (_, _, context) =>
+            commits.Enqueue(await context.CommitAsync(tx => tx.Publish(new Audited("in another partition")))));
+        await using var host = await StartAsync(script, new Partitions("accounts", 4),
+            more: app => app.Services.ConfigureAll<ConsumerGroupOptions>(group => group.CommitInDefaultPartition<Credited>()));
 
         await host.Events.PublishAsync(new Credited("a"), new PublishOptions { EventId = "once" });
-        await Eventually.TrueAsync(() => commits.Count == 1, "the third delivery succeeds");
         await host.Events.PublishAsync(new Credited("a"), new PublishOptions { EventId = "once" });
-        await Eventually.TrueAsync(
-            async () => await host.Get<IConsumerGroups>().ListAsync() is [{ Lag: 0, Pending: 0 }, ..], "the duplicate is acknowledged");
 
-        Assert.Equal([true], commits);
-        Assert.Equal((11, 100), (await host.Store.BalanceAsync("a"), await host.Store.BalanceAsync("b")));
+        await Eventually.TrueAsync(() => commits.Count == 2, "both copies are handled");
+        Assert.Equal([false, true], commits.Order());
         Assert.Equal(1, await host.Database.StreamLengthAsync($"events:{_name}-audited:{{default}}"));
     }
 
@@ -92,8 +82,8 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
         {
             GiveUp = async context =>
             {
-                await context.OnceAsync("refund", tx => tx.CreditAsync("refund"));
                 ArgumentOutOfRangeException.ThrowIfLessThan(++giveUps, 3);
+                await context.CommitAsync(tx => tx.CreditAsync("refund"));
             },
         });
 
@@ -140,7 +130,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
 
         await Eventually.TrueAsync(async () => await host.Store.BalanceAsync("a") == 2, "each group has its effect");
         var key = (string)(await host.Get<RedisDeployment>().DatabaseOf(Stream).ExecuteAsync("KEYS", $"handled:*:g%3A{_name}:*"))[0]!;
-        await Eventually.TrueAsync(async () => await host.Database.KeyTimeToLiveAsync(key) is not null, "the event is acknowledged");
+        await Eventually.TrueAsync(async () => await host.Database.KeyTimeToLiveAsync(key) < TimeSpan.FromDays(1), "the event is acknowledged");
         Assert.InRange((await host.Database.KeyTimeToLiveAsync(key))!.Value.TotalMinutes, 110, 120);
     }
 

@@ -29,7 +29,7 @@ public sealed class AclTests
         ["publisher"] = new RedisAccessRules().Publishes("events:numbered", "{own}:numbers"),
         ["consumer"] = new RedisAccessRules().Records("account").Handles("g", "events:numbered", "{own}:numbers"),
         ["channels"] = new RedisAccessRules().Channels("said"),
-        ["requests"] = new RedisAccessRules().Records("account").IdempotencyKeys(),
+        ["requests"] = new RedisAccessRules().Records("account").IdempotencyKeys("bank"),
     };
 
     // StackExchange.Redis tries these commands when it connects, but works without them.
@@ -287,10 +287,8 @@ public sealed class AclTests
         await NothingWasRefusedAsync(own);
     }
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task ACL_rules_allow_idempotent_requests(bool isOneTransaction)
+    [Fact]
+    public async Task ACL_rules_allow_idempotent_requests()
     {
         await using var own = await StartAsync("requests");
         var builder = WebApplication.CreateBuilder();
@@ -299,9 +297,9 @@ public sealed class AclTests
         builder.AddRedisCoordination();
         await using var app = builder.Build();
         app.MapPost("/", (IIdempotentRequest request) => request.CommitAsync(
-            async tx => $"{await tx.CreditAsync("a")} {request.Id}")).RequireIdempotencyKey(key => key.IsOneTransaction = isOneTransaction);
+            async tx => $"{await tx.CreditAsync("a")} {request.Id}")).RequireIdempotencyKey(key => key.ApplicationName = "bank");
         await app.StartAsync();
-        using var http = new HttpClient { BaseAddress = new Uri(app.Urls.Single()), DefaultRequestHeaders = { { "Idempotency-Key", "1" } } };
+        using var http = new HttpClient { BaseAddress = new Uri(app.Urls.Single()), DefaultRequestHeaders = { { "Idempotency-Key", IdempotencyKey.Of("1") } } };
 
         var answers = await Task.WhenAll(Enumerable.Range(0, 3).Select(
             async _ => await (await http.PostAsync("/", null)).EnsureSuccessStatusCode().Content.ReadAsStringAsync()));
@@ -470,13 +468,12 @@ public sealed class AclTests
         Assert.Empty(refused);
     }
 
-    /// <summary>Fails for the numbers 3 and 4. Even numbers have a named write, and odd ones a final commit.</summary>
+    /// <summary>Fails for the numbers 3 and 4.</summary>
     private sealed class Counter : IEventHandler<Numbered>, IGiveUpHandler<Numbered>
     {
         public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken) => message.Number switch
         {
             3 or 4 => throw new FormatException(),
-            _ when message.Number % 2 == 0 => context.OnceAsync("credit", tx => tx.CreditAsync("a"), cancellationToken),
             _ => context.CommitAsync(tx => tx.CreditAsync("a"), cancellationToken),
         };
 
@@ -487,7 +484,7 @@ public sealed class AclTests
     private sealed class Report : IRecurringJob
     {
         public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
-            => context.OnceAsync("report", _ => { }, cancellationToken);
+            => context.CommitAsync(_ => { }, cancellationToken);
     }
 
     private sealed class Import : BackgroundService

@@ -104,9 +104,9 @@ internal sealed class TestClient : IAsyncDisposable
 
     public IConsumerGroups GroupsOf(TestTopic<Numbered> topic)
         => new RedisConsumerGroups(
-            Deployment, topic.Types, Writer, Defaults, MarksOf(topic), new InstanceReports(Deployment).CountConsumersAsync);
+            Deployment, topic.Types, Writer, Defaults, new InstanceReports(Deployment).CountConsumersAsync);
 
-    public IDeadLetters DeadLettersOf(TestTopic<Numbered> topic) => new RedisDeadLetters(Deployment, topic.Types, MarksOf(topic));
+    public IDeadLetters DeadLettersOf(TestTopic<Numbered> topic) => new RedisDeadLetters(Deployment, topic.Types);
 
     public IMarkStore MarksOf<T>(TestTopic<T> topic)
         where T : class

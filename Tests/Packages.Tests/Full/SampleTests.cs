@@ -22,7 +22,7 @@ public sealed class SampleTests(RedisFixture redis) : IClassFixture<RedisFixture
         using var http = new HttpClient { BaseAddress = new Uri(url), Timeout = s_bound };
         await Eventually.HoldsAsync(() => http.GetAsync("/"), "the service answers");
         var answers = await Task.WhenAll(Enumerable.Range(0, 5).Select(n => http.SendAsync(
-            new(HttpMethod.Post, $"/seats/A1/hold?buyer={n}") { Headers = { { "Idempotency-Key", $"{n}" } } })));
+            new(HttpMethod.Post, $"/seats/A1/hold?buyer={n}") { Headers = { { "Idempotency-Key", IdempotencyKey.Of($"{n}") } } })));
 
         Assert.Equal([200, 409, 409, 409, 409], answers.Select(answer => (int)answer.StatusCode).Order());
     }

@@ -34,7 +34,7 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
         await Eventually.TrueAsync(async () => await HoldAsync($"{Guid.NewGuid()}") == HttpStatusCode.OK, "the hold expires");
 
         async Task<HttpStatusCode> HoldAsync(string key) => (await http.SendAsync(
-            new(HttpMethod.Post, "/seats/A1/hold?buyer=ann") { Headers = { { "Idempotency-Key", key } } })).StatusCode;
+            new(HttpMethod.Post, "/seats/A1/hold?buyer=ann") { Headers = { { "Idempotency-Key", IdempotencyKey.Of(key) } } })).StatusCode;
     }
 
     [Fact]

@@ -33,11 +33,14 @@ internal static class RequestSnippets
         #endregion
     }
 
-    public static void Configure(RedisCoordinationBuilder redis, Partitions orders)
+    public static void Configure(WebApplication app, Partitions accounts, Delegate credit)
     {
         #region partitions
-        redis.PartitionIdempotencyKeys(orders);
-        redis.Partition(orders).Record<Order>();
+        app.MapPost("/accounts/{id}/credits", credit).RequireIdempotencyKey(key =>
+        {
+            key.Partitions = accounts;
+            key.PartitionKey = http => new((string?)http.Request.RouteValues["id"]);
+        });
         #endregion
     }
 
@@ -64,8 +67,6 @@ internal static class RequestSnippets
     #endregion
 
     public sealed record Payment(string Customer, decimal Amount);
-
-    public sealed record Order(string Customer);
 
     public sealed record Total(decimal Amount);
 

@@ -21,6 +21,15 @@ internal static class StreamSnippets
         #endregion
     }
 
+    public static void Declare(RedisCoordinationBuilder redis, Partitions customers)
+    {
+        #region commit-in
+        redis.AddHandler<OrderPlaced, Payments>(
+            "payments",
+            group => group.CommitIn<OrderPlaced>(customers, placed => placed.CustomerId));
+        #endregion
+    }
+
     public static async Task ShipAsync(
         IRedisStore store,
         ICarrier carrier,
@@ -34,13 +43,10 @@ internal static class StreamSnippets
         var repeatable = new TransactionOptions { IsRepeatable = true };
         await store.WriteAsync(tx => tx.Set(id, new Attempt(context.DeliveryCount)), repeatable);
 
-        // Takes effect once.
-        await context.OnceAsync("label", tx => tx.Publish(new LabelRequested(id)));
-
         // Runs at least once.
         await carrier.BookAsync(id, cancellationToken);
 
-        // The final commit.
+        // The final commit. Takes effect once.
         await context.CommitAsync(tx => tx.Publish(new OrderShipped(id)));
         #endregion
 #pragma warning restore CA2016
@@ -128,8 +134,6 @@ internal static class StreamSnippets
     public sealed record OrderPaid(string OrderId);
 
     public sealed record Attempt(long Number);
-
-    public sealed record LabelRequested(string OrderId);
 
     public sealed record OrderShipped(string OrderId);
 

@@ -21,7 +21,7 @@ public abstract class TicketsTestBase(RedisFixture redis)
     }
 
     private protected static Task<HttpResponseMessage> HoldAsync(HttpClient http, string key, params string[] seats)
-        => http.SendAsync(new(HttpMethod.Post, "/bookings") { Content = JsonContent.Create(seats), Headers = { { "Idempotency-Key", key } } });
+        => http.SendAsync(new(HttpMethod.Post, "/bookings") { Content = JsonContent.Create(seats), Headers = { { "Idempotency-Key", IdempotencyKey.Of(key) } } });
 
     private protected static async Task<Booking> ReadAsync(HttpResponseMessage response)
         => (await response.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<Booking>())!;

@@ -88,22 +88,6 @@ public sealed class EventTests
     }
 
     [Fact]
-    public async Task Editing_an_event_that_already_had_side_effects_requires_confirmation()
-    {
-        await using var host = await StartAsync();
-        await host.KillAsync(new MailRequested("1", "Invoice"));
-        var id = Assert.Single(await host.EventsAsync("dead")).Text("id");
-        var changes = new { orderId = "2" };
-
-        var problem = await host.ActAsync("dead-letters/requeue", new { stream = Mails, id, changes }, HttpStatusCode.Conflict);
-
-        Assert.Contains("named write", problem.Text("detail"), StringComparison.Ordinal);
-        Assert.Single(await host.EventsAsync("dead"));
-        await host.ActAsync("dead-letters/requeue", new { stream = Mails, id, changes, isConfirmed = true });
-        await Eventually.TrueAsync(() => !host.Mailer.Sent.IsEmpty, "the email is sent");
-    }
-
-    [Fact]
     public async Task Redacted_fields_are_neither_shown_nor_searchable()
     {
         await using var host = await StartAsync();

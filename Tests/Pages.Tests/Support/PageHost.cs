@@ -169,13 +169,10 @@ internal sealed class PageHost : IAsyncDisposable
 
     private sealed class MailHandler(Mailer mailer) : IEventHandler<MailRequested>
     {
-        public async Task HandleAsync(MailRequested message, EventContext context, CancellationToken cancellationToken)
+        public Task HandleAsync(MailRequested message, EventContext context, CancellationToken cancellationToken)
         {
-            if (message.Subject == "Invoice")
-            {
-                await context.OnceAsync("bill", _ => { }, cancellationToken);
-            }
             mailer.Sent.Enqueue(mailer.Failure is { } failure ? throw failure(message) : (message, context.EventId));
+            return Task.CompletedTask;
         }
     }
 

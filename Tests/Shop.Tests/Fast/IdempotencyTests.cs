@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Http.Json;
 using System.Text.Json;
 using AspireRedis.Contracts;
 using Microsoft.Extensions.Time.Testing;
@@ -71,8 +72,8 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
         OrderAnswer? placed = null;
         inventory.OnReserved = async _ =>
         {
-            // Simulates a pause of the slow instance, during which its lease on the key expires.
-            _shop.Memory.LoseLeases("idempotency-lock:");
+            // Simulates a pause of the slow instance, during which its claim on the key expires.
+            ((FakeTimeProvider)_shop.Memory.Clock).Advance(TimeSpan.FromSeconds(7));
             await _shop.PutProductAsync(sku, stock: 2);
             placed = await _shop.PlaceOrderAsync(OrderRequest.For(sku), key);
         };
@@ -166,7 +167,13 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
         await SkipAsync(TimeSpan.FromHours(23));
         Assert.Equal(placed, await _shop.PlaceOrderAsync(OrderRequest.For(sku), key));
         await SkipAsync(TimeSpan.FromHours(1));
-        Assert.NotEqual(placed, await _shop.PlaceOrderAsync(OrderRequest.For(sku), key));
+        var stock = await _shop.StockAsync(sku);
+
+        using var late = await _shop.PostOrderAsync(OrderRequest.For(sku), key);
+
+        var earlier = await late.Content.ReadFromJsonAsync<OrderAnswer>();
+        Assert.Equal((HttpStatusCode.OK, placed!.OrderId, "confirmed"), (late.StatusCode, earlier!.OrderId, earlier.Status));
+        Assert.Equal(stock, await _shop.StockAsync(sku));
 
         // AdvanceAsync would run the shop's job for each minute.
         async Task SkipAsync(TimeSpan time)

@@ -26,7 +26,7 @@ public sealed class OpenApiTests(MemoryShopFixture fixture)
         var placing = (await DocumentAsync(_shop.Orders)).GetProperty("paths").GetProperty("/orders").GetProperty("post");
 
         Assert.Single(placing.GetProperty("parameters").EnumerateArray(), header => header.GetProperty("name").ValueEquals("Idempotency-Key"));
-        Assert.Equal(["201", "400", "409", "410", "422"], placing.GetProperty("responses").EnumerateObject().Select(r => r.Name).Order());
+        Assert.Equal(["200", "201", "400", "409", "410", "422"], placing.GetProperty("responses").EnumerateObject().Select(r => r.Name).Order());
     }
 
     [Fact]

@@ -114,9 +114,9 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
     public async Task Payment_for_an_order_beyond_its_retention_period_is_left_to_an_operator()
     {
         var placedAt = _shop.Memory.Clock.GetUtcNow() - TimeSpan.FromDays(401);
-        var orderId = Guid.CreateVersion7(placedAt).ToString("N");
+        var orderId = ShopSystem.NewOrderId();
 
-        await _shop.OrdersInstance.Get<IEventPublisher>().PublishAsync(new PaymentResult(orderId, IsAuthorised: true));
+        await _shop.OrdersInstance.Get<IEventPublisher>().PublishAsync(new PaymentResult(orderId, IsAuthorised: true, placedAt));
         await _shop.Memory.WaitUntilIdleAsync();
 
         Assert.DoesNotContain(orderId, _shop.Gateway.Refunds);
@@ -135,7 +135,7 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
         var events = _shop.OrdersInstance.Get<IEventPublisher>();
 
         // The gateway denies the payment when it is asked, so the order of the two events decides.
-        await Task.WhenAll(orderIds.SelectMany((id, i) => new object[] { new PaymentResult(id, true), new PaymentOverdue(id) }
+        await Task.WhenAll(orderIds.SelectMany((id, i) => new object[] { new PaymentResult(id, true, _shop.Memory.Clock.GetUtcNow()), new PaymentOverdue(id) }
             .OrderBy(happened => happened is PaymentResult == (i % 2 == 0)).Select(happened => events.PublishAsync(happened))));
 
         await _shop.WaitUntilSettledAsync();

@@ -21,7 +21,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task Order_request_takes_eight_round_trips_and_three_replica_waits()
+    public async Task Order_request_takes_six_round_trips_and_two_replica_waits()
     {
         var sku = await _shop.NewProductAsync(stock: 100);
         await PlaceManyAsync(sku, 1);
@@ -43,10 +43,10 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
 
         var commands = requests.MinBy(request => request.Count)!;
         output.WriteLine(string.Join(' ', commands));
-        // A WAIT follows its commit on the same connection. Reads without a script between them are sent together.
+        // A WAIT follows its commit on the same connection. A service sends its reads together, unless a script is between them.
         var roundTrips = Regex.Count(string.Join(' ', commands), "EVALSHA|((M|H)?GET ?)+");
-        Assert.InRange(roundTrips, 4, 8);
-        Assert.InRange(commands.Count(command => command == "WAIT"), 2, 3);
+        Assert.InRange(roundTrips, 4, 6);
+        Assert.Equal(2, commands.Count(command => command == "WAIT"));
     }
 
     [Fact]
@@ -151,6 +151,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
 
         List<string> commands = [];
         HashSet<string> connections = [];
+        string? previous = null;
         while (true)
         {
             var line = (await reader.ReadLineAsync().WaitAsync(ShopSystem.LongBound))!;
@@ -167,7 +168,9 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
             var isOfRequest = Regex.IsMatch(line, $"idempotency|ratelimit|abandoned|{order.OrderId}|{sku}");
             if (isOfRequest && !line.Contains(" lua] ", StringComparison.Ordinal))
             {
-                commands.Add(line.Split('"')[1]);
+                var separator = connection == previous ? "" : "| ";
+                commands.Add(separator + line.Split('"')[1]);
+                previous = connection;
                 connections.Add(connection);
             }
         }

@@ -86,8 +86,9 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
         inventory.OnReserved = async _ =>
         {
             // To the repetition, it looks as if another customer had the last item and the first attempt had not reserved yet.
-            await _shop.Database.KeyDeleteAsync(Assert.Single(await _shop.KeysAsync($"reserved-items:*:{sku}/*")));
-            await _shop.Database.KeyDeleteAsync(Assert.Single(await _shop.KeysAsync("idempotency-lock:*[0-9a-f][0-9a-f]")));
+            var reservation = Assert.Single(await _shop.KeysAsync($"reserved-items:*:{sku}/*"));
+            await _shop.Database.KeyDeleteAsync(reservation);
+            await _shop.Database.KeyDeleteAsync(Assert.Single(await _shop.KeysAsync($"idempotency:*:request:{reservation[^32..]}")));
             using var response = await _shop.PostOrderAsync(request, key);
             repeated = response.StatusCode;
         };

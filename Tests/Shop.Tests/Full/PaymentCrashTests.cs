@@ -22,7 +22,7 @@ public sealed class PaymentCrashTests(ManualShopFixture fixture)
         foreach (var orderId in orderIds)
         {
             await _shop.OrdersInstance.Get<IEventPublisher>()
-                .ScheduleAsync(new PaymentResult(orderId, true), TimeSpan.FromHours(1), orderId);
+                .ScheduleAsync(new PaymentResult(orderId, true, DateTimeOffset.UtcNow), TimeSpan.FromHours(1), orderId);
         }
         await _shop.OrdersInstance.StopAsync();
         await using var doomed = await _shop.StartProcessAsync(ShopSystem.OrdersApi);

@@ -40,7 +40,7 @@ public sealed class RedisUserTests(RedisUserTests.Servers servers) : IClassFixtu
     [InlineData("GET order:{orders:0}:1", "orders")]
     [InlineData("GET recipient:{orders:0}:1", "orders", "notifications")]
     [InlineData("ZRANGE index:order:{orders:0}:of-customer/88 0 -1", "orders")]
-    [InlineData("GET idempotency-claim:{idempotency:0}:1", "orders")]
+    [InlineData("GET idempotency:orders:{default}:secret", "orders")]
     [InlineData("SET ratelimit:orders:{88} 1", "inventory", "orders")]
     // Products and their leases.
     [InlineData("SET product:{products:3}:a x", "inventory")]

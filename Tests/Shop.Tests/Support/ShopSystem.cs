@@ -159,7 +159,7 @@ public sealed class ShopSystem : IAsyncDisposable
     /// <summary>Returns a SKU that no other test uses.</summary>
     public static string NewSku() => string.Create(CultureInfo.InvariantCulture, $"sku-{Interlocked.Increment(ref s_skus)}");
 
-    public static string NewOrderId() => Guid.CreateVersion7().ToString("N");
+    public static string NewOrderId() => Guid.NewGuid().ToString("N");
 
     /// <summary>Starts an additional instance of a service, with settings that override the common ones.</summary>
     public Task<ServiceInstance> StartAnotherAsync(string project, params IEnumerable<KeyValuePair<string, string?>> settings)
@@ -325,8 +325,7 @@ public sealed class ShopSystem : IAsyncDisposable
 
     /// <summary>Returns all entries about an order in a stream.</summary>
     public async Task<IReadOnlyList<StreamEntry>> EntriesAsync(string stream, string orderId)
-        // No entry is older than the order's id, which begins with its time.
-        => [.. (await Database.StreamRangeAsync(StreamOf(stream, orderId), minId: Convert.ToInt64(orderId[..12], 16) - 1000))
+        => [.. (await Database.StreamRangeAsync(StreamOf(stream, orderId)))
             .Where(entry => entry["orderId"] == orderId)];
 
     /// <summary>Returns the fields of an event that requests another email about a confirmed order.</summary>
@@ -448,5 +447,6 @@ public sealed class ShopSystem : IAsyncDisposable
 
     // In production, the endpoint for the payment provider's reports does the same.
     private Task ReportPaymentAsync(string orderId, bool isAuthorised)
-        => OrdersInstance.Get<IEventPublisher>().PublishAsync(new AspireRedis.Orders.PaymentResult(orderId, isAuthorised));
+        => OrdersInstance.Get<IEventPublisher>().PublishAsync(
+            new AspireRedis.Orders.PaymentResult(orderId, isAuthorised, OrdersInstance.Get<TimeProvider>().GetUtcNow()));
 }

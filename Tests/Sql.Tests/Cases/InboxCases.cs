@@ -280,13 +280,20 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
     });
 
     [DatabaseFact]
-    public Task Named_write_during_the_commit_makes_it_fail() => AssertRejectedAsync(
-        "Nothing was committed",
-        (context, ledger) => context.CommitAsync(ledger, async () =>
+    public async Task Failed_commit_fails_the_delivery_even_if_the_handler_catches_it()
+    {
+        var app = await StartAsync(new App
         {
-            ledger.Add(new Note());
-            await Record.ExceptionAsync(() => context.OnceAsync("late", tx => tx.Publish(new Said("late"))));
-        }));
+            Handle = (message, context, ledger) => Record.ExceptionAsync(() => App.NoteAsync(message, context, ledger)),
+        });
+        app.Faults.FailNextCommit();
+
+        await HandleAsync(app);
+        Assert.Empty(await app.NotesAsync());
+        await app.Redis.AdvanceAsync(TimeSpan.FromSeconds(1));
+
+        Assert.Equal([1], await app.NotesAsync());
+    }
 
     private static async Task HandleAsync(App app)
     {

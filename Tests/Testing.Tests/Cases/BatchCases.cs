@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Streams.Consuming;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -144,9 +145,12 @@ public abstract class BatchCases : TestHosts
             }
             // Another instance handles a copy of one event.
             var context = batch.Events.Single(credit => credit.Context.EventId == copied).Context;
-            var marks = StreamKeys.MarksOf(Stream, context.Stream, context.Group, context.Epoch, "credited", copied);
-            using var copy = new UnitOfWork(Get<DeploymentRoot>().Store, marks, lifetime: null);
-            await copy.CommitAsync(UnitOfWork.WithoutResult(tx => CreditAsync(tx, "copy")), options: null, default);
+            var mark = Mark.Of(HashTag.Default, Stream, "credited", context);
+            await Store.TransactAsync(tx =>
+            {
+                mark.Write((IRawTransaction)tx, Mark.Handled);
+                return CreditAsync(tx, "copy");
+            }, new() { IsRepeatable = true });
             isApplied = await CommitAsync(batch);
         };
         await StartBankAsync();
@@ -166,8 +170,22 @@ public abstract class BatchCases : TestHosts
         await HandleTogetherAsync("a1 a2", deadLetters: 2);
 
         var letters = await Get<IDeadLetters>().ListAsync(Stream);
-        Assert.All(letters.Items, letter => Assert.Contains("in the partition of its events", letter.Reason, StringComparison.Ordinal));
+        Assert.All(letters.Items, letter => Assert.Contains("CommitIn", letter.Reason, StringComparison.Ordinal));
         Assert.Null(await BalanceAsync("a"));
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(1024)]
+    public async Task Batch_commits_once_in_the_declared_partitions(int count)
+    {
+        var accounts = new Partitions("accounts", count);
+        await StartBankAsync(group => group.CommitIn<Credited>(accounts, credit => credit.AccountId), accounts);
+
+        await HandleTogetherAsync("a1 b1");
+        await HandleTogetherAsync("a1 b1");
+
+        Assert.Equal((1, 1), (await BalanceAsync("a"), await BalanceAsync("b")));
     }
 
     [Fact]
@@ -178,14 +196,13 @@ public abstract class BatchCases : TestHosts
         {
             var context = batch.Events[0].Context;
             refusals.Add(await Record.ExceptionAsync(() => CreditAsync(context)));
-            refusals.Add(await Record.ExceptionAsync(() => context.OnceAsync("credit", tx => CreditAsync(tx))));
             refusals.Add(await Record.ExceptionAsync(() => CreditAsync()));
         };
         await StartBankAsync();
 
         await HandleTogetherAsync("a1 a2");
 
-        Assert.Equal([true, true, true], refusals.Select(e => e?.Message.Contains("batch.CommitAsync", StringComparison.Ordinal)));
+        Assert.Equal([true, true], refusals.Select(e => e?.Message.Contains("batch.CommitAsync", StringComparison.Ordinal)));
         Assert.Null(await BalanceAsync());
     }
 

@@ -101,6 +101,7 @@ public abstract class FairnessCases : TestHosts
 
         static void Configure(ConsumerGroupOptions group)
         {
+            group.CommitInDefaultPartition<Credited>();
             group.RetryDelay = s_brief;
             group.MaxDeliveries = 3;
         }

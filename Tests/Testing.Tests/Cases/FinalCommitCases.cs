@@ -28,7 +28,7 @@ public abstract class FinalCommitCases : TestHosts
     {
         OnEvent = async (_, context, token) =>
         {
-            await context.OnceAsync("failed", tx => tx.Set("ann", new Account(-1)), token);
+            await Store.WriteAsync(tx => tx.Set("ann", new Account(-1)), s_repeatable, token);
             throw new PermanentFailureException("A bug.");
         };
         await StartBankAsync(isElsewhere);
@@ -40,128 +40,12 @@ public abstract class FinalCommitCases : TestHosts
         Assert.Equal(1, await BalanceAsync());
     }
 
-    [Theory]
-    [InlineData(false, "bob")]
-    [InlineData(true, "ann/fees")]
-    [InlineData(true, "bob")]
-    public async Task Run_once_write_is_not_repeated_by_a_new_handler_version_with_other_records(
-        bool isElsewhere, string other)
-    {
-        OnEvent = async (_, context, token) =>
-        {
-            _results.Enqueue(await context.OnceAsync("credit", tx => CreditAsync(tx), token));
-            throw new PermanentFailureException("The mail server is down.");
-        };
-        await StartBankAsync(isElsewhere);
-        await HandleAsync(deadLetters: 1);
-
-        OnEvent = async (_, context, token) => _results.Enqueue(await context.OnceAsync("credit", tx => CreditAsync(tx, other), token));
-        await RequeueAsync();
-
-        Assert.Equal([true, false], _results);
-        Assert.Equal((1, null), (await BalanceAsync(), await BalanceAsync(other)));
-    }
-
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Concurrent_run_once_writes_each_happen_once_even_if_one_fails(bool isElsewhere)
-    {
-        string[] accounts = ["ann", "bob", "cy", "dee"];
-        OnEvent = (_, context, token) => Task.WhenAll(accounts.Select(id => context.OnceAsync(id,
-            tx => id == "ann" && context.DeliveryCount == 1 ? throw new IOException() : CreditAsync(tx, id), token)));
-        await StartBankAsync(isElsewhere);
-
-        await HandleAsync();
-
-        Assert.Equal([1, 1, 1, 1], await Task.WhenAll(accounts.Select(BalanceAsync)));
-        Assert.Equal(2, Deliveries.Count);
-    }
-
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Two_run_once_writes_with_the_same_name_in_one_delivery_throw(bool isElsewhere)
-    {
-        OnEvent = async (_, context, token) =>
-        {
-            await context.OnceAsync("credit", tx => CreditAsync(tx), token);
-            await context.OnceAsync("credit", tx => CreditAsync(tx, "bob"), token);
-        };
-        await StartBankAsync(isElsewhere);
-
-        await HandleAsync(deadLetters: 1);
-
-        Assert.Contains("already used the name", (await DeadLetters.ListAsync(Stream)).Items[0].Reason, StringComparison.Ordinal);
-        Assert.Equal(1, await BalanceAsync());
-    }
-
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Final_commit_waits_for_an_earlier_write_and_fails_if_that_write_fails(bool failsOnce)
-    {
-        OnEvent = (_, context, token) =>
-        {
-            var gate = new TaskCompletionSource();
-            var named = context.OnceAsync("credit", async tx =>
-            {
-                await gate.Task;
-                await (failsOnce && context.DeliveryCount == 1 ? throw new IOException() : CreditAsync(tx));
-            }, token);
-            var commit = context.CommitAsync(_ => { }, token);
-            gate.SetResult();
-            return Task.WhenAll(named, commit);
-        };
-        await StartBankAsync(isElsewhere: true);
-
-        await HandleAsync();
-
-        Assert.Equal(1, await BalanceAsync());
-    }
-
-    [Fact]
-    public async Task Starting_another_write_during_the_final_commit_fails_that_commit()
-    {
-        OnEvent = (_, context, token) =>
-        {
-            var gate = new TaskCompletionSource();
-            var commit = context.CommitAsync(_ => gate.Task, token);
-            var named = context.OnceAsync("credit", tx => CreditAsync(tx), token);
-            gate.SetResult();
-            return Task.WhenAll(commit, named);
-        };
-        await StartBankAsync(isElsewhere: false);
-
-        await HandleAsync(deadLetters: 1);
-
-        Assert.Contains("follows the final commit", (await DeadLetters.ListAsync(Stream)).Items[0].Reason, StringComparison.Ordinal);
-    }
-
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Delivery_waits_for_a_write_that_its_handler_did_not_await(bool isFinal)
-    {
-        OnEvent = (credited, context, token) =>
-        {
-            _ = isFinal ? context.CommitAsync(CreditSlowlyAsync, token) : context.OnceAsync("credit", CreditSlowlyAsync, token);
-            return isFinal ? throw new PermanentFailureException("Timed out.") : Task.CompletedTask;
-        };
-        _giveUp = context => context.CommitAsync(tx => CreditAsync(tx, "refunds"));
-        await StartBankAsync(isElsewhere: true);
-
-        await HandleAsync();
-
-        Assert.Equal((1, null), (await BalanceAsync(), await BalanceAsync("refunds")));
-    }
-
     [Fact]
     public async Task Job_waits_for_a_write_that_it_has_not_awaited()
     {
         _job = context =>
         {
-            _ = context.OnceAsync("credit", CreditSlowlyAsync);
+            _ = context.CommitAsync(CreditSlowlyAsync);
             return Task.CompletedTask;
         };
         await StartAsync(redis => Configure(redis, isElsewhere: true).AddRecurringJob<Scripted>("job", "0 0 29 2 *"));
@@ -246,8 +130,7 @@ public abstract class FinalCommitCases : TestHosts
 
         await HandleAsync();
         Assert.Equal(100, await BalanceAsync());
-        await PassWindowAsync();
-        await AssertNoMarksAsync();
+        await UntilMarksHaveExpiredAsync();
         await HandleAsync();
 
         Assert.Equal([true, false, true], _results);
@@ -272,7 +155,7 @@ public abstract class FinalCommitCases : TestHosts
 
         await HandleAsync(deadLetters: 1);
 
-        Assert.Matches("CommitAsync.*OnceAsync.*IsRepeatable", (await DeadLetters.ListAsync(Stream)).Items[0].Reason);
+        Assert.Matches("CommitAsync.*IsRepeatable", (await DeadLetters.ListAsync(Stream)).Items[0].Reason);
         Assert.Null(await BalanceAsync());
         Assert.All(Deliveries, delivery => Assert.Equal("ann", delivery.Event.AccountId));
     }
@@ -301,135 +184,17 @@ public abstract class FinalCommitCases : TestHosts
         ConcurrentQueue<Exception?> thrown = [];
         OnEvent = async (_, context, token) =>
         {
-            thrown.Enqueue(await Record.ExceptionAsync(() => context.CommitAsync(_ => Task.FromException(new IOException()), token)));
             await CreditAsync(context);
             thrown.Enqueue(await Record.ExceptionAsync(() => CreditAsync(context)));
-            thrown.Enqueue(await Record.ExceptionAsync(() => context.OnceAsync("late", tx => CreditAsync(tx), token)));
             throw new PermanentFailureException("Too late.");
         };
         await StartBankAsync(isElsewhere);
 
         await HandleAsync();
 
-        Assert.Equal([typeof(IOException), typeof(InvalidOperationException), typeof(InvalidOperationException)],
-            thrown.Select(exception => exception?.GetType()));
+        Assert.IsType<InvalidOperationException>(Assert.Single(thrown));
         Assert.Equal(1, await BalanceAsync());
         await Assert.ThrowsAsync<InvalidOperationException>(() => CreditAsync(new EventContext("made by a test")));
-    }
-
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Retry_may_commit_in_another_partition_and_still_suppresses_duplicates(bool usesOwnPartition)
-    {
-        OnEvent = async (_, context, token) => _results.Enqueue(await context.CommitAsync(async tx =>
-        {
-            if (Deliveries.Count != 2)
-            {
-                await CreditAsync(tx);
-            }
-            else if (usesOwnPartition)
-            {
-                tx.Publish(new Audited("declined"));
-            }
-            else
-            {
-                await CreditAsync(tx, "bob");
-            }
-            if (Deliveries.Count == 1)
-            {
-                throw new IOException();
-            }
-        }, token));
-        await StartBankAsync(isElsewhere: true);
-
-        await HandleAsync();
-        await HandleAsync();
-
-        Assert.Equal([true, false], _results);
-        Assert.Equal((null, usesOwnPartition ? null : 1L), (await BalanceAsync(), await BalanceAsync("bob")));
-        await PassWindowAsync();
-        await AssertNoMarksAsync();
-    }
-
-    [Fact]
-    public async Task Transaction_that_changes_its_partition_on_every_attempt_throws()
-    {
-        var runs = 0;
-        OnEvent = (_, context, token) => context.CommitAsync(tx => CreditAsync(tx, $"account-{++runs}"), token);
-        await StartBankAsync(isElsewhere: true);
-
-        await HandleAsync(deadLetters: 1);
-
-        Assert.Contains("random ids", (await DeadLetters.ListAsync(Stream)).Items[0].Reason, StringComparison.Ordinal);
-    }
-
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Dead_letter_keeps_its_deduplication_state_until_its_event_is_handled(bool isElsewhere)
-    {
-        OnEvent = CreditAndFailAsync;
-        await StartBankAsync(isElsewhere);
-        await HandleAsync(deadLetters: 1);
-
-        await PassWindowAsync();
-        await RequeueAsync(deadLetters: 1);
-        Assert.Equal(1, await BalanceAsync());
-
-        // This version does not use the marks, and must still release them.
-        OnEvent = (_, _, _) => Task.CompletedTask;
-        await RequeueAsync();
-        await PassWindowAsync();
-        await AssertNoMarksAsync();
-        OnEvent = CreditAndFailAsync;
-        await HandleAsync(deadLetters: 1);
-        Assert.Equal(2, await BalanceAsync());
-    }
-
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Deduplication_state_of_a_deleted_dead_letter_expires_unless_it_is_redelivered(bool isElsewhere)
-    {
-        OnEvent = CreditAndFailAsync;
-        await StartBankAsync(isElsewhere);
-        await HandleAsync(deadLetters: 1);
-
-        await DeleteDeadLetterAsync();
-        await HandleAsync(deadLetters: 1);
-        await PassWindowAsync();
-        await RequeueAsync(deadLetters: 1);
-        Assert.Equal(1, await BalanceAsync());
-
-        await DeleteDeadLetterAsync();
-        await PassWindowAsync();
-        await AssertNoMarksAsync();
-        await HandleAsync(deadLetters: 1);
-        Assert.Equal(2, await BalanceAsync());
-
-        async Task DeleteDeadLetterAsync() => await DeadLetters.DeleteAsync(Stream, (await DeadLetters.ListAsync(Stream)).Items[0].Id);
-    }
-
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Deleted_group_leaves_no_deduplication_state(bool isElsewhere)
-    {
-        OnEvent = CreditAndFailAsync;
-        await StartAsync(redis => Configure(redis, isElsewhere));
-        var first = await StartBankAsync(isElsewhere);
-        await HandleAsync(deadLetters: 1);
-        await first.StopAsync();
-
-        Assert.True(await Groups.DeleteAsync(Stream, "bank"));
-        OnEvent = (_, context, token) => context.OnceAsync("credit", tx => CreditAsync(tx), token);
-        await StartBankAsync(isElsewhere);
-
-        await UntilFinishedAsync(deadLetters: 1);
-        Assert.Equal(2, await BalanceAsync());
-        await PassWindowAsync();
-        await AssertNoMarksAsync();
     }
 
     [Theory]
@@ -438,16 +203,17 @@ public abstract class FinalCommitCases : TestHosts
     public async Task Failure_callback_commits_once_and_does_not_mark_the_event_as_handled(bool isElsewhere)
     {
         OnEvent = (_, _, _) => throw new PermanentFailureException("No seat.");
-        _giveUp = async context => _results.Enqueue(await context.CommitAsync(tx => CreditAsync(tx, "refunds")));
+        _giveUp = async context => _results.Enqueue(await context.CommitAsync(tx => CreditAsync(tx, "ann/refunds")));
         await StartBankAsync(isElsewhere);
         await HandleAsync(deadLetters: 1);
+        await PassWindowAsync();
         await RequeueAsync(deadLetters: 1);
 
         OnEvent = (_, context, _) => CreditAsync(context);
         await RequeueAsync();
 
         Assert.Equal([true, false], _results);
-        Assert.Equal((1, 1), (await BalanceAsync("refunds"), await BalanceAsync()));
+        Assert.Equal((1, 1), (await BalanceAsync("ann/refunds"), await BalanceAsync()));
     }
 
     [Theory]
@@ -456,14 +222,138 @@ public abstract class FinalCommitCases : TestHosts
     public async Task Committed_event_never_becomes_a_dead_letter(bool isElsewhere)
     {
         OnEvent = (_, context, _) => CreditAsync(context);
-        _giveUp = context => context.OnceAsync("refund", tx => CreditAsync(tx, "refunds"));
+        _giveUp = context => context.CommitAsync(tx => CreditAsync(tx, "ann/refunds"));
         await StartBankAsync(isElsewhere);
         await HandleAsync();
 
         OnEvent = (_, _, _) => throw new PermanentFailureException("The seat is taken.");
         await HandleAsync();
 
-        Assert.Equal((2, null), (Deliveries.Count, await BalanceAsync("refunds")));
+        Assert.Equal((2, null), (Deliveries.Count, await BalanceAsync("ann/refunds")));
+    }
+
+    [Theory]
+    [InlineData("caught")]
+    [InlineData("not awaited")]
+    [InlineData("called again")]
+    public async Task Failed_final_commit_fails_the_delivery_whatever_the_handler_does(string reaction)
+    {
+        OnEvent = async (_, context, token) =>
+        {
+            var commit = context.CommitAsync(tx => context.DeliveryCount == 1 ? throw new IOException() : CreditAsync(tx), token);
+            if (reaction != "not awaited")
+            {
+                await Record.ExceptionAsync(() => commit);
+            }
+            if (reaction == "called again")
+            {
+                await Record.ExceptionAsync(() => context.CommitAsync(tx => CreditAsync(tx, amount: 100), token));
+            }
+        };
+        await StartBankAsync(isElsewhere: false);
+
+        await HandleAsync();
+
+        Assert.Equal((2, 1), (Deliveries.Count, await BalanceAsync()));
+    }
+
+    [Fact]
+    public async Task Delivery_waits_for_a_commit_that_its_handler_did_not_await()
+    {
+        OnEvent = (credited, context, token) =>
+        {
+            _ = context.CommitAsync(CreditSlowlyAsync, token);
+            throw new PermanentFailureException("Timed out.");
+        };
+        _giveUp = context => context.CommitAsync(tx => CreditAsync(tx, "ann/refunds"));
+        await StartBankAsync(isElsewhere: true);
+
+        await HandleAsync();
+
+        Assert.Equal((1, null), (await BalanceAsync(), await BalanceAsync("ann/refunds")));
+    }
+
+    [Fact]
+    public async Task Commit_in_another_partition_throws_until_the_handler_declares_it()
+    {
+        OnEvent = (_, context, _) => CreditAsync(context);
+        await StartAsync(redis => Configure(redis, isElsewhere: true));
+        var undeclared = await StartBankAsync(isElsewhere: true, isDeclared: false);
+        await HandleAsync(deadLetters: 1);
+        Assert.Contains("CommitIn", (await DeadLetters.ListAsync(Stream)).Items[0].Reason, StringComparison.Ordinal);
+        await undeclared.StopAsync();
+
+        await StartBankAsync(isElsewhere: true);
+        await RequeueAsync();
+
+        Assert.Equal(1, await BalanceAsync());
+    }
+
+    [Fact]
+    public async Task Changed_commit_partition_is_refused_until_the_group_is_restarted()
+    {
+        OnEvent = async (_, context, token) => _results.Enqueue(await context.CommitAsync(_ => { }, token));
+        await StartAsync(redis => Configure(redis, isElsewhere: true));
+        var first = await StartBankAsync(isElsewhere: true);
+        await HandleAsync();
+        await first.StopAsync();
+
+        var changed = await StartBankAsync(isElsewhere: true, isDeclared: false, group => group.RetryDelay = TimeSpan.FromSeconds(1));
+        await Events.PublishAsync(new Credited("ann"), new() { EventId = "7" });
+
+        var consumers = changed.Services.GetRequiredService<DeploymentRoot>().Consumers;
+        await SoonAsync(() => Task.Run(
+            () => Assert.Contains(consumers.Failures, failure => failure.Contains("RestartAsync", StringComparison.Ordinal))));
+        Assert.Equal([true], _results);
+        await Groups.RestartAsync(Stream, "bank", StartPosition.End);
+        await HandleAsync(eventId: "8");
+        Assert.Equal([true, true], _results);
+    }
+
+    [Fact]
+    public void Commit_partition_must_follow_from_a_property_of_the_event()
+    {
+        var options = new ConsumerGroupOptions();
+
+        Assert.Throws<ArgumentException>("partitionKey", () => options.CommitIn<Credited>(s_accounts, e => e.AccountId + "x"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Mark_of_a_give_up_handler_expires_after_its_event_is_handled(bool isElsewhere)
+    {
+        OnEvent = (_, _, _) => throw new PermanentFailureException("No seat.");
+        _giveUp = context => CreditAsync(context);
+        await StartBankAsync(isElsewhere);
+        await HandleAsync(deadLetters: 1);
+
+        // This version makes no commit, and must still let the mark expire.
+        OnEvent = (_, _, _) => Task.CompletedTask;
+        await RequeueAsync();
+        await UntilMarksHaveExpiredAsync();
+
+        OnEvent = (_, _, _) => throw new PermanentFailureException("No seat.");
+        await HandleAsync(deadLetters: 1);
+        Assert.Equal(2, await BalanceAsync());
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Group_with_the_name_of_a_deleted_group_commits_each_event_again(bool isElsewhere)
+    {
+        OnEvent = (_, context, _) => CreditAsync(context);
+        await StartAsync(redis => Configure(redis, isElsewhere));
+        var first = await StartBankAsync(isElsewhere);
+        await HandleAsync();
+        await first.StopAsync();
+
+        Assert.True(await Groups.DeleteAsync(Stream, "bank"));
+        await StartBankAsync(isElsewhere);
+
+        await UntilFinishedAsync(deadLetters: 0);
+        Assert.Equal(2, await BalanceAsync());
     }
 
     [Fact]
@@ -486,7 +376,7 @@ public abstract class FinalCommitCases : TestHosts
         _job = async context =>
         {
             await Assert.ThrowsAsync<InvalidOperationException>(() => CreditAsync());
-            var isApplied = await context.OnceAsync("credit", tx => CreditAsync(tx));
+            var isApplied = await context.CommitAsync(tx => CreditAsync(tx));
             _results.Enqueue(isApplied);
             // A requested run is repeated only after an outage.
             if (isApplied)
@@ -528,24 +418,29 @@ public abstract class FinalCommitCases : TestHosts
         await CreditAsync(tx);
     }
 
-    private static async Task CreditAndFailAsync(Credited credited, EventContext context, CancellationToken token)
-    {
-        await context.OnceAsync("credit", tx => CreditAsync(tx), token);
-        throw new PermanentFailureException("The address is invalid.");
-    }
-
     private RedisCoordinationBuilder Configure(RedisCoordinationBuilder redis, bool isElsewhere)
     {
         redis.Services.AddSingleton(this);
         return redis.Record<Account>(record => record.Options.Partitions = isElsewhere ? s_accounts : null);
     }
 
-    private Task<IHost> StartBankAsync(bool isElsewhere)
+    private Task<IHost> StartBankAsync(bool isElsewhere, bool isDeclared = true, Action<ConsumerGroupOptions>? configure = null)
         => StartAsync(redis => Configure(redis, isElsewhere).AddHandler<Credited, Scripted>("bank", group =>
         {
             group.MaxDeliveries = 3;
             group.RetryDelay = TimeSpan.FromMilliseconds(1);
+            if (isElsewhere && isDeclared)
+            {
+                group.CommitIn<Credited>(s_accounts, credited => credited.AccountId);
+            }
+            configure?.Invoke(group);
         }));
+
+    private Task UntilMarksHaveExpiredAsync() => SoonAsync(async () =>
+    {
+        await PassWindowAsync();
+        await AssertNoMarksAsync();
+    });
 
     /// <summary>Publishes an event, by default always with the same id, and waits until the group has finished it.</summary>
     private async Task HandleAsync(int deadLetters = 0, string eventId = "7")

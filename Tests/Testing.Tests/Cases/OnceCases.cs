@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
@@ -18,11 +19,12 @@ public abstract class OnceCases : IAsyncLifetime
     private const int Count = 100;
     private const string Group = "generated";
 
-    // Some writes are thus in the partition of their event, and some are not.
+    // Some commits are thus in the partition of their event, and some are not.
     private static readonly string s_stream = $"events:requested:{Ledger.Partitions.TagOf(Ledger.PartitionKeys[0])}";
     private static readonly int s_firstSeed = int.TryParse(Environment.GetEnvironmentVariable("ONCE_SEED"), out var seed) ? seed : 0;
 
     private readonly List<WebApplication> _hosts = [];
+    private readonly ConcurrentDictionary<string, bool> _claims = [];
     private Dictionary<int, Scenario> _scenarios = [];
 
     /// <summary>Gets the services of the host that has no faults, and runs no generated code.</summary>
@@ -47,12 +49,11 @@ public abstract class OnceCases : IAsyncLifetime
     /// <summary>Lets retries become due.</summary>
     protected abstract Task LetTimePassAsync();
 
-    protected abstract Task LoseLeasesAsync(string prefix);
-
     protected async Task<List<string>> RunEventsAsync(bool hasPlantedFault = false)
     {
         await StartAsync(s_firstSeed, hasPlantedFault, redis => redis.AddHandler<Requested, Handler>(Group, group =>
         {
+            group.CommitIn<Requested>(Ledger.Partitions, requested => requested.PartitionKey);
             group.MaxDeliveries = 2;
             // Each stalled attempt occupies a worker until its duplicate has run.
             group.MaxConcurrency = 2 * Count;
@@ -60,6 +61,7 @@ public abstract class OnceCases : IAsyncLifetime
             group.MaxRetryDelay = TimeSpan.FromMilliseconds(10);
         }));
         var groups = Services.GetRequiredService<IConsumerGroups>();
+        List<string> violations = [];
         // The later rounds are late duplicates.
         for (var round = 0; round < 3; round++)
         {
@@ -70,8 +72,10 @@ public abstract class OnceCases : IAsyncLifetime
                 await LetTimePassAsync();
                 return await groups.DescribeAsync(s_stream, Group) is { Lag: 0, Pending: 0, DeadLetters: 0 };
             }, "all events are handled");
+            violations.AddRange(await FindViolationsAsync());
         }
-        return await FindViolationsAsync();
+        AssertAllOutcomesWereReached();
+        return violations;
     }
 
     protected async Task<List<string>> RunRequestsAsync(bool hasPlantedFault = false)
@@ -85,19 +89,22 @@ public abstract class OnceCases : IAsyncLifetime
                 await SendAsync(scenario, _hosts[1]);
             }
         }
+        AssertAllOutcomesWereReached();
         return await FindViolationsAsync();
     }
 
     private static void AssertNone(List<string> violations)
         => Assert.True(violations.Count == 0, $"{violations.Count} violations. The first one: {violations.FirstOrDefault()}");
 
-    private static async Task SendAsync(Scenario scenario, WebApplication host)
+    private async Task SendAsync(Scenario scenario, WebApplication host)
     {
+        await ExpireClaimsAsync();
         using var http = host.GetTestClient();
-        http.DefaultRequestHeaders.Add("Idempotency-Key", $"{scenario.Seed}");
+        http.DefaultRequestHeaders.Add("Idempotency-Key", IdempotencyKey.Of(scenario.Seed));
         try
         {
-            using var response = await http.PostAsync($"/{(int.IsEvenInteger(scenario.Seed) ? "full" : "brief")}/{scenario.Seed}", null);
+            var retention = int.IsEvenInteger(scenario.Seed) ? "full" : "brief";
+            using var response = await http.PostAsync($"/{retention}/{scenario.PartitionKey}/{scenario.Seed}", null);
             scenario.Responses.Enqueue(await response.Content.ReadAsStringAsync());
         }
         catch (Exception e) when (e is CrashException or InvalidOperationException or CoordinationException or PartitionException)
@@ -124,24 +131,29 @@ public abstract class OnceCases : IAsyncLifetime
             Connect(builder);
             if (number > 0)
             {
-                FaultyStorage.AddTo(builder.Services, hasPlantedFault);
+                FaultyStorage.AddTo(builder.Services, hasPlantedFault, onClaim: key => _claims[key] = true);
             }
             var host = builder.Build();
             _hosts.Add(host);
-            host.MapPost("/full/{seed}", RespondAsync).RequireIdempotencyKey();
-            host.MapPost("/brief/{seed}", RespondAsync).RequireIdempotencyKey(key => key.ErrorRetentionPeriod = TimeSpan.FromHours(1));
+            host.MapPost("/full/{partitionKey}/{seed}", RespondAsync).RequireIdempotencyKey(key => ConfigureKey(key, null));
+            host.MapPost("/brief/{partitionKey}/{seed}", RespondAsync).RequireIdempotencyKey(key => ConfigureKey(key, TimeSpan.FromHours(1)));
             await host.StartAsync();
         }
     }
 
     private Task PublishAsync(Scenario scenario) => Services.GetRequiredService<IEventPublisher>()
-        .PublishAsync(new Requested(scenario.Seed), new() { EventId = $"{scenario.Seed}", IsRepeatable = true });
+        .PublishAsync(new Requested(scenario.Seed, scenario.PartitionKey), new() { EventId = $"{scenario.Seed}", IsRepeatable = true });
 
     private async Task<IResult> RespondAsync(int seed, IIdempotentRequest request, IRedisStore store)
     {
         var scenario = _scenarios[seed];
-        await scenario.RunAsync(store, new RequestAttempt(this, scenario, request));
-        return Results.Text($"refused at {scenario.Now()}", statusCode: StatusCodes.Status409Conflict);
+        var attempt = new RequestAttempt(this, scenario, request);
+        await scenario.RunAsync(store, attempt);
+        if (attempt.HasCalledCommit && seed % 3 > 0)
+        {
+            return Results.Text("success, whether or not the commit has failed");
+        }
+        return Results.Text($"{Model.Refused} at {scenario.Now()}", statusCode: StatusCodes.Status409Conflict);
     }
 
     private async Task<List<string>> FindViolationsAsync()
@@ -155,11 +167,47 @@ public abstract class OnceCases : IAsyncLifetime
             violations.AddRange(Model.FindViolations(scenario, effects)
                 .Select(violation => $"{violation}. Effects: {string.Join(' ', effects)}. {scenario}"));
         }
-        // Programs that never reach these outcomes would prove nothing.
-        var outcomes = _scenarios.Values.SelectMany(scenario => scenario.Calls).Select(call => call.Failure ?? $"{call.IsApplied}");
-        Assert.Superset(new HashSet<string> { "True", "False", nameof(InvalidOperationException), nameof(RedisOutcomeUnknownException) },
-            outcomes.ToHashSet());
         return violations;
+    }
+
+    // Programs that never reach these outcomes would prove nothing.
+    private void AssertAllOutcomesWereReached()
+    {
+        HashSet<string> expected =
+        [
+            "True", nameof(CrashException), nameof(InvalidOperationException), nameof(PartitionException),
+            nameof(RedisOutcomeUnknownException),
+        ];
+        var outcomes = _scenarios.Values.SelectMany(scenario => scenario.Calls).Select(call => call.Failure ?? $"{call.IsApplied}");
+        Assert.Superset(expected, outcomes.ToHashSet());
+    }
+
+    private static void ConfigureKey(IdempotencyOptions key, TimeSpan? errorRetention)
+    {
+        key.ApplicationName = Group;
+        key.ErrorRetentionPeriod = errorRetention;
+        key.WaitTimeout = TimeSpan.Zero;
+        key.Partitions = Ledger.Partitions;
+        key.PartitionKey = http => new((string?)http.Request.RouteValues["partitionKey"]);
+    }
+
+    /// <summary>Deletes the claims of all running or crashed requests, as if they had expired.</summary>
+    private async Task ExpireClaimsAsync()
+    {
+        var store = Services.GetRequiredService<DeploymentRoot>().Store;
+        foreach (var key in _claims.Keys)
+        {
+            _claims.TryRemove(key, out _);
+            await store.TransactAsync(async tx =>
+            {
+                var raw = (IRawTransaction)tx;
+                raw.Use(key);
+                if (await raw.ReadAsync(key) is { } value && FaultyStorage.IsClaim(value))
+                {
+                    raw.Write(key, value: null, timeToLive: null);
+                }
+            }, new() { IsRepeatable = true });
+        }
     }
 
     public sealed class Handler(OnceCases test, IRedisStore store) : IEventHandler<Requested>
@@ -173,8 +221,6 @@ public abstract class OnceCases : IAsyncLifetime
 
     private sealed class EventAttempt(OnceCases test, Scenario scenario, EventContext context) : IAttempt
     {
-        public Task<bool> OnceAsync(string name, Func<IRedisTransaction, Task> function) => context.OnceAsync(name, function);
-
         public async Task<bool?> CommitAsync(Func<IRedisTransaction, Task<string>> function) => await context.CommitAsync(function);
 
         public async Task RunDuplicateAsync()
@@ -187,10 +233,11 @@ public abstract class OnceCases : IAsyncLifetime
 
     private sealed class RequestAttempt(OnceCases test, Scenario scenario, IIdempotentRequest request) : IAttempt
     {
-        public Task<bool> OnceAsync(string name, Func<IRedisTransaction, Task> function) => request.OnceAsync(name, function);
+        public bool HasCalledCommit { get; private set; }
 
         public async Task<bool?> CommitAsync(Func<IRedisTransaction, Task<string>> function)
         {
+            HasCalledCommit = true;
             // With this status, a commit that changes nothing is stored only briefly.
             await request.CommitAsync(async tx => Results.Text(await function(tx), statusCode: StatusCodes.Status409Conflict));
             return null;
@@ -198,8 +245,7 @@ public abstract class OnceCases : IAsyncLifetime
 
         public async Task RunDuplicateAsync()
         {
-            await test.LoseLeasesAsync("idempotency-lock:");
-            await SendAsync(scenario, test._hosts[2]);
+            await test.SendAsync(scenario, test._hosts[2]);
         }
     }
 }

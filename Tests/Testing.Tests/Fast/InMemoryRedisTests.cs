@@ -122,10 +122,9 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Transaction_function_that_runs_twice_commits_once()
+    public async Task Transaction_function_runs_twice_by_default_and_commits_once()
     {
         await StartAsync();
-        Redis.RunTransactionsTwice = true;
         var runs = 0;
 
         await Store.WriteAsync(tx => tx.Publish(new Credited("ann", ++runs)));

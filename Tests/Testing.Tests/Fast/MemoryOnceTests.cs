@@ -5,7 +5,7 @@ namespace AspireRedis.Testing.Tests.Fast;
 
 public sealed class MemoryOnceTests : OnceCases
 {
-    private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
+    private readonly InMemoryRedis _redis = new(new FakeTimeProvider()) { RunTransactionsTwice = false };
 
     [Fact]
     public async Task Model_test_detects_event_deduplication_that_is_not_atomic_with_the_commit()
@@ -18,12 +18,6 @@ public sealed class MemoryOnceTests : OnceCases
     protected override void Connect(WebApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
 
     protected override Task LetTimePassAsync() => _redis.AdvanceAsync(TimeSpan.FromSeconds(1));
-
-    protected override Task LoseLeasesAsync(string prefix)
-    {
-        _redis.LoseLeases(prefix);
-        return Task.CompletedTask;
-    }
 
     private static bool IsAppliedTwice(string violation) => violation.Contains(Model.AppliedTwice, StringComparison.Ordinal);
 }

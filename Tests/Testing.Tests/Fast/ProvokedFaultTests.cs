@@ -62,20 +62,26 @@ public sealed class ProvokedFaultTests : TestHosts
     {
         OnEvent = async (_, context, token) =>
         {
-            await NoteFailureAsync("named", context.OnceAsync("named", tx => AddOneAsync(tx, "named"), token));
             await NoteFailureAsync("repeatable",
                 Store.TransactAsync(tx => AddOneAsync(tx, "repeatable"), new() { IsRepeatable = true }, token));
             await NoteFailureAsync("final", context.CommitAsync(tx => AddOneAsync(tx, "final"), token));
         };
         await StartAsync(redis => redis.Record<Account>(record => record.Options.Partitions = writesToOtherPartition ? s_four : null)
-            .AddHandler<Credited, Handler>("bank", group => group.MaxDeliveries = 1));
+            .AddHandler<Credited, Handler>("bank", group =>
+            {
+                group.MaxDeliveries = 1;
+                if (writesToOtherPartition)
+                {
+                    group.CommitIn<Credited>(s_four, credited => credited.AccountId);
+                }
+            }));
         _redis.FailAfterEachWrite = true;
 
-        await Events.PublishAsync(new Credited("ann"));
+        await Events.PublishAsync(new Credited("final"));
         await _redis.WaitUntilIdleAsync();
 
-        Assert.Equal(["named", "repeatable", "final"], Notes.Distinct());
-        Assert.Equal((1, 1), (await BalanceAsync("named"), await BalanceAsync("final")));
+        Assert.Equal(["repeatable", "final"], Notes.Distinct());
+        Assert.Equal(1, await BalanceAsync("final"));
         Assert.True(await BalanceAsync("repeatable") > 1);
         Assert.True(await Get<IConsumerGroups>().DescribeAsync(Stream, "bank") is { Pending: 0, DeadLetters: 0 });
 

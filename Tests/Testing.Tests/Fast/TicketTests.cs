@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Http.Json;
+using AspireRedis.Harness;
 using Microsoft.AspNetCore.Mvc.Testing;
 using Microsoft.AspNetCore.TestHost;
 using Microsoft.Extensions.DependencyInjection;
@@ -123,7 +124,7 @@ public sealed class TicketTests : IAsyncLifetime
     }
 
     private Task<HttpResponseMessage> PostAsync(string key, params string[] seats) => _http.SendAsync(
-        new(HttpMethod.Post, "/bookings") { Content = JsonContent.Create(seats), Headers = { { "Idempotency-Key", key } } });
+        new(HttpMethod.Post, "/bookings") { Content = JsonContent.Create(seats), Headers = { { "Idempotency-Key", IdempotencyKey.Of(key) } } });
 
     private async Task<Booking> HoldAsync(params string[] seats) => await ReadAsync(await PostAsync($"{Guid.NewGuid()}", seats));
 

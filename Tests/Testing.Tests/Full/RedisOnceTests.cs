@@ -1,7 +1,5 @@
-using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
-using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Testing.Tests.Full;
 
@@ -11,7 +9,4 @@ public sealed class RedisOnceTests(RedisFixture redis) : OnceCases, IClassFixtur
         => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
 
     protected override Task LetTimePassAsync() => Task.CompletedTask;
-
-    protected override Task LoseLeasesAsync(string prefix) => Services.GetRequiredService<RedisDeployment>().Connection.GetDatabase()
-        .ScriptEvaluateAsync("for _, key in ipairs(redis.call('KEYS', ARGV[1])) do redis.call('DEL', key) end", [], [$"{prefix}*"]);
 }

@@ -15,15 +15,21 @@ public sealed class IdempotencyOptions
     public bool IsOptional { get; set; }
 
     /// <summary>
-    /// Gets or sets a value indicating whether <see cref="IIdempotentRequest.CommitAsync"/> is the endpoint's only
-    /// effect. A request then takes no lock, and claims its key in that commit. The default is false.
+    /// Gets or sets the partitions of the records that the endpoint changes. The keys are stored beside them. The
+    /// default is null, for the default partition.
     /// </summary>
     /// <remarks>
-    /// Simultaneous duplicates all run the endpoint, but only one commits. Any other transaction that writes throws an
-    /// <see cref="InvalidOperationException"/>. A commit outside the key's partition throws a
-    /// <see cref="PartitionException"/>; see <c>PartitionIdempotencyKeys</c>.
+    /// The final commit is in the partition of the request's key, and so is <see cref="IIdempotentRequest.Id"/>. If you
+    /// change this option or <see cref="PartitionKey"/>, earlier keys count as new.
     /// </remarks>
-    public bool IsOneTransaction { get; set; }
+    public Partitions? Partitions { get; set; }
+
+    /// <summary>
+    /// Gets or sets a function that returns the partition key of a request, such as an id from its route. It may read
+    /// the body. The default is null, which suits records whose id is <see cref="IIdempotentRequest.Id"/>.
+    /// </summary>
+    /// <remarks>Each partition key has its own idempotency keys.</remarks>
+    public Func<HttpContext, ValueTask<string?>>? PartitionKey { get; set; }
 
     /// <summary>
     /// Gets or sets how long a key and its response are stored. The default is 24 hours, and the maximum is 30 days.
@@ -49,13 +55,13 @@ public sealed class IdempotencyOptions
     /// <remarks>
     /// A request of a signed-in caller throws if the list is empty or a claim is missing, unless you set
     /// <see cref="Caller"/>. All anonymous callers share their keys, because a client's address can change between two
-    /// attempts. They need random keys.
+    /// attempts. Their keys must therefore be random, with at least 32 characters.
     /// </remarks>
     public IReadOnlyList<string> CallerClaims { get; set; } = [];
 
     /// <summary>
-    /// Gets or sets a function that identifies the caller, and may read the request's body. The default is null, which
-    /// uses <see cref="CallerClaims"/>.
+    /// Gets or sets a function that identifies the caller, and may read the request's body. It returns null for an
+    /// anonymous caller. The default is null, which uses <see cref="CallerClaims"/>.
     /// </summary>
     public Func<HttpContext, ValueTask<string?>>? Caller { get; set; }
 
@@ -82,6 +88,8 @@ public sealed class IdempotencyOptions
         OptionRange.CheckTime(WaitTimeout, TimeSpan.Zero, TimeSpan.FromDays(1));
         ArgumentNullException.ThrowIfNull(CallerClaims);
     }
+
+    internal string PartitionOf(string partitionKey) => Partitions?.TagOf(partitionKey) ?? HashTag.Default;
 
     internal ValueTask<string?> IdentifyAsync(HttpContext context)
     {

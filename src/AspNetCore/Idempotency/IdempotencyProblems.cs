@@ -12,6 +12,13 @@ internal static class IdempotencyProblems
         detail: $"Send one header Idempotency-Key with 1 to {IdempotentRequest.MaxKeyLength} characters and no comma, "
             + "for example a UUID.");
 
+    public static IResult GuessableKey => Create(
+        StatusCodes.Status400BadRequest,
+        kind: "invalid",
+        title: "Idempotency key too easy to guess",
+        detail: $"An anonymous caller needs a random Idempotency-Key with at least {IdempotentRequest.MinAnonymousKeyLength} "
+            + "characters, for example a UUID.");
+
     public static IResult InUse => Create(
         StatusCodes.Status409Conflict,
         kind: "in-use",

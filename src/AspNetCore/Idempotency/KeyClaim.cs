@@ -1,212 +1,276 @@
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Diagnostics;
+using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 
-/// <summary>One attempt's hold on an idempotency key. The first attempt also chooses the request's id.</summary>
+/// <summary>One attempt's hold on an idempotency key, from its claim to its final commit.</summary>
 /// <remarks>
-/// An endpoint that is one transaction has no lease, and stores its claim only when it ends. Both kinds of endpoint
-/// store the same data, so they recognize each other's keys, for example during a rolling upgrade.
+/// The claim only makes duplicates wait, so it waits for no replica. The final commit does not depend on it: that commit
+/// stores the response unless there is one already.
 /// </remarks>
+/// <param name="store">The store.</param>
+/// <param name="keys">The Redis keys in the partition of the idempotency key.</param>
+/// <param name="hash">The hash of the idempotency key and its caller.</param>
+/// <param name="request">The id and the fingerprint of this request.</param>
+/// <param name="options">The endpoint's options.</param>
+/// <param name="clock">The clock.</param>
 internal sealed class KeyClaim(
-    IRedisStore store,
-    RecordType type,
-    string id,
-    ILease? lease,
-    IdempotencyClaim stored,
-    bool isFirstAttempt)
+    IMarkStore store,
+    RequestKeys keys,
+    string hash,
+    StoredKey request,
+    IdempotencyOptions options,
+    TimeProvider clock) : IAsyncDisposable
 {
-    public IdempotencyClaim Stored => stored;
+    private const int MaxPauseMilliseconds = 200;
 
-    public bool IsFirstAttempt => isFirstAttempt;
+    // After a crash, the claim must expire before a repetition stops waiting, by default after 10 s.
+    private static readonly TimeSpan s_timeToLive = TimeSpan.FromSeconds(7);
+    private static readonly TimeSpan s_renewInterval = s_timeToLive / 4;
+    private static readonly TimeSpan s_releaseTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TransactionOptions s_withoutReplicas = new() { Durability = Durability.Memory };
 
-    /// <summary>Waits until no other request with the key is running. Returns null after the timeout.</summary>
-    public static Task<ILease?> TryLockAsync(
-        ILeaseProvider leases,
-        string partition,
-        string id,
-        TimeSpan timeout,
-        CancellationToken cancellationToken)
+    private readonly string _key = keys.OfKey(hash);
+    private readonly long _attempt = Random.Shared.NextInt64();
+    private readonly long _startedAt = clock.GetTimestamp();
+    private StoredKey _request = request;
+    private Task _renewal = Task.CompletedTask;
+    private ITimer? _timer;
+    private bool _mayBeHeld;
+    private bool _isFirstAttempt;
+
+    public string RequestId => _request.RequestId;
+
+    /// <summary>Gets or sets a value indicating whether another system may know the id, so that the key must stay in use.</summary>
+    public bool IsIdExposed { get; set; }
+
+    /// <summary>Gets or sets a value indicating whether the endpoint has thrown, which middleware may answer with 400.</summary>
+    public bool HasThrown { get; set; }
+
+    private string RequestKey => keys.OfRequest(RequestId);
+
+    /// <summary>Returns true for a status that asks the client to try again.</summary>
+    public static bool IsTransient(int status) => status is 408 or 429 or >= 500;
+
+    /// <summary>Claims the key, after any other attempt has ended.</summary>
+    /// <returns>null if the endpoint must run; otherwise, the response to send.</returns>
+    public async Task<IResult?> TakeAsync(CancellationToken cancellationToken)
     {
-        // The lock must survive a failover. After a crash, it must expire before a repetition stops waiting, by default
-        // after 10 s.
-        var options = new LeaseOptions
+        var state = await TryTakeAsync(expectsNewKey: true).ConfigureAwait(false);
+        for (var pause = 5; !_mayBeHeld; pause = Math.Min(2 * pause, MaxPauseMilliseconds))
         {
-            WaitTimeout = timeout,
-            Ttl = TimeSpan.FromSeconds(8),
-            OnlyFencedWrites = true,
-        };
-        return leases.TryAcquireAsync($"idempotency-lock:{partition}/{id}", options, cancellationToken);
-    }
-
-    /// <summary>Stores a claim, unless the key already has one.</summary>
-    public static async Task<KeyClaim> TakeAsync(
-        IRedisStore store,
-        RecordType type,
-        string id,
-        ILease lease,
-        IdempotencyClaim newClaim,
-        TimeSpan period,
-        CancellationToken cancellationToken)
-    {
-        var options = new TransactionOptions { Leases = [lease] };
-        var stored = await store.TransactAsync(GetOrAddAsync, options, cancellationToken).ConfigureAwait(false);
-        return new KeyClaim(store, type, id, lease, stored, isFirstAttempt: stored == newClaim);
-
-        async Task<IdempotencyClaim> GetOrAddAsync(IRedisTransaction tx)
-        {
-            var earlier = await tx.GetAsync<IdempotencyClaim>(id).ConfigureAwait(false);
-            if (earlier is null)
+            if (await FindResponseAsync(state, cancellationToken).ConfigureAwait(false) is { } response)
             {
-                tx.Set(id, newClaim, period);
+                return response;
             }
 
-            DeleteFence(tx, lease);
-            return earlier ?? newClaim;
+            if (clock.GetElapsedTime(_startedAt) >= options.WaitTimeout)
+            {
+                return IdempotencyProblems.InUse;
+            }
+
+            await Task.Delay(pause, cancellationToken).ConfigureAwait(false);
+            state = await TryTakeAsync(expectsNewKey: false).ConfigureAwait(false);
+        }
+
+        _timer = Background.Start(() => clock.CreateTimer(_ => Renew(), state: null, s_renewInterval, s_renewInterval));
+        return null;
+    }
+
+    /// <summary>Makes the final commit. Returns the response to send, which is that of another attempt if it was first.</summary>
+    public async Task<IResult> CommitAsync(
+        UnitOfWork work,
+        Func<IRawTransaction, Task<StoredResponse>> function,
+        TransactionOptions? transaction,
+        CancellationToken cancellationToken)
+    {
+        StoredResponse? own = null;
+        var refusal = await store.TransactAsync(work, RunAsync, transaction, cancellationToken).ConfigureAwait(false);
+        _mayBeHeld = false;
+        if (refusal is null)
+        {
+            return own!;
+        }
+
+        return await FindResponseAsync(refusal, cancellationToken).ConfigureAwait(false) ?? IdempotencyProblems.InUse;
+
+        async Task<KeyState?> RunAsync(IRawTransaction tx)
+        {
+            tx.Prefetch(_key);
+            tx.Prefetch(RequestKey);
+            var responding = function(tx);
+            var failure = await TransactionFunction.TryRunAsync(() => responding).ConfigureAwait(false);
+            var state = await ReadAsync(tx).ConfigureAwait(false);
+            if (!MayCommit(state))
+            {
+                tx.DiscardChanges();
+                return state;
+            }
+
+            failure?.Throw();
+            own = await responding.ConfigureAwait(false);
+            Store(tx, own, isHeld: state.Request?.Attempt == _attempt);
+            return null;
         }
     }
 
-    /// <summary>
-    /// Returns the claim on a key, once it is durable; null if there is none. A new key costs only one read.
-    /// </summary>
-    public static async Task<IdempotencyClaim?> FindAsync(
-        IRedisStore store,
-        string id,
-        CancellationToken cancellationToken)
+    /// <summary>Releases the claim, unless the final commit has replaced it. If this fails, the claim expires.</summary>
+    public async ValueTask DisposeAsync()
     {
-        if (await store.GetAsync<IdempotencyClaim>(id, cancellationToken).ConfigureAwait(false) is null)
+        _timer?.Dispose();
+        if (_mayBeHeld)
+        {
+            Task releasing = ChangeIfHeldAsync(tx => Release(tx, freesKey: HasThrown && _isFirstAttempt && !IsIdExposed));
+            await releasing.WaitAsync(s_releaseTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    // A client that disconnects must not interrupt this method, because its claim could then be written after the release.
+    private async Task<KeyState> TryTakeAsync(bool expectsNewKey)
+    {
+        try
+        {
+            return await store.TransactAsync(work: null, RunAsync, s_withoutReplicas, default).ConfigureAwait(false);
+        }
+        catch (TransactionRejectedException) when (expectsNewKey)
+        {
+            // A Redis that is out of memory rejects the claim, but can still replay a response.
+            return await TryTakeAsync(expectsNewKey: false).ConfigureAwait(false);
+        }
+
+        async Task<KeyState> RunAsync(IRawTransaction tx)
+        {
+            if (expectsNewKey)
+            {
+                tx.AssumeMissing(_key);
+                tx.AssumeMissing(RequestKey);
+            }
+
+            var state = await ReadAsync(tx).ConfigureAwait(false);
+            _mayBeHeld = state.Request is null && !HasOtherContent(state);
+            if (_mayBeHeld)
+            {
+                _isFirstAttempt = state.Key is null;
+                _request = state.Key ?? _request;
+                IdempotencyJson.Write(tx, _key, _request, options.RetentionPeriod);
+                IdempotencyJson.Write(tx, RequestKey, new StoredRequest(_attempt, Response: null), s_timeToLive);
+            }
+
+            return state;
+        }
+    }
+
+    private async Task<KeyState> ReadAsync(IRawTransaction tx)
+    {
+        tx.Prefetch(RequestKey);
+        var key = await IdempotencyJson.ReadAsync<StoredKey>(tx, _key).ConfigureAwait(false);
+        var requestKey = keys.OfRequest(key?.RequestId ?? RequestId);
+        var stored = await IdempotencyJson.ReadAsync<StoredRequest>(tx, requestKey).ConfigureAwait(false);
+        return new KeyState(key, stored);
+    }
+
+    private bool HasOtherContent(KeyState state) => state.Key is { } key && key.Fingerprint != _request.Fingerprint;
+
+    /// <summary>Returns the response that an earlier request has determined, once it is durable; null if there is none.</summary>
+    private async Task<IResult?> FindResponseAsync(KeyState state, CancellationToken cancellationToken)
+    {
+        if (HasOtherContent(state))
+        {
+            return IdempotencyProblems.Reused;
+        }
+
+        if (state.Request?.Response is not { } seen)
         {
             return null;
         }
 
-        var options = new TransactionOptions { EvenIfFull = true };
-        return await store
-            .TransactAsync(tx => tx.GetAsync<IdempotencyClaim>(id), options, cancellationToken)
-            .ConfigureAwait(false);
+        // The first commit may have failed to reach its durability. This one only reads, but waits for the same servers.
+        var transaction = new TransactionOptions { Durability = seen.Durability };
+        var durable = await store.TransactAsync(work: null, ReadAsync, transaction, cancellationToken).ConfigureAwait(false);
+        if (HasOtherContent(durable) || durable.Request?.Response is not { } response)
+        {
+            return null;
+        }
+
+        return response with { IsReplayed = true };
     }
 
-    /// <summary>
-    /// Restarts the retention period for a later attempt. Otherwise, the key could expire right after its commit.
-    /// </summary>
-    public Task RenewAsync(TimeSpan period, CancellationToken cancellationToken)
+    private bool MayCommit(KeyState state)
     {
-        if (isFirstAttempt)
+        if (state is { Key: null, Request: null })
         {
-            return Task.CompletedTask;
+            // Either a failover has lost the claim, or this attempt has stalled until another one's response expired.
+            return clock.GetElapsedTime(_startedAt) < (options.ErrorRetentionPeriod ?? options.RetentionPeriod);
         }
 
-        return WriteUnderLeaseAsync(tx => tx.Set(id, stored, period), cancellationToken);
+        var isSameRequest = state.Key is null || state.Key == _request;
+        return isSameRequest && state.Request?.Response is null;
     }
 
-    /// <summary>Runs the function of the final commit. Without a lease, also stores the claim in that commit.</summary>
-    /// <exception cref="KeyTakenException">Another request has claimed the key first.</exception>
-    public async Task<byte[]> RunFinalCommitAsync(
-        IRedisTransaction tx,
-        Func<IRedisTransaction, Task<byte[]>> function,
-        TimeSpan period)
+    /// <summary>Stores a response for as long as docs/requests.md promises.</summary>
+    private void Store(IRawTransaction tx, StoredResponse response, bool isHeld)
     {
-        if (lease is not null)
+        var isRefusal = response.Status >= 400 && !tx.HasChanges;
+        if (isRefusal && IsTransient(response.Status))
         {
-            return await function(tx).ConfigureAwait(false);
-        }
-
-        ((IRawTransaction)tx).Prefetch(type.KeyOf(id));
-        byte[] response;
-        try
-        {
-            response = await function(tx).ConfigureAwait(false);
-        }
-        catch (Exception e) when (!RedisFailure.IsOutage(e))
-        {
-            // The function may have failed only because a duplicate has changed its records.
-            await ThrowIfTakenAsync(tx).ConfigureAwait(false);
-            throw;
-        }
-
-        await ThrowIfTakenAsync(tx).ConfigureAwait(false);
-        tx.Set(id, stored, period);
-        return response;
-    }
-
-    /// <summary>Frees the key, so that the client can correct its request.</summary>
-    /// <returns>false if another attempt may have started.</returns>
-    public Task<bool> TryFreeAsync()
-    {
-        return TryChangeAsync(tx => tx.Delete<IdempotencyClaim>(id));
-    }
-
-    /// <summary>Stores a refusal, and frees the key after a period.</summary>
-    /// <returns>false if another attempt may have started.</returns>
-    public Task<bool> TryRefuseAsync(StoredResponse refusal, TimeSpan period)
-    {
-        return TryChangeAsync(tx => tx.Set(id, stored with { Refusal = refusal }, period));
-    }
-
-    // The last fencing token of a lock stays for a day. Commits check the holder instead, so each key would only waste
-    // this memory.
-    private static void DeleteFence(IRedisTransaction tx, ILease lease)
-    {
-        var fence = LeaseKeys.Of(lease.Resource).Fence;
-        ((Transaction)tx).Write(fence!, null, null);
-    }
-
-    private Task WriteUnderLeaseAsync(Action<IRedisTransaction> change, CancellationToken cancellationToken)
-    {
-        var options = new TransactionOptions { Leases = [lease!] };
-        return store.WriteAsync(Write, options, cancellationToken);
-
-        void Write(IRedisTransaction tx)
-        {
-            change(tx);
-            DeleteFence(tx, lease!);
-        }
-    }
-
-    private async Task ThrowIfTakenAsync(IRedisTransaction tx)
-    {
-        if (await tx.GetAsync<IdempotencyClaim>(id).ConfigureAwait(false) is { } earlier)
-        {
-            throw new KeyTakenException(earlier);
-        }
-    }
-
-    private async Task<bool> TryChangeAsync(Action<IRedisTransaction> change)
-    {
-        if (!isFirstAttempt)
-        {
-            return false;
-        }
-
-        UnitOfWork.Suppress();
-        if (lease is null)
-        {
-            return await store.TransactAsync(ChangeIfFreeAsync).ConfigureAwait(false);
-        }
-
-        try
-        {
-            await WriteUnderLeaseAsync(change, CancellationToken.None).ConfigureAwait(false);
-            return true;
-        }
-        catch (LeaseLostException)
-        {
-            return false;
-        }
-
-        async Task<bool> ChangeIfFreeAsync(IRedisTransaction tx)
-        {
-            if (await tx.GetAsync<IdempotencyClaim>(id).ConfigureAwait(false) is not null)
+            if (isHeld)
             {
-                return false;
+                Release(tx, freesKey: false);
             }
 
-            change(tx);
-            return true;
+            return;
+        }
+
+        // If another attempt has started, only the stored refusal keeps it from committing.
+        var mayForget = isRefusal && isHeld && _isFirstAttempt;
+        var isInvalid = response.Status is 400 or 401 or 403 or 413 or 415;
+        if (mayForget && isInvalid && !IsIdExposed)
+        {
+            Release(tx, freesKey: true);
+            return;
+        }
+
+        var shortPeriod = mayForget ? options.ErrorRetentionPeriod : null;
+        var period = shortPeriod ?? options.RetentionPeriod;
+        IdempotencyJson.Write(tx, _key, _request, period);
+        IdempotencyJson.Write(tx, RequestKey, new StoredRequest(Attempt: null, response), period);
+    }
+
+    /// <summary>Lets the next attempt start. With a freed key, the client may also correct its request.</summary>
+    private void Release(IRawTransaction tx, bool freesKey)
+    {
+        tx.Write(RequestKey, value: null, timeToLive: null);
+        if (freesKey)
+        {
+            tx.Write(_key, value: null, timeToLive: null);
         }
     }
 
-    /// <summary>Discards the changes of a final commit, because another request has claimed the key.</summary>
-    public sealed class KeyTakenException(IdempotencyClaim claim) : Exception
+    private void Renew()
     {
-        public IdempotencyClaim Claim => claim;
+        if (_mayBeHeld && _renewal.IsCompleted)
+        {
+            _renewal = ChangeIfHeldAsync(tx => tx.Expire(RequestKey, s_timeToLive));
+        }
     }
+
+    private Task<bool> ChangeIfHeldAsync(Action<IRawTransaction> change)
+    {
+        return store.TransactAsync(work: null, RunAsync, s_withoutReplicas, CancellationToken.None).Observed();
+
+        async Task<bool> RunAsync(IRawTransaction tx)
+        {
+            var stored = await IdempotencyJson.ReadAsync<StoredRequest>(tx, RequestKey).ConfigureAwait(false);
+            var isHeld = stored?.Attempt == _attempt;
+            if (isHeld)
+            {
+                change(tx);
+            }
+
+            return isHeld;
+        }
+    }
+
+    private sealed record KeyState(StoredKey? Key, StoredRequest? Request);
 }

@@ -11,66 +11,37 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// </summary>
 /// <param name="context">The context of the request.</param>
 /// <param name="store">The store.</param>
-/// <param name="work">The writes of all attempts.</param>
+/// <param name="partition">The partition of the final commit.</param>
 /// <param name="claim">The claim on the key; null if the request has no key, so that no response is stored.</param>
-/// <param name="options">The endpoint's options.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class RequestAttempt(
     HttpContext context,
-    IRedisStore store,
-    RequestWork work,
+    IMarkStore store,
+    string partition,
     KeyClaim? claim,
-    IdempotencyOptions options,
-    ILogger logger)
+    ILogger logger) : UnitOfWork(RemedyForWrite)
 {
+    private const string RemedyForWrite = "A request can be repeated, so it ends with one commit: "
+        + "IIdempotentRequest.CommitAsync. Move this write there, or set IsRepeatable in its options if it may happen "
+        + "in each attempt.";
+
+    private const string RemedyForPartition = "A request's final commit is in the partition of its idempotency key. "
+        + "Set IdempotencyOptions.Partitions to those of the records. Unless their id is IIdempotentRequest.Id, set "
+        + "PartitionKey too.";
+
     // A client that gives up usually repeats its request, so the endpoint gets this time to finish.
     private static readonly TimeSpan s_gracePeriod = TimeSpan.FromSeconds(30);
 
     private readonly Dictionary<string, StringValues> _inheritedHeaders =
         context.Response.Headers.ToDictionary(StringComparer.OrdinalIgnoreCase);
 
-    private volatile StoredResponse? _final;
-    private volatile bool _mayHaveChanges;
+    private volatile IResult? _final;
     private volatile bool _isPassingThrough;
-    private volatile bool _mustKeepId;
-
-    /// <summary>Gets the function that returns the response if another request claims the key first.</summary>
-    public Func<IdempotencyClaim, Task<IResult>>? RespondToDuplicateAsync { get; init; }
-
-    /// <summary>Keeps the key after an invalid request, because another system may know the request's id.</summary>
-    public void KeepId() => _mustKeepId = !options.IsOneTransaction;
-
-    /// <summary>Returns the final response of an earlier attempt; null if there is none.</summary>
-    public async Task<IResult?> FindEarlierResponseAsync()
-    {
-        if (claim!.IsFirstAttempt)
-        {
-            return null;
-        }
-
-        if (claim.Stored.Refusal is { } refusal)
-        {
-            return Replay(refusal);
-        }
-
-        var response = await FindCommitAsync().ConfigureAwait(false);
-        if (response?.Durability is { } durability)
-        {
-            // The earlier commit may have failed to reach its durability. This one changes nothing, but waits for the
-            // same servers.
-            var transaction = new TransactionOptions { Durability = durability };
-            await work
-                .FinishAsync(_ => Task.FromResult(response.ToBytes()), transaction, context.RequestAborted)
-                .ConfigureAwait(false);
-        }
-
-        return response;
-    }
 
     /// <summary>Runs the endpoint, and returns the response that has yet to be sent.</summary>
-    public async Task<IResult> RunAsync(RequestDelegate endpoint)
+    public async Task<IResult> RespondAsync(RequestDelegate endpoint)
     {
-        work.Enter();
+        Enter();
         StoredResponse response;
         try
         {
@@ -83,13 +54,9 @@ internal sealed class RequestAttempt(
                 "The endpoint failed after its final commit. The client gets the response of that commit.");
             return _final;
         }
-        catch (Exception e) when (!_isPassingThrough && !_mustKeepId && !e.IsRedisError())
+        catch
         {
-            if (await EndAfterExceptionAsync().ConfigureAwait(false) is { } earlier)
-            {
-                return earlier;
-            }
-
+            claim?.HasThrown = true;
             throw;
         }
 
@@ -103,9 +70,10 @@ internal sealed class RequestAttempt(
             return _final;
         }
 
+        ThrowIfSuccessHidesFailure(response.Status);
         try
         {
-            return await EndAsync(response).ConfigureAwait(false);
+            return await StoreAsync(response).ConfigureAwait(false);
         }
         catch (Exception e) when (response.Status < 400 && e.IsRedisError())
         {
@@ -117,53 +85,27 @@ internal sealed class RequestAttempt(
         }
     }
 
-    public Task<bool> OnceAsync(
-        string name,
-        Func<IRedisTransaction, Task> function,
-        TransactionOptions? transaction,
-        CancellationToken cancellationToken)
-    {
-        if (options.IsOneTransaction)
-        {
-            throw new InvalidOperationException($"Nothing was written. {work.Remedy}");
-        }
-
-        _mayHaveChanges = true;
-        return work.OnceAsync(name, function, transaction, cancellationToken);
-    }
-
-    public Task<StoredResponse> CommitAsync<T>(
+    public Task<IResult> CommitAsync<T>(
         Func<IRedisTransaction, Task<T>> function,
         TransactionOptions? transaction,
         CancellationToken cancellationToken)
     {
-        return work.Writes.RunFinalAsync(() => RenderAndCommitAsync(function, transaction, cancellationToken));
+        return RunFinalCommitAsync(() => RenderAndCommitAsync(function, transaction, cancellationToken));
     }
 
-    private async Task<StoredResponse> RenderAndCommitAsync<T>(
+    private async Task<IResult> RenderAndCommitAsync<T>(
         Func<IRedisTransaction, Task<T>> function,
         TransactionOptions? transaction,
         CancellationToken cancellationToken)
     {
+        TransactionFunction.Validate(function);
         using var rendering = new CancellationTokenSource();
         var renderingEnded = rendering.Token;
-        StoredResponse? response = null;
         try
         {
-            if (claim is null)
-            {
-                UnitOfWork.Suppress();
-                _final = await store.TransactAsync(RenderAsync, transaction, cancellationToken).ConfigureAwait(false);
-                return _final;
-            }
-
-            var earlier = await StoreAsync(RunAsync, transaction, cancellationToken).ConfigureAwait(false);
-            _final = earlier ?? response!;
-            return _final;
-        }
-        catch (NoChangesException)
-        {
-            _final = await EndAsync(response!).ConfigureAwait(false);
+            _final = claim is null
+                ? await store.TransactAsync(this, RenderAsync, transaction, cancellationToken).ConfigureAwait(false)
+                : await claim.CommitAsync(this, RenderAsync, transaction, cancellationToken).ConfigureAwait(false);
             return _final;
         }
         finally
@@ -172,41 +114,15 @@ internal sealed class RequestAttempt(
             await rendering.CancelAsync().ConfigureAwait(false);
         }
 
-        async Task<StoredResponse> RenderAsync(IRedisTransaction tx)
+        async Task<StoredResponse> RenderAsync(IRawTransaction tx)
         {
+            tx.Use(partition, RemedyForPartition);
             var result = await function(tx).ConfigureAwait(false);
-            return await ResultRenderer
+            var response = await ResultRenderer
                 .RenderAsync(result, context, _inheritedHeaders, renderingEnded)
                 .ConfigureAwait(false);
+            return response with { Durability = transaction?.Durability };
         }
-
-        async Task<byte[]> RunAsync(IRedisTransaction tx)
-        {
-            var rendered = await RenderAsync(tx).ConfigureAwait(false);
-            response = rendered with { Durability = transaction?.Durability };
-            if (!((Transaction)tx).HasChanges && !HasFullRetention(response.Status))
-            {
-                throw new NoChangesException();
-            }
-
-            _mayHaveChanges = true;
-            return response.ToBytes();
-        }
-    }
-
-    private static bool IsTransient(int status) => status is 408 or 429 or >= 500;
-
-    private bool FreesKey(int status) => !_mustKeepId && status is 400 or 401 or 403 or 413 or 415;
-
-    /// <summary>Returns whether a response with this status is stored for the whole retention period.</summary>
-    private bool HasFullRetention(int status)
-    {
-        if (FreesKey(status) || IsTransient(status))
-        {
-            return false;
-        }
-
-        return status < 400 || options.ErrorRetentionPeriod is null;
     }
 
     private async Task<StoredResponse> RecordAsync(RequestDelegate endpoint)
@@ -234,7 +150,7 @@ internal sealed class RequestAttempt(
             context.RequestAborted = clientLeft;
         }
 
-        Task RunEndpointAsync(HttpContext _) => work.Writes.RunAsync(() => endpoint(context));
+        Task RunEndpointAsync(HttpContext _) => RunAsync(() => endpoint(context));
 
         void AbortEndpoint()
         {
@@ -255,12 +171,13 @@ internal sealed class RequestAttempt(
     /// </summary>
     private async Task EndWithoutResponseAsync()
     {
-        await work.Writes.EndAsync().ConfigureAwait(false);
+        await EndAsync().ConfigureAwait(false);
         if (_final is null)
         {
+            ThrowIfSuccessHidesFailure(context.Response.StatusCode);
             var gone = StoredResponse.Gone with { Status = context.Response.StatusCode };
-            var ending = await EndAsync(gone).ConfigureAwait(false);
-            if (ending == gone)
+            var ending = await StoreAsync(gone).ConfigureAwait(false);
+            if (ReferenceEquals(ending, gone))
             {
                 return;
             }
@@ -275,124 +192,22 @@ internal sealed class RequestAttempt(
     /// <summary>
     /// Ends the request without changes. Returns the response of another attempt if that one has ended it first.
     /// </summary>
-    private async Task<StoredResponse> EndAsync(StoredResponse response)
+    private Task<IResult> StoreAsync(StoredResponse response)
     {
-        if (claim is null || IsTransient(response.Status))
+        if (claim is null || KeyClaim.IsTransient(response.Status))
         {
-            return response;
+            return Task.FromResult<IResult>(response);
         }
 
-        if (await TryEndWithoutChangesAsync(response).ConfigureAwait(false))
-        {
-            return response;
-        }
-
-        var earlier = await StoreAsync(_ => Task.FromResult(response.ToBytes())).ConfigureAwait(false);
-        return earlier ?? response;
+        return claim.CommitAsync(this, _ => Task.FromResult(response), transaction: null, CancellationToken.None);
     }
 
-    /// <summary>
-    /// Frees the idempotency key after the endpoint has thrown, unless the request may have changed data.
-    /// </summary>
-    /// <returns>The response to send if another request with this key was first; otherwise, null.</returns>
-    private async Task<StoredResponse?> EndAfterExceptionAsync()
+    /// <summary>Throws the exception of a failed final commit if the endpoint has caught it and reports success.</summary>
+    private void ThrowIfSuccessHidesFailure(int status)
     {
-        // Middleware may answer the exception with 400. The client must then be able to send a corrected request with
-        // the same key.
-        var badRequest = new StoredResponse(StatusCodes.Status400BadRequest, Headers: [], Body: []);
-        var hasEnded = await TryEndWithoutChangesAsync(badRequest).ConfigureAwait(false);
-        if (hasEnded || claim is null || _mayHaveChanges || !options.IsOneTransaction)
+        if (status < 400)
         {
-            return null;
-        }
-
-        try
-        {
-            // Without a lock, the endpoint may have failed only because it saw the changes of a duplicate.
-            return await StoreAsync(_ => throw new NoChangesException()).ConfigureAwait(false);
-        }
-        catch (NoChangesException)
-        {
-            return null;
+            CommitFailure?.Throw();
         }
     }
-
-    /// <summary>
-    /// Makes the final commit. Returns null after success, or the response to send if another request was first.
-    /// </summary>
-    private async Task<StoredResponse?> StoreAsync(
-        Func<IRedisTransaction, Task<byte[]>> function,
-        TransactionOptions? transaction = null,
-        CancellationToken cancellationToken = default)
-    {
-        try
-        {
-            var isApplied = await work.FinishAsync(RunAsync, transaction, cancellationToken).ConfigureAwait(false);
-            if (isApplied)
-            {
-                return null;
-            }
-
-            return await FindCommitAsync().ConfigureAwait(false) ?? StoredResponse.Gone;
-        }
-        catch (KeyClaim.KeyTakenException e)
-        {
-            var result = await RespondToDuplicateAsync!(e.Claim).ConfigureAwait(false);
-            if (result is StoredResponse stored)
-            {
-                return stored;
-            }
-
-            return await ResultRenderer
-                .RenderAsync(result, context, _inheritedHeaders, CancellationToken.None)
-                .ConfigureAwait(false);
-        }
-
-        Task<byte[]> RunAsync(IRedisTransaction tx)
-        {
-            return claim!.RunFinalCommitAsync(tx, function, options.RetentionPeriod);
-        }
-    }
-
-    /// <summary>
-    /// Frees the key of a refused request, at once or after a period, if no attempt has changed anything or still can.
-    /// </summary>
-    private async Task<bool> TryEndWithoutChangesAsync(StoredResponse response)
-    {
-        if (claim is null || _mayHaveChanges || HasFullRetention(response.Status))
-        {
-            return false;
-        }
-
-        var ending = FreesKey(response.Status)
-            ? claim.TryFreeAsync()
-            : claim.TryRefuseAsync(response, options.ErrorRetentionPeriod!.Value);
-        var hasEnded = await ending.ConfigureAwait(false);
-        if (hasEnded && work.MayHaveMarks)
-        {
-            await work.Marks.ReleaseAsync(TimeSpan.Zero, default).ConfigureAwait(false);
-        }
-
-        return hasEnded;
-    }
-
-    private async Task<StoredResponse?> FindCommitAsync()
-    {
-        var stored = await work.FindCommitAsync(default).ConfigureAwait(false);
-        if (stored is null)
-        {
-            return null;
-        }
-
-        return Replay(StoredResponse.FromBytes(stored));
-    }
-
-    private StoredResponse Replay(StoredResponse response)
-    {
-        context.Response.Headers["Idempotent-Replayed"] = "true";
-        return response;
-    }
-
-    /// <summary>Leaves a final commit without a mark. The commit still checks what the function has read.</summary>
-    private sealed class NoChangesException : Exception;
 }

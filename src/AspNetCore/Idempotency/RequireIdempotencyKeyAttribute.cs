@@ -20,13 +20,6 @@ public class RequireIdempotencyKeyAttribute : Attribute, IAuthorizationFilter
         set => Options.IsOptional = value;
     }
 
-    /// <inheritdoc cref="IdempotencyOptions.IsOneTransaction"/>
-    public bool IsOneTransaction
-    {
-        get => Options.IsOneTransaction;
-        set => Options.IsOneTransaction = value;
-    }
-
     /// <summary>Gets all options. Change them in the constructor of a derived attribute.</summary>
     protected internal IdempotencyOptions Options { get; } = new();
 

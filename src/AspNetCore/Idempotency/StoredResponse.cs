@@ -1,4 +1,3 @@
-using System.Text.Json;
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Http;
@@ -25,6 +24,10 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
     /// </summary>
     [JsonIgnore]
     public StringValues Cookies { get; init; }
+
+    /// <summary>Gets a value indicating whether an earlier request has produced the response.</summary>
+    [JsonIgnore]
+    public bool IsReplayed { get; init; }
 
     /// <summary>Captures a response, without the headers that middleware sets for every request.</summary>
     /// <param name="response">The response that has the status and the headers.</param>
@@ -70,20 +73,15 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
         }
     }
 
-    public static StoredResponse FromBytes(byte[] bytes)
-    {
-        return JsonSerializer.Deserialize(bytes, IdempotencyJson.Default.StoredResponse)!;
-    }
-
-    public byte[] ToBytes()
-    {
-        return JsonSerializer.SerializeToUtf8Bytes(this, IdempotencyJson.Default.StoredResponse);
-    }
-
     public Task ExecuteAsync(HttpContext httpContext)
     {
         var response = httpContext.Response;
         response.ContentLength = null;
+        if (IsReplayed)
+        {
+            response.Headers["Idempotent-Replayed"] = "true";
+        }
+
         if (Body is null)
         {
             return IdempotencyProblems.Forgotten.ExecuteAsync(httpContext);
@@ -113,15 +111,3 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
 
     private static bool IsValidInHeaderValue(char c) => c is '\t' or (>= ' ' and <= '~');
 }
-
-/// <summary>The first request with an idempotency key.</summary>
-/// <param name="RequestId">The id under which the named writes and the final commit are remembered.</param>
-/// <param name="Fingerprint">The hash of the method, the URL and the content.</param>
-/// <param name="Refusal">
-/// The response, if it is stored only for <see cref="IdempotencyOptions.ErrorRetentionPeriod"/>.
-/// </param>
-internal sealed record IdempotencyClaim(string RequestId, string Fingerprint, StoredResponse? Refusal = null);
-
-[JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
-[JsonSerializable(typeof(IdempotencyClaim))]
-internal sealed partial class IdempotencyJson : JsonSerializerContext;

@@ -23,14 +23,10 @@ internal sealed record DeadLetterRequest(string Stream, string Id);
 /// <param name="Stream">The stream of the dead letter.</param>
 /// <param name="Id">The id of the dead letter.</param>
 /// <param name="Changes">New values for fields of the event.</param>
-/// <param name="IsConfirmed">
-/// true if the operator has accepted that writes which the handler has already made keep the old values.
-/// </param>
 internal sealed record RequeueRequest(
     string Stream,
     string Id,
-    IReadOnlyDictionary<string, string?>? Changes = null,
-    bool IsConfirmed = false);
+    IReadOnlyDictionary<string, string?>? Changes = null);
 
 /// <param name="Stream">The stream of the dead letters.</param>
 /// <param name="Group">The consumer group; null for all groups.</param>
@@ -285,14 +281,6 @@ internal sealed class PageActions(Lazy<DeploymentRoot> root, OperatorPageOptions
                 throw new ArgumentException(
                     $"The field '{name}' cannot be edited, because it is hidden or identifies the event.");
             }
-        }
-
-        var needsWarning = changes.Count > 0 && !request.IsConfirmed;
-        if (needsWarning && await letters.HasNamedWriteAsync(stream, id, cancellationToken).ConfigureAwait(false))
-        {
-            throw PageProblem.Conflict(
-                "The handler may already have made a named write with the old values. "
-                + "It will not repeat that write, so only the rest of the handler would use your changes.");
         }
 
         return await letters.RequeueAsync(stream, id, changes, cancellationToken).ConfigureAwait(false) is not null;

@@ -33,9 +33,9 @@ internal sealed class PageScope
 
     public EventBrowser Browser => new(_root.Redis.Deployment, Events);
 
-    public RedisConsumerGroups Groups => _root.Redis.CreateConsumerGroups(Events, _root.Store);
+    public RedisConsumerGroups Groups => _root.Redis.CreateConsumerGroups(Events);
 
-    public RedisDeadLetters DeadLetters => _root.Redis.CreateDeadLetters(Events, _root.Store);
+    public RedisDeadLetters DeadLetters => _root.Redis.CreateDeadLetters(Events);
 
     public RecurringJobs Jobs
     {

@@ -240,13 +240,14 @@ internal sealed class JobRunner(
             Activity.Current = activity;
             try
             {
-                using var work = store.BeginAttempt(job, attempt.Id, state.Open!).Enter();
+                var work = new UnitOfWork("A job can run again, so set IsRepeatable.") { MayExceedMemory = job.Options.FreesMemory };
+                work.Enter();
                 var scope = ScopedLease.CreateScope(scopes, lease);
                 await using var disposal = scope.ConfigureAwait(false);
 
                 var instance = (IRecurringJob)scope.ServiceProvider.GetRequiredService(job.Class);
-                var context = new RecurringJobContext(job.Name, state.Argument, state.Open!.Occurrence) { Work = work };
-                await work.Writes.RunAsync(() => instance.RunAsync(context, ending.Token)).ConfigureAwait(false);
+                var context = new RecurringJobContext(job.Name, state.Argument, state.Open!.Occurrence);
+                await work.RunAsync(() => instance.RunAsync(context, ending.Token)).ConfigureAwait(false);
                 return Classify(attempt, lease, thrown: null, timeLimit.Token, ending.Token);
             }
             catch (Exception e)

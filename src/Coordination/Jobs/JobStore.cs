@@ -13,7 +13,6 @@ namespace AspireRedis.Coordination;
 internal sealed class JobStore(
     IRedisStore store,
     IStorage storage,
-    IMarkStore marks,
     RecordTypes records,
     IJobClock clock,
     IEnumerable<JobDefinition> jobs,
@@ -193,18 +192,8 @@ internal sealed class JobStore(
         }
     }
 
-    /// <summary>Creates the unit of work for one attempt of an occurrence.</summary>
-    public UnitOfWork BeginAttempt(JobDefinition job, string id, OpenOccurrence open)
-        => new(marks, MarksOf(job, id, open.FirstToken!.Value), lifetime: null)
-        {
-            MayExceedMemory = job.Options.FreesMemory,
-        };
-
     private static TransactionOptions WithoutReplicas(JobDefinition job)
         => new() { Durability = Durability.Memory, EvenIfFull = job.Options.FreesMemory };
-
-    private static MarkKeys MarksOf(JobDefinition job, string id, long firstToken)
-        => new(HashTag.Default, $"job:{job.Name}", $"{firstToken}:{id}") { Owner = id, Generation = firstToken };
 
     private static RecurringJobState WithSchedule(
         RecurringJobState? state,
@@ -245,7 +234,7 @@ internal sealed class JobStore(
 
     // These indexes cannot be declared, because their scores depend on the clock and change without the record.
     private void Index(IRedisTransaction tx, JobDefinition job, string index, string id, DateTimeOffset? time)
-        => ((IRawTransaction)tx).Index(IndexKeyOf(job.Name, index), id, time?.ToUnixTimeMilliseconds());
+        => ((Transaction)tx).Index(IndexKeyOf(job.Name, index), id, time?.ToUnixTimeMilliseconds());
 
     private Task<ChangeResult> ApplyAsync(
         JobDefinition job,
@@ -284,11 +273,6 @@ internal sealed class JobStore(
         var result = await store.TransactAsync(ReadAndWriteAsync, options, cancellationToken).ConfigureAwait(false);
 
         Report(job, id, result.State);
-        if (result.EndedOccurrence is { } firstToken)
-        {
-            await ReleaseMarksAsync(MarksOf(job, id, firstToken)).ConfigureAwait(false);
-        }
-
         return result;
 
         async Task<ChangeResult> ReadAndWriteAsync(IRedisTransaction tx)
@@ -319,21 +303,6 @@ internal sealed class JobStore(
         Index(tx, job, All, id, state is null ? null : DateTimeOffset.UnixEpoch);
         Index(tx, job, Due, id, state?.DueAt(now));
         Index(tx, job, Overdue, id, state?.AlarmAt(job.Options));
-    }
-
-    /// <summary>
-    /// Lets the marks of an occurrence that has ended expire, and those that a crash has left of earlier ones.
-    /// </summary>
-    private async Task ReleaseMarksAsync(MarkKeys keys)
-    {
-        try
-        {
-            await Marks.AbandonAllAsync(marks, keys, CancellationToken.None).ConfigureAwait(false);
-        }
-        catch (Exception e)
-        {
-            logger.LogDebug(e, "The marks of the job {Job} stay until its next occurrence has ended.", keys.Owner);
-        }
     }
 
     private void Report(JobDefinition job, string id, RecurringJobState? state)

@@ -1,6 +1,9 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>Runs the transactions that read and write <see cref="Marks"/>. Implementations are safe for concurrent use.</summary>
+/// <summary>
+/// Runs final commits, and reads their marks. A mark is a key that records that an event or a request has ended.
+/// Implementations are safe for concurrent use.
+/// </summary>
 internal interface IMarkStore
 {
     /// <summary>Runs a transaction for a unit of work. It may write without <c>IsRepeatable</c>.</summary>
@@ -13,22 +16,23 @@ internal interface IMarkStore
     /// <summary>Returns the value of a key or a <see cref="HashField"/>, without waiting for replicas; null if it does not exist.</summary>
     Task<ReadOnlyMemory<byte>?> PeekAsync(string key, CancellationToken cancellationToken);
 
-    /// <summary>Returns the first 100 members of a sorted set whose scores are at most <paramref name="maxScore"/>.</summary>
-    Task<string[]> ListUpToAsync(string key, double maxScore, CancellationToken cancellationToken);
+    /// <inheritdoc cref="PartitionLayout.EnsureAsync"/>
+    ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken);
 }
 
 /// <summary>A transaction that can also use the library's own keys.</summary>
 internal interface IRawTransaction : IRedisTransaction
 {
-    /// <summary>Gets the hash tag of all keys; null before the first key.</summary>
-    string? Partition { get; }
+    bool HasChanges { get; }
 
-    /// <summary>Gets or sets the only partition that operations may use; null for any. An operation in another one throws.</summary>
-    string? AllowedPartition { get; set; }
-
-    /// <summary>Binds the transaction to the partition of a key.</summary>
+    /// <summary>Binds a final commit to the partition of its mark.</summary>
+    /// <param name="key">The key of the mark.</param>
+    /// <param name="remedy">The error text for an operation in another partition.</param>
     /// <exception cref="PartitionException">The transaction has already used another partition.</exception>
-    void Use(string key);
+    void Use(string key, string? remedy = null);
+
+    /// <summary>Lets the first run skip the read of a key. If the key does exist, the function runs again.</summary>
+    void AssumeMissing(string key);
 
     /// <summary>Starts to read a key, to save a round trip later.</summary>
     void Prefetch(string key);
@@ -39,11 +43,8 @@ internal interface IRawTransaction : IRedisTransaction
     /// <summary>Replaces a key or a <see cref="HashField"/>. A null value deletes a key.</summary>
     void Write(string key, byte[]? value, TimeSpan? timeToLive);
 
-    /// <summary>Sets the time to live of a hash or, if it is null, removes it.</summary>
-    void Expire(string key, TimeSpan? timeToLive);
-
-    /// <summary>Adds a member to a sorted set or, if the score is null, removes it.</summary>
-    void Index(string key, string member, double? score);
+    /// <summary>Sets the time to live of a key, without changing its version.</summary>
+    void Expire(string key, TimeSpan timeToLive);
 
     /// <summary>Forgets all changes, but not the reads, because the function's result or exception may depend on them.</summary>
     void DiscardChanges();

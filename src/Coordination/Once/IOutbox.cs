@@ -9,7 +9,7 @@ internal interface IOutbox
     Task<bool> HasDueEventsAsync(CancellationToken cancellationToken);
 
     /// <summary>Returns true if the inbox records an event as handled.</summary>
-    Task<bool> HasHandledAsync(MarkKeys keys, CancellationToken cancellationToken);
+    Task<bool> HasHandledAsync(string deliveryId, CancellationToken cancellationToken);
 
     void WakeRelay();
 }

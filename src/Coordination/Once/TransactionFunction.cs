@@ -1,8 +1,9 @@
 using System.Runtime.CompilerServices;
+using System.Runtime.ExceptionServices;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Refuses functions that would keep running after their transaction has committed.</summary>
+/// <summary>Adapts the functions of transactions, and refuses those that would keep running after their commit.</summary>
 internal static class TransactionFunction
 {
     public const string NotAwaited
@@ -23,6 +24,24 @@ internal static class TransactionFunction
             transaction(tx);
             return Task.CompletedTask;
         };
+    }
+
+    /// <summary>Runs the function of a final commit, and returns its exception; null if it has succeeded.</summary>
+    /// <remarks>
+    /// For a duplicate, the function may fail only because it sees the changes of the first commit. The caller therefore
+    /// checks for that commit before it throws. Checking before the function runs would cost a round trip.
+    /// </remarks>
+    public static async Task<ExceptionDispatchInfo?> TryRunAsync(Func<Task> function)
+    {
+        try
+        {
+            await function().ConfigureAwait(false);
+            return null;
+        }
+        catch (Exception e) when (!RedisFailure.IsOutage(e))
+        {
+            return ExceptionDispatchInfo.Capture(e);
+        }
     }
 
     public static void Validate<T>(Func<IRedisTransaction, Task<T>> transaction)

@@ -42,7 +42,7 @@ public sealed class TransactionOptions
     /// Gets or sets a value indicating whether the changes may be committed again in each attempt of an event handler, a job or an
     /// idempotent request. The default is false: in such code, the transaction then throws if it changes anything.
     /// </summary>
-    /// <remarks>For a write that must happen once, use <see cref="AttemptContext"/> instead. See docs/once.md.</remarks>
+    /// <remarks>For a write that must happen once, use the final commit, <c>CommitAsync</c>, instead. See docs/once.md.</remarks>
     public bool IsRepeatable { get; set; }
 
     /// <summary>Gets a value indicating whether a full Redis must accept the commit, because its work frees memory.</summary>

@@ -25,8 +25,6 @@ internal sealed class PartitionLayout(
     private static readonly RedisScript s_storeScript
         = RedisScript.Load<PartitionLayout>("store-partitions", repeatable: true);
 
-    private readonly string _text
-        = partitions is null ? "the default partition" : $"{partitions.Count} partitions '{partitions.Name}'";
     private long _validUntil;
     private volatile string? _storedIndexes;
 
@@ -36,8 +34,15 @@ internal sealed class PartitionLayout(
 
     public string Name => name;
 
+    public string Description { get; init; }
+        = partitions is null ? "the default partition" : $"{partitions.Count} partitions '{partitions.Name}'";
+
+    /// <summary>Gets the advice in the error about other partitions.</summary>
+    public string Remedy { get; init; }
+        = "Configure the same partitions in every service. To change them, use a new name.";
+
     /// <summary>Gets the description that is stored.</summary>
-    public string Text => type is null ? _text : $"{_text}\t{type}\t{indexes}".TrimEnd('\t');
+    public string Text => type is null ? Description : $"{Description}\t{type}\t{indexes}".TrimEnd('\t');
 
     /// <summary>
     /// Gets the indexes declared by the first process that wrote the type. Call <see cref="EnsureAsync"/> first.
@@ -96,11 +101,10 @@ internal sealed class PartitionLayout(
                 + "or the same one if the class has moved or shares the data.");
         }
 
-        if (parts[0] != _text)
+        if (parts[0] != Description)
         {
             throw new PartitionException(
-                $"'{name}' has {parts[0]} in Redis, but this process uses {_text}. Configure the same partitions "
-                + "in every service. To change them, use a new name.");
+                $"'{name}' has {parts[0]} in Redis, but this process uses {Description}. {Remedy}");
         }
 
         _storedIndexes = parts.ElementAtOrDefault(2) ?? "";

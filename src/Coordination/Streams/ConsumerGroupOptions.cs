@@ -1,4 +1,6 @@
+using System.Linq.Expressions;
 using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Streams.Consuming;
 
 namespace AspireRedis.Coordination;
 
@@ -90,11 +92,10 @@ public class ConsumerGroupOptions
     public Durability? Durability { get; set; }
 
     /// <summary>
-    /// Gets or sets how long Redis remembers an event's final commit and named writes after the event was acknowledged. A duplicate that
-    /// arrives later counts as a new event. Redis keeps this record while the event is pending or a dead letter.
-    /// Default 1 h, at most a year.
+    /// Gets or sets how long Redis remembers an event's final commit after the event was acknowledged. A duplicate that arrives later
+    /// counts as a new event. Default 1 h, at most a year.
     /// </summary>
-    public TimeSpan DeduplicationPeriod { get; set; } = Marks.DefaultWindow;
+    public TimeSpan DeduplicationPeriod { get; set; } = TimeSpan.FromHours(1);
 
     /// <summary>
     /// Gets or sets the number of failed deliveries after which an entry becomes a dead letter. An outage of Redis or its replicas, a
@@ -148,6 +149,41 @@ public class ConsumerGroupOptions
     private int EffectiveConcurrency => Math.Min(MaxConcurrency, MaxGroupConcurrency ?? MaxConcurrency);
 
     internal TimeSpan KeyInterval => MaxKeyRate is { } rate ? TimeSpan.FromSeconds(1 / rate) : TimeSpan.Zero;
+
+    internal Dictionary<Type, CommitPartition> CommitPartitions { get; } = [];
+
+    /// <summary>Declares that the final commit for an event type is in other partitions than the event.</summary>
+    /// <remarks>After the first commit, you can change the declaration only by restarting the group. See docs/once.md.</remarks>
+    /// <typeparam name="TEvent">The event type.</typeparam>
+    /// <param name="partitions">The partitions of the records that the handler changes.</param>
+    /// <param name="partitionKey">The property of the event that selects the partition, such as <c>paid => paid.CustomerId</c>.</param>
+    /// <exception cref="ArgumentException">The expression is not a property of the event.</exception>
+    public void CommitIn<TEvent>(Partitions partitions, Expression<Func<TEvent, string>> partitionKey)
+        where TEvent : class
+    {
+        ArgumentNullException.ThrowIfNull(partitions);
+        ArgumentNullException.ThrowIfNull(partitionKey);
+        if (partitionKey.Body is not MemberExpression { Expression: ParameterExpression } property)
+        {
+            throw new ArgumentException(
+                "The partition key must be a property of the event, so that all instances can compare its name.",
+                nameof(partitionKey));
+        }
+
+        var keyOf = partitionKey.Compile();
+        CommitPartitions[typeof(TEvent)] = new CommitPartition(
+            $"{partitions.Count} partitions '{partitions.Name}' by {property.Member.Name}",
+            message => partitions.TagOf(keyOf((TEvent)message) ?? ""));
+    }
+
+    /// <summary>Declares that the final commit for a partitioned event type is in the default partition.</summary>
+    /// <inheritdoc cref="CommitIn" path="/remarks"/>
+    /// <typeparam name="TEvent">The event type.</typeparam>
+    public void CommitInDefaultPartition<TEvent>()
+        where TEvent : class
+    {
+        CommitPartitions[typeof(TEvent)] = new CommitPartition("the default partition", _ => HashTag.Default);
+    }
 
     internal void Validate()
     {

@@ -57,7 +57,7 @@ public interface IConsumerGroups
 
     /// <summary>Makes a group handle its events again, for example to rebuild data. Its instances keep running.</summary>
     /// <remarks>
-    /// The group begins a new <see cref="EventContext.Epoch"/>, in which its final commits and named writes take effect
+    /// The group begins a new <see cref="EventContext.Epoch"/>, in which its final commits take effect
     /// again. This includes the events that they publish. Unfinished events before <paramref name="from"/> are dropped,
     /// and a paused group stays paused. If the call fails with an error of Redis, only some partitions may have
     /// restarted, so repeat it.

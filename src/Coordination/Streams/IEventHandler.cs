@@ -1,5 +1,4 @@
 using System.Diagnostics.CodeAnalysis;
-using System.Runtime.CompilerServices;
 
 namespace AspireRedis.Coordination;
 
@@ -20,7 +19,7 @@ namespace AspireRedis.Coordination;
 public interface IEventHandler<in T>
     where T : class
 {
-    /// <summary>Handles one event. The event is acknowledged if the task succeeds, or if the final commit has succeeded.</summary>
+    /// <summary>Handles one event. The final commit decides whether it is retried; without one, the task does.</summary>
     /// <param name="message">The event.</param>
     /// <param name="context">The id, the headers and the delivery count of the event.</param>
     /// <param name="cancellationToken">
@@ -52,10 +51,9 @@ public interface IGiveUpHandler<in T>
 {
     /// <summary>Runs after the last delivery has failed, and before the event becomes a dead letter.</summary>
     /// <remarks>
-    /// This method follows the same rules as the handler, gets as many attempts, and shares its named writes: a name
-    /// that the handler has used does not run again. It can make a final commit too. That commit is not repeated if the
-    /// event is requeued and fails again. The handler does not see the event again unless an operator requeues the dead
-    /// letter. The method is not called for an event that cannot be deserialized.
+    /// This method follows the same rules as the handler, and gets as many attempts. It has a final commit of its own,
+    /// which is not repeated if the event is requeued and fails again. The handler does not see the event again unless an
+    /// operator requeues the dead letter. The method is not called for an event that cannot be deserialized.
     /// </remarks>
     /// <param name="message">The event.</param>
     /// <param name="context">The id, the headers and the delivery count of the event.</param>
@@ -94,51 +92,4 @@ public sealed record EventContext(string EventId) : AttemptContext
 
     /// <summary>Gets the id of the entry in <see cref="Stream"/>.</summary>
     public string EntryId { get; init; } = "";
-
-    /// <summary>Runs the final commit: a transaction that also marks the event as handled, even if it changes nothing.</summary>
-    /// <remarks>
-    /// When the call has returned, the event is not retried, even if the handler throws. If the call throws, you may call it again. The
-    /// call first waits for running named writes, and throws if one fails.
-    /// The rules and exceptions of <c>IRedisStore.TransactAsync</c> apply too.
-    /// </remarks>
-    /// <param name="transaction">The function. If it throws, nothing is committed.</param>
-    /// <param name="options">The locks, the durability and the timeout; null for the defaults.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests. A cancelled call may still take effect.</param>
-    /// <returns>true if this call committed; false if the event was already handled, in which case nothing changed.</returns>
-    /// <exception cref="PartitionException">The function used another partition in each run.</exception>
-    /// <exception cref="InvalidOperationException">The delivery has ended, or has already made its final commit.</exception>
-    [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
-    public Task<bool> CommitAsync(
-        Func<IRedisTransaction, Task> transaction,
-        TransactionOptions? options = null,
-        CancellationToken cancellationToken = default)
-    {
-        return Attempt.CommitAsync(UnitOfWork.WithoutResult(transaction), options, cancellationToken);
-    }
-
-    /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
-    public Task<bool> CommitAsync(Func<IRedisTransaction, Task> transaction, CancellationToken cancellationToken)
-        => CommitAsync(transaction, null, cancellationToken);
-
-    /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
-    [OverloadResolutionPriority(1)]
-    public Task<bool> CommitAsync(
-        Action<IRedisTransaction> transaction,
-        TransactionOptions? options = null,
-        CancellationToken cancellationToken = default)
-    {
-        return CommitAsync(TransactionFunction.From(transaction), options, cancellationToken);
-    }
-
-    /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
-    public Task<bool> CommitAsync(Action<IRedisTransaction> transaction, CancellationToken cancellationToken)
-        => CommitAsync(transaction, null, cancellationToken);
-
-    /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
-    [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
-    public Task<bool> CommitAsync<TValue>(
-        Func<IRedisTransaction, TValue> transaction,
-        object? options = null,
-        CancellationToken cancellationToken = default)
-        where TValue : struct => throw new NotSupportedException(TransactionFunction.NotAwaited);
 }

@@ -78,7 +78,6 @@ internal sealed partial class RedisConsumerGroups
         string key,
         CancellationToken cancellationToken)
     {
-        var epoch = await EpochAsync(deployment, part, group, cancellationToken).ConfigureAwait(false);
         var durability = await defaults.ForAsync(part.Key, cancellationToken).ConfigureAwait(false);
         var keys = KeysOf(part, group);
         var cursor = RedisValue.EmptyString;
@@ -90,19 +89,10 @@ internal sealed partial class RedisConsumerGroups
                 .ConfigureAwait(false);
             cursor = (RedisValue)reply[0];
             count += (long)reply[1];
-            await Task.WhenAll(((RedisResult[])reply[2]!).Select(ReleaseMarksAsync)).ConfigureAwait(false);
         }
         while (!cursor.IsNullOrEmpty);
 
         return count;
-
-        // Otherwise, the keys that record an event's named writes would never expire.
-        Task ReleaseMarksAsync(RedisResult delivered)
-        {
-            var markKeys = StreamKeys.MarksOf(
-                part.Stream, part.Key, group, epoch, (string?)delivered[0], (string)delivered[1]!);
-            return new Marks(marks, markKeys).ReleaseAsync(Marks.DefaultWindow, CancellationToken.None);
-        }
     }
 
     private async Task<bool> ChangeKeyAsync(

@@ -10,7 +10,6 @@ internal sealed partial class RedisConsumerGroups(
     EventTypes events,
     DurableWriter writer,
     DefaultDurability defaults,
-    IMarkStore marks,
     Func<ConsumerGroupRegistration, CancellationToken, Task<int>> countConsumersAsync) : IConsumerGroups
 {
     private const CommandFlags Flags = CommandFlags.DemandMaster;
@@ -78,7 +77,6 @@ internal sealed partial class RedisConsumerGroups(
         var next = epochs.Max() + (exists ? 1 : 0);
         await RunDurablyAsync(s_change.EvenIfFull, stream, group, ["delete", next], cancellationToken)
             .ConfigureAwait(false);
-        await AbandonAsync(stream, group, next - 1, cancellationToken).ConfigureAwait(false);
         return exists;
     }
 
@@ -109,7 +107,6 @@ internal sealed partial class RedisConsumerGroups(
         // Check all partitions first, so that one that was trimmed does not leave the others restarted.
         var current = await RunAsync(epoch: 0).ConfigureAwait(false);
         await RunAsync(current + 1).ConfigureAwait(false);
-        await AbandonAsync(stream, group, current, cancellationToken).ConfigureAwait(false);
         return current + 1;
 
         async Task<long> RunAsync(long epoch)
@@ -347,14 +344,6 @@ internal sealed partial class RedisConsumerGroups(
     private async Task<bool> ExistsAsync(string stream, string group, CancellationToken cancellationToken)
     {
         return await DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false) is not null;
-    }
-
-    /// <summary>Releases the <see cref="Marks"/> of the unfinished events of a group that was deleted or restarted.</summary>
-    private Task AbandonAsync(string stream, string group, long epoch, CancellationToken cancellationToken)
-    {
-        var unfinished = events.StreamOf(stream).Parts
-            .Select(part => StreamKeys.MarksOf(stream, part.Key, group, epoch, null, eventId: ""));
-        return Task.WhenAll(unfinished.Select(keys => Marks.AbandonAllAsync(marks, keys, cancellationToken)));
     }
 
     private async Task<bool> ChangeAsync(

@@ -6,7 +6,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>Reads and changes the stream <c>KEY:dead</c> of each partition.</summary>
-internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes events, IMarkStore marks) : IDeadLetters
+internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes events) : IDeadLetters
 {
     private const int MaxScanned = 100_000;
 
@@ -126,41 +126,13 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
             return false;
         }
 
-        var letterMarks = await MarksOfAsync(found, cancellationToken).ConfigureAwait(false);
         var key = KeyOf(found.Part);
         var deleted = await deployment.RunAsync(
             key,
             database => database.StreamDeleteAsync(key, [found.Entry.Id]),
             repeatable: false,
             cancellationToken).ConfigureAwait(false);
-
-        // The marks record which writes the handler has already made. If another caller has just requeued the dead
-        // letter, they must stay, so that these writes are not repeated.
-        if (deleted == 1 && letterMarks is not null)
-        {
-            await letterMarks.ReleaseAsync(Marks.DefaultWindow, CancellationToken.None).ConfigureAwait(false);
-        }
-
         return deleted == 1;
-    }
-
-    /// <summary>Returns true if the handler may have made a named write for a dead letter's event.</summary>
-    public async Task<bool> HasNamedWriteAsync(string stream, string id, CancellationToken cancellationToken)
-    {
-        var found = await LoadAsync(stream, id, cancellationToken).ConfigureAwait(false);
-        if (found is null)
-        {
-            return false;
-        }
-
-        var letterMarks = await MarksOfAsync(found, cancellationToken).ConfigureAwait(false);
-        if (letterMarks is null)
-        {
-            return false;
-        }
-
-        var state = await letterMarks.PeekAsync(cancellationToken).ConfigureAwait(false);
-        return state.Phase >= MarkPhase.HasNamedWrite;
     }
 
     /// <summary>Returns the entry id of the newest dead letter in each partition, for <see cref="DeadLetterFilter.Until"/>.</summary>
@@ -233,21 +205,6 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         var entries = await RangeAsync(location.Part, location.EntryId, location.EntryId, cancellationToken)
             .ConfigureAwait(false);
         return entries is [var entry] ? new StoredLetter(location.Part, entry) : null;
-    }
-
-    private async Task<Marks?> MarksOfAsync(StoredLetter stored, CancellationToken cancellationToken)
-    {
-        var part = stored.Part;
-        if (Read(part, stored.Entry) is not { } letter)
-        {
-            return null;
-        }
-
-        var epoch = await RedisConsumerGroups.EpochAsync(deployment, part, letter.Group, cancellationToken)
-            .ConfigureAwait(false);
-        var eventId = letter.Fields.GetValueOrDefault(StreamFields.EventId, $"{part.Key}:{letter.EntryId}");
-        var eventName = letter.Fields.GetValueOrDefault(StreamFields.EventType);
-        return new Marks(marks, StreamKeys.MarksOf(part.Stream, part.Key, letter.Group, epoch, eventName, eventId));
     }
 
     /// <summary>Returns the partition and the entry id that an id from <see cref="IdOf"/> consists of; null if it is invalid.</summary>

@@ -51,35 +51,13 @@ internal static class StreamKeys
     public static string FailureOf(string stream, string group, string entryId)
         => $"{stream}:failure:{Escape(group)}:{entryId}";
 
-    /// <summary>The keys that record which commits a group has made for an event.</summary>
-    /// <param name="name">The name of the stream.</param>
-    /// <param name="stream">The key of the event's partition.</param>
-    /// <param name="group">The name of the group.</param>
-    /// <param name="epoch">The number of times that the group was restarted or deleted.</param>
-    /// <param name="eventName">The name of the event's type; null if the entry has none.</param>
-    /// <param name="eventId">The id of the event.</param>
-    public static MarkKeys MarksOf(
-        string name,
-        string stream,
-        string group,
-        long epoch,
-        string? eventName,
-        string eventId)
-    {
-        return new(HashTag.Of(stream), $"{name}:{Escape(group)}", $"{epoch}:{Escape(eventName ?? "")}:{eventId}")
-        {
-            Owner = "events",
-            Generation = epoch,
-        };
-    }
-
     /// <summary>The schedule of a stream: a sorted set of event ids with their due times, and a hash with the events.</summary>
     public static RedisKey[] ScheduleOf(string stream) => [$"{stream}:schedule", $"{stream}:scheduled"];
 
     /// <summary>The pub/sub channel that wakes the consumers of a stream.</summary>
     public static string ChannelOf(string stream) => $"stream-wake:{stream}";
 
-    private static string Escape(string name)
+    public static string Escape(string name)
     {
         return name
             .Replace("%", "%25", StringComparison.Ordinal)

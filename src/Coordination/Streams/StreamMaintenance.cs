@@ -11,7 +11,6 @@ namespace AspireRedis.Coordination;
 internal sealed class StreamMaintenance(
     RedisDeployment deployment,
     EventTypes events,
-    IMarkStore marks,
     TimeProvider clock,
     ILogger<StreamMaintenance> logger)
     : BackgroundService
@@ -105,8 +104,8 @@ internal sealed class StreamMaintenance(
 
     private async Task DeleteOldDeadLettersAsync(EventStream stream, TimeSpan period, CancellationToken stopping)
     {
-        // XTRIM would leave behind the keys that record the commits for these events. This call covers all partitions.
-        var letters = new RedisDeadLetters(deployment, events, marks);
+        // This call covers all partitions.
+        var letters = new RedisDeadLetters(deployment, events);
         var filter = new DeadLetterFilter { OlderThan = period };
         var batch = await letters.DeleteAllAsync(stream.Name, filter, null, int.MaxValue, stopping)
             .ConfigureAwait(false);

@@ -1,10 +1,10 @@
 #!lua flags=allow-oom
 -- Acknowledges some of a tenant's waiting events. KEYS: see queue-keys.lua. ARGV: group, tenant, the cursor or ''.
--- Returns {the next cursor or '', the number of events, {event type, event id} of each event that was delivered before}.
+-- Returns {the next cursor or '', the number of events}.
 --@include queue-keys
 --@include tickets
 local PAGE = 500
-local tenant, count, delivered = ARGV[2], 0, {}
+local tenant, count = ARGV[2], 0
 
 -- Scans the sets in the order in which events move through them, so that no event is missed.
 local sets = { blocked, unreadable, delayed, ready }
@@ -13,8 +13,7 @@ local set = sets[tonumber(number)]
 
 local function delete(ticket)
   local _, id, lane = parse_ticket(ticket)
-  local entry = redis.call('HDEL', attempts, id) == 1 and redis.call('XRANGE', stream, id, id)[1]
-  if entry then push(delivered, { field_of(entry, 'event_type') or '', field_of(entry, 'event_id') or stream .. ':' .. id }) end
+  redis.call('HDEL', attempts, id)
   count = count + redis.call('XACK', stream, group, id)
   change_size(tenant, -1)
   if set ~= blocked then advance_lane(tenant, lane) end
@@ -35,4 +34,4 @@ end
 flush()
 
 if cursor == '0' then number = number + 1 end
-return { sets[tonumber(number)] and number .. ' ' .. cursor or '', count, delivered }
+return { sets[tonumber(number)] and number .. ' ' .. cursor or '', count }

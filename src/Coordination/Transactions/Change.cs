@@ -34,6 +34,6 @@ internal abstract record Change(string Key)
     /// <summary>Sends a channel message.</summary>
     public sealed record Send(ChannelType Channel, byte[] Payload) : Change(Channel.Channel.ToString());
 
-    /// <summary>Sets the time to live of a hash or, if it is null, removes it.</summary>
-    public sealed record Expire(string Key, TimeSpan? TimeToLive) : Change(Key);
+    /// <summary>Sets the time to live of a key.</summary>
+    public sealed record Expire(string Key, TimeSpan TimeToLive) : Change(Key);
 }

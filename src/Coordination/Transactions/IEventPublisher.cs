@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// Each call is a transaction, with the same guarantees and exceptions; see <see cref="IRedisStore"/>. In particular, a lost reply never
 /// causes a second event. To publish several events atomically, use one transaction. In an event handler, a job or an
-/// idempotent request, only a call with <see cref="PublishOptions.IsRepeatable"/> is allowed. Publish in the final commit or in a named write
+/// idempotent request, only a call with <see cref="PublishOptions.IsRepeatable"/> is allowed. Publish in the final commit
 /// instead. Safe for concurrent use.
 /// </remarks>
 public interface IEventPublisher
@@ -55,7 +55,7 @@ public sealed class PublishOptions
 
     /// <summary>
     /// Gets or sets the id of the event. The default is null, for a new UUID. Set it if your code may publish the same event twice, because
-    /// a handler's final commit and named writes take effect once for each id.
+    /// a handler's final commit takes effect once for each id.
     /// </summary>
     public string? EventId { get; set; }
 

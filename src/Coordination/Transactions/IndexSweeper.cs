@@ -32,7 +32,7 @@ internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store,
     }
 
     private static async Task SweepAsync(
-        IMarkStore store,
+        RedisStore store,
         RecordType type,
         DateTimeOffset now,
         CancellationToken cancellationToken)
@@ -40,12 +40,19 @@ internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store,
         var due = now.ToUnixTimeMilliseconds();
         foreach (var key in type.Layout.Tags.Select(type.SweepKeyOf))
         {
-            while (await store.ListUpToAsync(key, due, cancellationToken).ConfigureAwait(false) is [_, ..] notes)
+            while (await ListDueAsync(key).ConfigureAwait(false) is [_, ..] notes)
             {
                 await store
-                    .TransactAsync(work: null, tx => RemoveAsync((Transaction)tx, notes), s_options, cancellationToken)
+                    .TransactAsync(tx => RemoveAsync((Transaction)tx, notes), s_options, cancellationToken)
                     .ConfigureAwait(false);
             }
+        }
+
+        async Task<string[]> ListDueAsync(string key)
+        {
+            var entries = await store.Storage.ListAsync(key, after: null, count: 100, descending: false, cancellationToken)
+                .ConfigureAwait(false);
+            return [.. entries.Where(entry => entry.Score <= due).Select(entry => entry.Id)];
         }
 
         async Task<bool> RemoveAsync(Transaction tx, string[] notes)

@@ -268,11 +268,8 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
                 var command = send.Channel.IsSharded ? "SPUBLISH" : "PUBLISH";
                 call.Add(command, key: null, deployment.ChannelPrefix + send.Key, send.Payload);
                 break;
-            case Change.Expire { TimeToLive: { } period }:
-                call.Add("PEXPIRE", change.Key, ToMilliseconds(period));
-                break;
-            case Change.Expire:
-                call.Add("PERSIST", change.Key);
+            case Change.Expire expiry:
+                call.Add("PEXPIRE", change.Key, ToMilliseconds(expiry.TimeToLive));
                 break;
             default:
                 throw new NotSupportedException($"The change {change.GetType().Name} is not supported on Redis.");

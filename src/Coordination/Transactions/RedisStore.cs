@@ -58,7 +58,16 @@ internal sealed partial class RedisStore(
         Func<IRedisTransaction, Task> transaction,
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
-        => TransactAsync(UnitOfWork.WithoutResult(transaction), options, cancellationToken);
+    {
+        ArgumentNullException.ThrowIfNull(transaction);
+        return TransactAsync<bool>(WithResultAsync, options, cancellationToken);
+
+        async Task<bool> WithResultAsync(IRedisTransaction tx)
+        {
+            await transaction(tx).ConfigureAwait(false);
+            return true;
+        }
+    }
 
     public Task WriteAsync(
         Action<IRedisTransaction> transaction,
@@ -72,6 +81,11 @@ internal sealed partial class RedisStore(
         TransactionOptions? options,
         CancellationToken cancellationToken)
     {
+        if (options is { IsRepeatable: true })
+        {
+            throw new ArgumentException("A final commit happens once, so it cannot be repeatable.", nameof(options));
+        }
+
         var call = new TransactionCall<T>(this, function, options ?? s_defaults)
         {
             Work = work,
@@ -86,12 +100,8 @@ internal sealed partial class RedisStore(
         return stored.Value;
     }
 
-    async Task<string[]> IMarkStore.ListUpToAsync(string key, double maxScore, CancellationToken cancellationToken)
-    {
-        var entries = await storage.ListAsync(key, after: null, count: 100, descending: false, cancellationToken)
-            .ConfigureAwait(false);
-        return [.. entries.Where(entry => entry.Score <= maxScore).Select(entry => entry.Id)];
-    }
+    ValueTask IMarkStore.EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken)
+        => storage.EnsureAsync(layout, store, cancellationToken);
 
     public Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class

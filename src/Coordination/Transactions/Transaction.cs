@@ -16,6 +16,8 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
     private readonly FunctionScope _scope = new();
     private List<Activity>? _spans;
     private string? _firstKey;
+    private string _partitionRemedy
+        = "Add their types to one Partition(...) and use the same partition key, or use two transactions.";
 
     // The keys of the records that the function has read without their unknown properties.
     private HashSet<string>? _partlyRead;
@@ -23,8 +25,6 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
     public Commit Commit => commit;
 
     public string? Partition { get; private set; }
-
-    public string? AllowedPartition { get; set; }
 
     /// <summary>Gets the partitions of the types that the changes concern.</summary>
     public List<PartitionLayout> Layouts { get; } = [];
@@ -151,17 +151,26 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         }
     }
 
-    public void Use(string key)
+    public void Use(string key, string? remedy = null)
     {
         lock (_lock)
         {
+            _partitionRemedy = remedy ?? _partitionRemedy;
             Enter(key);
+        }
+    }
+
+    public void AssumeMissing(string key)
+    {
+        if (commit.IsFirstRun)
+        {
+            cache.Set(key, StoredValue.Missing);
         }
     }
 
     public void Prefetch(string key) => _ = cache.GetAsync(key).Observed();
 
-    public void Expire(string key, TimeSpan? timeToLive) => Add(new Change.Expire(key, timeToLive), layout: null);
+    public void Expire(string key, TimeSpan timeToLive) => Add(new Change.Expire(key, timeToLive), layout: null);
 
     public void Index(string key, string member, double? score)
         => Add(new Change.Index(key, member, score), layout: null);
@@ -495,14 +504,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         else if (HashTag.Of(key) != Partition)
         {
             throw new PartitionException(
-                $"A transaction must stay in one partition, but it uses '{_firstKey}' and '{key}'. Add their "
-                + "types to one Partition(...) and use the same partition key, or use two transactions.");
-        }
-
-        if (AllowedPartition is not null && Partition != AllowedPartition)
-        {
-            throw new OperationCanceledException(
-                "This run of the function is discarded. It runs again when its partition is recorded.");
+                $"A transaction must stay in one partition, but it uses '{_firstKey}' and '{key}'. {_partitionRemedy}");
         }
     }
 

@@ -39,10 +39,7 @@ internal sealed class TransactionCall<T>(
     /// <summary>Gets the attempt of the handler, job or request that has made the call; null if there is none.</summary>
     public UnitOfWork? Work { get; init; }
 
-    /// <summary>
-    /// Gets a value indicating whether the call is a named write or a final commit, or changes only
-    /// <see cref="Marks"/>.
-    /// </summary>
+    /// <summary>Gets a value indicating whether the call is a final commit, or changes only the library's own keys.</summary>
     public bool UsesMarks { get; init; }
 
     /// <summary>Gets the number of times that the function has started.</summary>
@@ -51,7 +48,7 @@ internal sealed class TransactionCall<T>(
     /// <summary>Gets the latest run of the function; null before the first.</summary>
     public Transaction? LastRun { get; private set; }
 
-    private bool MayExceedMemory => options.EvenIfFull || (Work?.MayExceedMemory ?? UsesMarks);
+    private bool MayExceedMemory => options.EvenIfFull || Work is { MayExceedMemory: true };
 
     /// <summary>Runs the function until it has committed, and returns its result.</summary>
     public async Task<T> RunAsync(CancellationToken cancellationToken)
@@ -264,7 +261,7 @@ internal sealed class TransactionCall<T>(
 
         if (UsesMarks)
         {
-            Work?.Writes.AddSentCommit(committing);
+            Work?.SentCommit = committing;
         }
 
         return committing.Observed().WaitAsync(cancellationToken);
@@ -471,14 +468,13 @@ internal sealed class TransactionCall<T>(
     /// <summary>Applies the rules of a handler, job or request to a transaction that has changes.</summary>
     private void Join(UnitOfWork work, Commit commit)
     {
-        var isRepeatable = options.IsRepeatable && work.AllowsRepeatableWrites;
-        if (!UsesMarks && !isRepeatable)
+        if (!UsesMarks && !options.IsRepeatable)
         {
             throw new InvalidOperationException($"Nothing was written. {work.Remedy}");
         }
 
         // Otherwise, an instance that has lost its event could commit it after a later one.
-        if (work.Fence is { } fence && work.Marks.Keys.Home == commit.Partition)
+        if (work.Fence is { } fence && HashTag.Of(fence.Field.Key) == commit.Partition)
         {
             commit.Reads[fence.Field.Address] = fence.Version;
         }

@@ -49,9 +49,9 @@ public sealed class IdempotencyTests(RedisFixture redis) : IdempotencyTestBase(r
     public async Task Duplicate_request_waits_for_the_original_even_if_its_client_has_disconnected()
     {
         var (mayEnd, leaving) = (new TaskCompletionSource(), new CancellationTokenSource());
-        _afterCommit = () => mayEnd.Task;
+        _mayCommit = mayEnd.Task;
         var first = PostAsync("/value", cancellationToken: leaving.Token);
-        await _hasCommitted.Task;
+        await _hasStarted.Task;
         await leaving.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => first);
 
@@ -65,9 +65,9 @@ public sealed class IdempotencyTests(RedisFixture redis) : IdempotencyTestBase(r
     public async Task Concurrent_duplicate_gets_409_when_waiting_is_disabled()
     {
         var mayEnd = new TaskCompletionSource();
-        _afterCommit = () => mayEnd.Task;
+        _mayCommit = mayEnd.Task;
         var first = PostAsync("/impatient");
-        await _hasCommitted.Task;
+        await _hasStarted.Task;
 
         Assert.Equal(HttpStatusCode.Conflict, (await PostAsync("/impatient")).Status);
 

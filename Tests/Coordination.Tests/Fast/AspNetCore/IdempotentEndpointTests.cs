@@ -189,17 +189,16 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Response_waits_for_pending_writes_and_keeps_headers_set_by_callbacks()
+    public async Task Stored_response_keeps_headers_set_by_callbacks()
     {
-        await StartAsync(app => app.MapPost("/", (IIdempotentRequest request, HttpResponse response) =>
+        await StartAsync(app => app.MapPost("/", (HttpResponse response) =>
         {
-            _ = request.OnceAsync("credit", tx => tx.CreditAsync("a"));
             response.OnStarting(() => Task.FromResult(response.Headers.Location = "/late"));
         }).RequireIdempotencyKey());
 
         await PostAsync();
 
-        Assert.Equal((1, "/late"), (await Store.BalanceAsync("a"), (await PostAsync()).Location));
+        Assert.Equal("/late", (await PostAsync()).Location);
     }
 
     [Fact]
@@ -209,7 +208,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
         var before = await KeysAsync();
         await PostAsync();
-        var claim = (await KeysAsync()).Except(before).Single(key => key.StartsWith("idempotency-claim", StringComparison.Ordinal));
+        var claim = (await KeysAsync()).Except(before).Single(key => key.Contains(":key:", StringComparison.Ordinal));
         await connection.GetDatabase().KeyExpireAsync(claim, TimeSpan.FromHours(1));
 
         await PostAsync();
@@ -218,25 +217,42 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Retried_request_remembers_its_named_writes_for_as_long_as_its_key()
+    public async Task Response_waits_for_a_commit_that_the_endpoint_did_not_await()
+    {
+        await StartAsync(app => app.MapPost("/", (IIdempotentRequest request) =>
+        {
+            _ = request.CommitAsync(tx => tx.CreditAsync("a"));
+        }).RequireIdempotencyKey());
+
+        Assert.Equal(("1", 1), ((await PostAsync()).Body, await Store.BalanceAsync("a")));
+    }
+
+    [Theory]
+    [InlineData("key", 200, 500)]
+    [InlineData(null, 200, 500)]
+    [InlineData("key", 409, 409)]
+    public async Task Endpoint_cannot_report_success_after_its_final_commit_has_failed(string? key, int returned, int sent)
     {
         await StartAsync(app => app.MapPost("/", async (IIdempotentRequest request) =>
         {
-            if (++_runs == 1)
-            {
-                await request.OnceAsync("credit", tx => tx.CreditAsync("a"));
-            }
-            return Results.StatusCode(503);
-        }).RequireIdempotencyKey());
-        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
-        var before = await KeysAsync();
-        await PostAsync();
-        var marks = (await KeysAsync()).Except(before).Single(key => key.Contains(":request:", StringComparison.Ordinal));
-        await connection.GetDatabase().KeyExpireAsync(marks, TimeSpan.FromHours(1));
+            await Record.ExceptionAsync(() => request.CommitAsync<string>(_ => throw new IOException()));
+            return Results.StatusCode(returned);
+        }).RequireIdempotencyKey(options => options.IsOptional = true));
 
-        await PostAsync();
+        Assert.Equal(sent, (await PostAsync(key: key)).Status);
+    }
 
-        Assert.True(await connection.GetDatabase().KeyTimeToLiveAsync(marks) > TimeSpan.FromHours(23));
+    [Theory]
+    [InlineData("1", null, 400)]
+    [InlineData("1", "", 400)]
+    [InlineData("00000000-0000-0000-0000-000000000000", null, 400)]
+    [InlineData("1", "ann", 200)]
+    public async Task Guessable_key_is_refused_unless_the_caller_is_identified(string key, string? caller, int status)
+    {
+        await StartAsync(app => app.MapPost("/", () => "address").RequireIdempotencyKey(options => options.Caller = _ => new(caller)));
+        _http.DefaultRequestHeaders.Add("Idempotency-Key", key);
+
+        Assert.Equal(status, (await PostAsync(key: null)).Status);
     }
 
     [Fact]
@@ -267,7 +283,10 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         async Task<CommitOutcome> DisconnectAsync(Commit commit, IStorage storage)
         {
             var outcome = await storage.CommitAsync(commit);
-            await disconnection.CancelAsync();
+            if (commit.Durability == Durability.Memory)
+            {
+                await disconnection.CancelAsync();
+            }
             return outcome;
         }
     }
@@ -368,7 +387,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         {
             response.ContentType = "text/event-stream";
             await response.Body.FlushAsync();
-            var failure = await Record.ExceptionAsync(() => request.OnceAsync("late", tx => tx.CreditAsync("a")));
+            var failure = await Record.ExceptionAsync(() => request.CommitAsync(tx => tx.CreditAsync("a")));
             await response.WriteAsync($"{failure?.GetType().Name}");
         }).RequireIdempotencyKey());
 
@@ -469,17 +488,16 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Retry_skips_run_once_writes_but_repeats_writes_marked_as_repeatable()
+    public async Task Repeatable_write_takes_effect_in_each_attempt()
     {
-        await StartAsync(app => app.MapPost("/", async (IIdempotentRequest request, IRedisStore store) =>
+        await StartAsync(app => app.MapPost("/", async (IRedisStore store) =>
         {
-            var isApplied = await request.OnceAsync("credit", tx => tx.CreditAsync("named"));
-            await store.TransactAsync(tx => tx.CreditAsync("repeatable"), new() { IsRepeatable = true });
-            return isApplied ? Results.StatusCode(503) : Results.Ok();
+            var balance = await store.TransactAsync(tx => tx.CreditAsync("a"), new() { IsRepeatable = true });
+            return balance == 1 ? Results.StatusCode(503) : Results.Ok();
         }).RequireIdempotencyKey());
 
         Assert.Equal((503, 200, 200), ((await PostAsync()).Status, (await PostAsync()).Status, (await PostAsync()).Status));
-        Assert.Equal((1, 2), (await Store.BalanceAsync("named"), await Store.BalanceAsync("repeatable")));
+        Assert.Equal(2, await Store.BalanceAsync("a"));
     }
 
     [Theory]
@@ -594,7 +612,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         await using var connection = await ConnectionMultiplexer.ConnectAsync($"{redis.ConnectionString},allowAdmin=true");
         var keys = (string[])(await connection.GetDatabase().ExecuteAsync("KEYS", "*"))!;
         return [.. keys.Where(key => !key.StartsWith("commit:", StringComparison.Ordinal) && key != InstanceReports.Key
-            && !key.EndsWith(":partitions", StringComparison.Ordinal))];
+            && !key.EndsWith(":partitions", StringComparison.Ordinal) && !key.EndsWith(":secret", StringComparison.Ordinal))];
     }
 
     private sealed record Reply(int Status, string Body, string? Type, string? Location);

@@ -48,7 +48,6 @@ public sealed class FullServerJobTests
     {
         public async Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
         {
-            await context.OnceAsync("first", tx => tx.Set("named", new Progress(1)), cancellationToken: cancellationToken);
             var options = new TransactionOptions { IsRepeatable = true, Locks = ["clean-up"] };
             await store.WriteAsync(tx => tx.Set("repeatable", new Progress(2)), options, cancellationToken);
         }

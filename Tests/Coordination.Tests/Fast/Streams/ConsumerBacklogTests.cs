@@ -110,6 +110,7 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
         var topic = Numbered.Topic("{full}");
+        options.CommitInDefaultPartition<Numbered>();
         await client.PublishAsync(topic, new Numbered(0));
         await client.AppendNumbersAsync("{full}", 1, 19);
         await client.Groups.CreateAsync("{full}", "g", StartPosition.Beginning);

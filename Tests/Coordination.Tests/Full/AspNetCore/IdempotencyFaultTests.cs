@@ -29,7 +29,7 @@ public sealed class IdempotencyFaultTests
             return balance;
         }, new() { Durability = Durability.Replica })).RequireIdempotencyKey();
         await app.StartAsync();
-        using var http = new HttpClient { BaseAddress = new Uri(app.Urls.Single()), DefaultRequestHeaders = { { "Idempotency-Key", "1" } } };
+        using var http = new HttpClient { BaseAddress = new Uri(app.Urls.Single()), DefaultRequestHeaders = { { "Idempotency-Key", IdempotencyKey.Of("1") } } };
         var store = app.Services.GetRequiredService<IRedisStore>();
         await Eventually.TrueAsync(async () =>
         {

@@ -4,11 +4,11 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Coordination.Tests.Full.Transactions;
 
-/// <summary>Tests final commits and named writes that are on the primary but not on its replicas.</summary>
+/// <summary>Tests final commits that are on the primary but not on its replicas.</summary>
 public sealed class FinalCommitFaultTests
 {
     [Fact]
-    public async Task Run_once_write_commits_once_even_if_the_handler_retries_it()
+    public async Task Commit_that_is_not_durable_takes_effect_once_if_the_handler_catches_it()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         var replica = own.Redis[own.Redis.Topology.Replicas[0]];
@@ -18,10 +18,11 @@ public sealed class FinalCommitFaultTests
             if (first is null)
             {
                 replica.Freeze();
-                first = await Record.ExceptionAsync(() => context.OnceAsync("credit", tx => tx.CreditAsync("a", 100)));
+                first = await Record.ExceptionAsync(() => context.CommitAsync(tx => tx.CreditAsync("a", 100)));
                 replica.Thaw();
+                return;
             }
-            await context.OnceAsync("credit", tx => tx.CreditAsync("a", 100));
+            await context.CommitAsync(tx => tx.CreditAsync("a", 100));
         });
 
         await PublishAsync(host, 1);

@@ -15,9 +15,10 @@ namespace AspireRedis.Coordination.Tests.Support;
 public abstract class IdempotencyTestBase(RedisFixture redis) : IAsyncLifetime
 {
     private protected readonly string _key = Guid.NewGuid().ToString();
-    private protected readonly TaskCompletionSource _hasCommitted = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private protected readonly TaskCompletionSource _hasStarted = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private protected WebApplication _app = null!;
     private protected Func<Task> _afterCommit = () => Task.CompletedTask;
+    private protected Task _mayCommit = Task.CompletedTask;
     private protected int _runs;
 
     private protected IRedisStore Store => _app.Services.GetRequiredService<IRedisStore>();
@@ -58,8 +59,9 @@ public abstract class IdempotencyTestBase(RedisFixture redis) : IAsyncLifetime
         IIdempotentRequest request, Func<IRedisTransaction, Task<T>> transaction)
     {
         Interlocked.Increment(ref _runs);
+        _hasStarted.TrySetResult();
+        await _mayCommit;
         var result = await request.CommitAsync(transaction);
-        _hasCommitted.TrySetResult();
         await _afterCommit();
         return result;
     }

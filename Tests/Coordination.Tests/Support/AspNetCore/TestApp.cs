@@ -1,3 +1,4 @@
+using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Diagnostics;
 using Microsoft.AspNetCore.Http;
@@ -37,10 +38,14 @@ internal sealed class TestApp(WebApplication app) : IAsyncDisposable
     /// <summary>Sends a request with an idempotency key, and returns the status, a space, and the body.</summary>
     public async Task<string> PostAsync(string url, string key)
     {
-        using var request = new HttpRequestMessage(HttpMethod.Post, url) { Headers = { { "Idempotency-Key", key } } };
+        using var request = new HttpRequestMessage(HttpMethod.Post, url) { Headers = { { "Idempotency-Key", IdempotencyKey.Of(key) } } };
         using var response = await _http.SendAsync(request);
         return $"{response.StatusCode:D} {await response.Content.ReadAsStringAsync()}";
     }
+
+    /// <summary>Deletes the keys that match a pattern, as if a failover had lost them.</summary>
+    public Task LoseKeysAsync(string pattern) => Services.GetRequiredService<RedisDeployment>().Connection.GetDatabase()
+        .ScriptEvaluateAsync("for _, key in ipairs(redis.call('KEYS', ARGV[1])) do redis.call('DEL', key) end", [], [pattern]);
 
     public async ValueTask DisposeAsync()
     {

@@ -12,11 +12,13 @@ internal class FaultyStorage : DispatchProxy
 {
     private readonly Random _random = new(1);
     private IStorage _storage = null!;
+    private Action<string>? _onClaim;
     private bool _hasPlantedFault;
 
     /// <param name="services">The services of a host.</param>
     /// <param name="hasPlantedFault">true if a commit whose reply is lost also loses its marks, as if they were written separately.</param>
-    public static void AddTo(IServiceCollection services, bool hasPlantedFault)
+    /// <param name="onClaim">Receives the key of each claim that a request tries to write.</param>
+    public static void AddTo(IServiceCollection services, bool hasPlantedFault, Action<string>? onClaim = null)
     {
         services.ChangeBackend(backend =>
         {
@@ -24,9 +26,12 @@ internal class FaultyStorage : DispatchProxy
             var faulty = (FaultyStorage)proxy;
             faulty._storage = backend.Storage;
             faulty._hasPlantedFault = hasPlantedFault;
+            faulty._onClaim = onClaim;
             backend.Storage = proxy;
         });
     }
+
+    public static bool IsClaim(ReadOnlyMemory<byte> value) => value.Span.StartsWith("{\"Attempt\""u8);
 
     protected override object? Invoke(MethodInfo? targetMethod, object?[]? args)
         => args is [Commit { HasChanges: true } commit] ? CommitAsync(commit)
@@ -34,6 +39,10 @@ internal class FaultyStorage : DispatchProxy
 
     private async Task<CommitOutcome> CommitAsync(Commit commit)
     {
+        foreach (var write in commit.Writes.Values.Where(write => write.Stored.Value is { } value && IsClaim(value)))
+        {
+            _onClaim?.Invoke(write.Key);
+        }
         int luck;
         lock (_random)
         {

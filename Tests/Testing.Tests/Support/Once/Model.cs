@@ -5,13 +5,14 @@ namespace AspireRedis.Testing.Tests.Support;
 /// <summary>The rule "once": compares what the calls of a scenario have reported with the effects that are stored.</summary>
 internal static class Model
 {
+    public const string Refused = "refused";
     public const string AppliedTwice = "was applied more than once";
 
     public static IEnumerable<string> FindViolations(Scenario scenario, IReadOnlyList<int> effects)
     {
         var calls = scenario.Calls.ToList();
         var applied = effects.Select(number => calls.Single(call => call.Number == number)).ToList();
-        foreach (var same in applied.GroupBy(call => call.Kind == CallKind.Repeatable ? $"{call.Number}" : call.Name))
+        foreach (var same in applied.GroupBy(call => call.Kind == CallKind.Repeatable ? $"{call.Number}" : $"{call.Kind}"))
         {
             if (same.Count() > 1)
             {
@@ -28,6 +29,10 @@ internal static class Model
         if (calls.Count(call => call is { Kind: CallKind.Commit, IsApplied: true }) > 1)
         {
             yield return $"The final commit {AppliedTwice}";
+        }
+        if (!MayHaveEnded(scenario, applied))
+        {
+            yield return "The work has ended, although each attempt or its final commit has failed";
         }
         if (scenario.Responses.Distinct().Count() > 1)
         {
@@ -48,7 +53,11 @@ internal static class Model
         var hasEffect = applied.Contains(call);
         if (call.Kind == CallKind.Undeclared)
         {
-            return hasEffect || call.Failure is null ? "was neither named nor repeatable, but was accepted" : null;
+            return hasEffect || call.Failure is null ? "was neither final nor repeatable, but was accepted" : null;
+        }
+        if (hasEffect && call.Kind == CallKind.Commit && call.Partition != scenario.Partition)
+        {
+            return "has committed outside the declared partition";
         }
         if (call.Failure == nameof(RedisOutcomeUnknownException))
         {
@@ -62,37 +71,37 @@ internal static class Model
         {
             return "was reported as applied, but has no effect";
         }
-        if (call.IsApplied == false && (hasEffect || !MayBeSkipped(scenario, call, applied)))
+        if (call.IsApplied == false && (hasEffect || !OthersBefore(scenario, call).Any(other => MayHaveCommitted(other, applied))))
         {
             return "was reported as skipped, but has an effect, or nothing came before it";
         }
         return null;
     }
 
-    private static bool MayThrow(Scenario scenario, Call call)
+    private static bool MayThrow(Scenario scenario, Call call) => call.Kind == CallKind.Commit && call.Failure switch
     {
-        var others = scenario.Calls.Where(other => other != call && other.Number < call.EndedAt);
-        return call.Failure switch
-        {
-            nameof(CrashException) => true,
-            nameof(InvalidOperationException) => call.Kind != CallKind.Repeatable
-                && others.Any(other => other.Attempt == call.Attempt && Excludes(other, call)),
-            _ => false,
-        };
+        nameof(CrashException) => true,
+        nameof(PartitionException) => call.Partition != scenario.Partition,
+        nameof(InvalidOperationException)
+            => OthersBefore(scenario, call).Any(other => other.Attempt == call.Attempt && other.Kind == CallKind.Commit),
+        _ => false,
+    };
+
+    private static IEnumerable<Call> OthersBefore(Scenario scenario, Call call)
+        => scenario.Calls.Where(other => other != call && other.Number < call.EndedAt);
+
+    private static bool MayHaveCommitted(Call call, List<Call> applied)
+    {
+        var mayBeEmptyCommit = call is { HasChanges: false, Failure: null or nameof(RedisOutcomeUnknownException) };
+        return call.Kind == CallKind.Commit && (mayBeEmptyCommit || applied.Contains(call));
     }
 
-    private static bool Excludes(Call other, Call call)
+    /// <summary>Returns true after a final commit, a refusal, or an attempt that has returned without trying to commit.</summary>
+    private static bool MayHaveEnded(Scenario scenario, List<Call> applied)
     {
-        var failsCommit = call.Kind == CallKind.Commit && other is { Kind: CallKind.Named, Failure: not null };
-        return failsCommit || other.Kind == CallKind.Commit || other.Name == call.Name;
-    }
-
-    /// <summary>Returns true if the same write, or the end of the event or request, can have come before the call.</summary>
-    private static bool MayBeSkipped(Scenario scenario, Call call, List<Call> applied)
-    {
-        var earlier = scenario.Calls.Where(other => other != call && other.Number < call.EndedAt);
-        return scenario.Returns.Any(time => time < call.EndedAt)
-            || earlier.Any(other => other.Name == call.Name && applied.Contains(other))
-            || earlier.Any(other => other.Kind == CallKind.Commit && (applied.Contains(other) || !other.HasChanges));
+        var committing = scenario.Calls.Where(call => call.Kind == CallKind.Commit).Select(call => call.Attempt);
+        return scenario.Calls.Any(call => MayHaveCommitted(call, applied))
+            || scenario.Responses.Any(response => response.StartsWith(Refused, StringComparison.Ordinal))
+            || scenario.Returns.Except(committing).Any();
     }
 }

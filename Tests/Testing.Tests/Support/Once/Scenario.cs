@@ -3,7 +3,7 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.Testing.Tests.Support;
 
-public sealed record Requested(int Seed);
+public sealed record Requested(int Seed, string PartitionKey);
 
 /// <summary>The numbers of the calls of one scenario that have taken effect in one partition.</summary>
 internal sealed record Ledger(int[] Calls)
@@ -14,16 +14,15 @@ internal sealed record Ledger(int[] Calls)
     public static string[] PartitionKeys { get; } = ["left", "right"];
 }
 
-internal enum CallKind { Named, Commit, Repeatable, Undeclared }
+internal enum CallKind { Commit, Repeatable, Undeclared }
 
 /// <summary>One write that a generated program has tried. All times come from the scenario's counter.</summary>
 /// <param name="Number">The value of the counter when the call started. It is unique, so the call also writes it as its id.</param>
 /// <param name="Attempt">The attempt that made the call.</param>
 /// <param name="Kind">The kind of write.</param>
-/// <param name="Name">The name of a named write; otherwise, the kind.</param>
 /// <param name="Partition">The position in <see cref="Ledger.PartitionKeys"/>.</param>
 /// <param name="HasChanges">false if the function only reads.</param>
-internal sealed record Call(int Number, int Attempt, CallKind Kind, string Name, int Partition, bool HasChanges)
+internal sealed record Call(int Number, int Attempt, CallKind Kind, int Partition, bool HasChanges)
 {
     public int EndedAt { get; set; }
 
@@ -46,18 +45,23 @@ internal sealed class Scenario
     {
         Seed = seed;
         var random = new Random(seed);
-        var partition = random.Next(Ledger.PartitionKeys.Length);
-        _programs = [.. Enumerable.Range(0, 4).Select(_ => Statement.Generate(random, partition))];
+        Partition = random.Next(Ledger.PartitionKeys.Length);
+        _programs = [.. Enumerable.Range(0, 4).Select(_ => Statement.Generate(random, Partition))];
     }
 
     public int Seed { get; }
+
+    /// <summary>Gets the declared partition of the final commit, as a position in <see cref="Ledger.PartitionKeys"/>.</summary>
+    public int Partition { get; }
+
+    public string PartitionKey => Ledger.PartitionKeys[Partition];
 
     public ConcurrentQueue<Call> Calls { get; } = [];
 
     /// <summary>Gets the bodies of the responses that the client has received, except those that ask for a retry.</summary>
     public ConcurrentQueue<string> Responses { get; } = [];
 
-    /// <summary>Gets the times at which attempts have returned, after which the library may end the event or request.</summary>
+    /// <summary>Gets the numbers of the attempts that have returned without an exception.</summary>
     public ConcurrentQueue<int> Returns { get; } = [];
 
     public int EndedAttempts => Volatile.Read(ref _ended);
@@ -75,7 +79,7 @@ internal sealed class Scenario
         try
         {
             await RunAsync(_programs.ElementAtOrDefault(number - 1));
-            Returns.Enqueue(Now());
+            Returns.Enqueue(number);
         }
         finally
         {
@@ -84,15 +88,13 @@ internal sealed class Scenario
 
         Task RunAsync(Statement? statement) => statement switch
         {
-            Statement.Named named => CallAsync(CallKind.Named, named.Partition, named.Name, throws: named.Throws),
-            Statement.Commit commit => CallAsync(CallKind.Commit, commit.Partition, hasChanges: commit.HasChanges),
+            Statement.Commit commit => CallAsync(CallKind.Commit, commit.Partition, commit.HasChanges, commit.Throws),
             Statement.Repeatable write => CallAsync(CallKind.Repeatable, write.Partition),
             Statement.Undeclared write => CallAsync(CallKind.Undeclared, write.Partition),
             Statement.Crash => Task.FromException(new CrashException()),
             Statement.Stall => Interlocked.Exchange(ref _hasStalled, true) ? Task.CompletedTask : attempt.RunDuplicateAsync(),
             Statement.Branch branch => BranchAsync(branch),
             Statement.Catch guarded => Record.ExceptionAsync(() => RunAsync(guarded.Body)),
-            Statement.Loop loop => RunInOrderAsync(loop.Items.Select(item => new Statement.Named(item, loop.Partition))),
             Statement.Sequence sequence => RunInOrderAsync(sequence.Parts),
             Statement.Concurrent concurrent => Task.WhenAll(concurrent.Parts.Select(RunAsync)),
             _ => Task.CompletedTask,
@@ -112,9 +114,9 @@ internal sealed class Scenario
             await RunAsync(int.IsEvenInteger(ledger?.Calls.Length ?? 0) ? branch.IfEven : branch.IfOdd);
         }
 
-        async Task CallAsync(CallKind kind, int partition, string? name = null, bool hasChanges = true, bool throws = false)
+        async Task CallAsync(CallKind kind, int partition, bool hasChanges = true, bool throws = false)
         {
-            var call = new Call(Now(), number, kind, name ?? $"{kind}", partition, hasChanges);
+            var call = new Call(Now(), number, kind, partition, hasChanges);
             Calls.Enqueue(call);
             try
             {
@@ -141,16 +143,12 @@ internal sealed class Scenario
 
         async Task<bool?> SendAsync(Call call, Func<IRedisTransaction, Task<string>> function)
         {
-            switch (call.Kind)
+            if (call.Kind == CallKind.Commit)
             {
-                case CallKind.Named:
-                    return await attempt.OnceAsync(call.Name, function);
-                case CallKind.Commit:
-                    return await attempt.CommitAsync(function);
-                default:
-                    await store.TransactAsync(function, new() { IsRepeatable = call.Kind == CallKind.Repeatable });
-                    return true;
+                return await attempt.CommitAsync(function);
             }
+            await store.TransactAsync(function, new() { IsRepeatable = call.Kind == CallKind.Repeatable });
+            return true;
         }
     }
 }
@@ -158,8 +156,6 @@ internal sealed class Scenario
 /// <summary>The operations that differ between a handler and an endpoint.</summary>
 internal interface IAttempt
 {
-    Task<bool> OnceAsync(string name, Func<IRedisTransaction, Task> function);
-
     Task<bool?> CommitAsync(Func<IRedisTransaction, Task<string>> function);
 
     Task RunDuplicateAsync();

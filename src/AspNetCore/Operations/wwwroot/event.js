@@ -57,7 +57,7 @@ function openDrawer(row, overview, remove) {
     row.state === "dead" && overview.mayAct && h("div.actions",
       button("Requeue", async () => finish(await act("dead-letters/requeue", letter, requeued)), { tone: "primary" }),
       button("Edit and requeue", () => edit(row, async changes => {
-        await requeueEdited({ ...letter, changes });
+        await post("dead-letters/requeue", { ...letter, changes });
         notify(requeued);
       }, () => finish(true))),
       button("Delete", async () => {
@@ -81,15 +81,6 @@ function openDrawer(row, overview, remove) {
     h("h3", "Payload"), h("div.fields", fields(false)),
     row.stackTrace && [h("h3", "Exception"), h("pre", row.stackTrace)],
     h("h3", "Metadata"), h("div.fields", fields(true)));
-}
-
-async function requeueEdited(request) {
-  try {
-    await post("dead-letters/requeue", request);
-  } catch (error) {
-    if (error.status !== 409 || !await confirmed("Requeue with changes anyway?", error.message, "Requeue anyway")) throw error;
-    await post("dead-letters/requeue", { ...request, isConfirmed: true });
-  }
 }
 
 function adviceFor(row, group) {

@@ -7,7 +7,6 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// </remarks>
 internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
 {
-    private volatile bool _hasTriedToCommit;
     private volatile bool _isApplied;
 
     public IReadOnlyList<Delivery> Deliveries => deliveries;
@@ -30,16 +29,15 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
             return true;
         }
 
-        if (unhandled.Exists(delivery => delivery.MayHaveMarks))
+        var batch = new BatchDelivery(unhandled);
+        if (unhandled.Exists(delivery => delivery.Mark.Partition != batch.First.Mark.Partition))
         {
-            // Another copy of this event is unfinished, and may have chosen another partition for its final commit.
             return false;
         }
 
-        var batch = new BatchDelivery(unhandled);
         try
         {
-            await batch.First.CallAsync((_, token) => batch.CallHandlerAsync(route, token), cancellationToken)
+            await batch.First.CallAsync((_, token) => route.HandleBatchAsync!(batch, token), cancellationToken)
                 .ConfigureAwait(false);
         }
         catch (BatchConflictException)
@@ -47,7 +45,7 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
             return false;
         }
 
-        return batch._isApplied || !batch._hasTriedToCommit;
+        return batch._isApplied || !batch.First.HasCommitted;
     }
 
     /// <inheritdoc cref="EventBatch{T}.CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
@@ -56,16 +54,11 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
         TransactionOptions? options,
         CancellationToken cancellationToken)
     {
-        _hasTriedToCommit = true;
-        // A partition that is recorded for the whole batch could be the wrong one for an event that is then retried by itself.
-        First.OtherPartitionRemedy = "A batch commits in the partition of its events. Give the records and the events the same "
-            + "Partitions and partition key, or use an IEventHandler.";
         try
         {
-            var isApplied = await First.CommitAsync(
-                tx => RunAsync((IRawTransaction)tx, function), options, cancellationToken).ConfigureAwait(false);
-            _isApplied = isApplied;
-            return isApplied;
+            _isApplied = await First.CommitAsync(tx => RunAsync(tx, function), options, cancellationToken)
+                .ConfigureAwait(false);
+            return _isApplied;
         }
         catch (BatchConflictException)
         {
@@ -73,41 +66,26 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
         }
     }
 
-    private async Task CallHandlerAsync(EventRoute route, CancellationToken cancellationToken)
+    private async Task RunAsync(IRawTransaction tx, Func<IRedisTransaction, Task> function)
     {
-        await route.HandleBatchAsync!(this, cancellationToken).ConfigureAwait(false);
-        if (_hasTriedToCommit && !First.HasCommitted)
-        {
-            // The handler has ignored the failure of its commit. One bad event must not make the group skip all the others.
-            throw new BatchConflictException();
-        }
-    }
-
-    private async Task<byte[]> RunAsync(IRawTransaction tx, Func<IRedisTransaction, Task> function)
-    {
-        var home = First.Marks.Keys.Home;
         var others = deliveries.Skip(1).ToList();
         foreach (var other in others)
         {
-            other.MayHaveMarks = true;
-            other.Marks.Prefetch(tx, home, Marks.FinalCommit);
+            other.MayHaveMark = true;
+            tx.Prefetch(other.Mark.Key);
         }
 
         await function(tx).ConfigureAwait(false);
 
-        var reading = others.Select(other => other.Marks.ReadAsync(tx, home, Marks.FinalCommit));
-        var marks = await Task.WhenAll(reading).ConfigureAwait(false);
-        foreach (var (other, mark) in others.Zip(marks))
+        foreach (var other in others)
         {
-            if (mark.State.Phase != MarkPhase.None)
+            if (await other.Mark.ReadAsync(tx).ConfigureAwait(false) is not null)
             {
                 throw new BatchConflictException();
             }
 
-            other.Marks.Write(tx, home, Marks.FinalCommit, [], mark.State);
+            other.Mark.Write(tx, Mark.Handled);
         }
-
-        return [];
     }
 
     /// <summary>Ends a batch that cannot commit as a whole.</summary>

@@ -5,25 +5,28 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <summary>One call of a handler.</summary>
 /// <remarks>
 /// No commit acknowledges the event. The entry stays pending until the commit is durable, so a failover cannot let a later event with the
-/// same ordering key overtake it. The marks, which record the handler's commits, do not expire before the
-/// acknowledgement.
+/// same ordering key overtake it. Only the acknowledgement lets the <see cref="Mark"/> expire.
 /// </remarks>
 internal sealed class Delivery : UnitOfWork
 {
+    private const string RemedyForWrite = "A handler or a job can run again, so it ends with one commit: "
+        + "context.CommitAsync(...), or batch.CommitAsync(...). Move this write there, or set IsRepeatable in its "
+        + "options if it may happen in each attempt.";
+
+    private const string RemedyForPartition = "A final commit is in the partition of its event or job. Give the "
+        + "records the same partitions and key, or declare theirs with CommitIn in the options of the group or job.";
+
     private readonly GroupContext _group;
+    private readonly QueuedEvent _queued;
 
     private Delivery(GroupContext group, EventRun run, QueuedEvent queued, EventContext context)
-        : base(
-            group.Marks,
-            StreamKeys.MarksOf(group.Stream.Name, run.Part.Key, group.Name, run.Epoch, queued.EventName, context.EventId),
-            lifetime: null)
+        : base(RemedyForWrite)
     {
         _group = group;
+        _queued = queued;
         MayExceedMemory = true;
         Fence = new WriteFence(run.Fence, EventRun.FenceVersion);
         FaultAfterWrite = queued.FaultAfterWrite;
-        IsGivingUp = queued.Attempts.GivenUp is not null;
-        IsRepeated = queued.IsRepeated;
         Context = context with { Work = this };
     }
 
@@ -33,19 +36,18 @@ internal sealed class Delivery : UnitOfWork
     public object? Event { get; private init; }
 
     /// <summary>Gets a value indicating whether this is a call of an <see cref="IGiveUpHandler{T}"/>.</summary>
-    public bool IsGivingUp { get; }
+    public bool IsGivingUp => _queued.Attempts.GivenUp is not null;
 
     /// <inheritdoc cref="QueuedEvent.IsRepeated"/>
-    public bool IsRepeated { get; }
+    public bool IsRepeated => _queued.IsRepeated;
 
-    public override string Remedy
-        => "An event can be delivered again, so each write of its handler must say whether it repeats. "
-        + "Use context.CommitAsync(...) for the final commit, or context.OnceAsync(name, ...) for an earlier write "
-        + "that happens once. Set IsRepeatable in the options if it may happen in each attempt. "
-        + "A batch handler uses batch.CommitAsync(...).";
+    // Many handlers make no final commit, so the key is computed only on first use.
+    public Mark Mark => field ??= Mark.Of(FindCommitPartition(), _group.Stream.Name, _queued.EventName, Context);
 
-    // The commit of a give-up handler does not finish the event, because an operator may requeue the dead letter.
-    protected override string CommitField => IsGivingUp ? "give-up" : base.CommitField;
+    /// <summary>Gets or sets a value indicating whether this attempt has found a mark, or has tried to write one.</summary>
+    public bool MayHaveMark { get; set; }
+
+    private EventType? Type { get; init; }
 
     /// <exception cref="StreamDecodeException">This instance cannot read the entry.</exception>
     public static Delivery Decode(GroupContext group, EventRun run, QueuedEvent queued, EventRoute? route)
@@ -59,7 +61,7 @@ internal sealed class Delivery : UnitOfWork
         }
 
         var context = ContextOf(group, run, queued, StreamFields.HeadersOf(queued.Fields));
-        return new Delivery(group, run, queued, context) { Event = route.Type.Decode(queued.Fields) };
+        return new Delivery(group, run, queued, context) { Type = route.Type, Event = route.Type.Decode(queued.Fields) };
     }
 
     /// <summary>Returns a delivery that can only look for an earlier commit.</summary>
@@ -73,6 +75,7 @@ internal sealed class Delivery : UnitOfWork
         try
         {
             await handlerAsync(this, cancellationToken).ConfigureAwait(false);
+            CommitFailure?.Throw();
         }
         catch (Exception e) when (HasCommitted)
         {
@@ -97,24 +100,77 @@ internal sealed class Delivery : UnitOfWork
             // A handler may return normally when it is cancelled, and leave its work unfinished.
             cancellationToken.ThrowIfCancellationRequested();
         }
+    }
 
-        if (MayHaveMarks && !IsClosedAtHome && !IsGivingUp)
-        {
-            await Marks.CloseAsync(_group.Options.DeduplicationPeriod, CancellationToken.None).ConfigureAwait(false);
-        }
+    /// <inheritdoc cref="AttemptContext.CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
+    public Task<bool> CommitAsync(
+        Func<IRawTransaction, Task> function,
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
+    {
+        MayHaveMark = true;
+        return RunFinalCommitAsync(
+            () => _group.Marks.TransactAsync(this, tx => ApplyOnceAsync(tx, function), options, cancellationToken));
     }
 
     /// <summary>Returns true if an earlier delivery has finished the event, so that only the acknowledgement is missing.</summary>
     /// <remarks>Call it before giving up too, because the last delivery may have committed although it failed.</remarks>
     public async Task<bool> TryResumeAsync(CancellationToken cancellationToken)
     {
-        if (await FindCommitAsync(cancellationToken).ConfigureAwait(false) is null)
+        if (IsRepeated && Type is not null)
+        {
+            await CheckCommitPartitionAsync(isCommitting: false, cancellationToken).ConfigureAwait(false);
+        }
+
+        if (await _group.Marks.PeekAsync(Mark.Key, cancellationToken).ConfigureAwait(false) is null)
         {
             return false;
         }
 
-        await Marks.CloseAsync(_group.Options.DeduplicationPeriod, CancellationToken.None).ConfigureAwait(false);
+        // Unlike the read above, a transaction waits until the mark is durable.
+        MayHaveMark = true;
+        var mark = await _group.Marks.TransactAsync(work: null, Mark.ReadAsync, options: null, cancellationToken)
+            .ConfigureAwait(false);
+        return mark == Mark.Handled;
+    }
+
+    /// <summary>Runs the application's function, and keeps its changes only if no earlier commit has left its mark.</summary>
+    private async Task<bool> ApplyOnceAsync(IRawTransaction tx, Func<IRawTransaction, Task> function)
+    {
+        tx.Use(Mark.Key, RemedyForPartition);
+        tx.Prefetch(Mark.Key);
+        var failure = await TransactionFunction.TryRunAsync(() => function(tx)).ConfigureAwait(false);
+
+        var mark = await Mark.ReadAsync(tx).ConfigureAwait(false);
+        var isDuplicate = IsGivingUp ? mark is not null : mark == Mark.Handled;
+        if (isDuplicate)
+        {
+            tx.DiscardChanges();
+            return false;
+        }
+
+        if (mark == Context.EntryId)
+        {
+            throw new PermanentFailureException("The give-up handler has already committed for this entry.");
+        }
+
+        failure?.Throw();
+        await CheckCommitPartitionAsync(isCommitting: true, CancellationToken.None).ConfigureAwait(false);
+        Mark.Write(tx, IsGivingUp ? Context.EntryId : Mark.Handled);
         return true;
+    }
+
+    private Task CheckCommitPartitionAsync(bool isCommitting, CancellationToken cancellationToken)
+        => _group.CommitPartitions.CheckAsync(Type!, Context.Epoch, isCommitting, cancellationToken);
+
+    private string FindCommitPartition()
+    {
+        if (Type is not null && _group.Options.CommitPartitions.TryGetValue(Type.Type, out var declared))
+        {
+            return declared.TagOf(Event!);
+        }
+
+        return HashTag.Of(Context.Stream);
     }
 
     private static EventContext ContextOf(

@@ -31,7 +31,7 @@ internal static class DeliveryRules
             return new DeliveryDecision(EntryOutcome.Deferred, attempts, later.Delay, failure);
         }
 
-        if (RedisFailure.IsOutage(failure))
+        if (RedisFailure.IsOutage(failure) || failure is CommitPartitionChangedException)
         {
             return options.AfterOutage(attempts, failure);
         }
@@ -116,8 +116,8 @@ internal readonly record struct DeliveryDecision(
     /// <summary>Gets the events that must wait for the delay.</summary>
     public RetryScope Scope => (Failure as RetryLaterException)?.Scope ?? RetryScope.Event;
 
-    /// <summary>Gets the marks that the acknowledgement lets expire; null if the event has none.</summary>
-    public MarkKeys? Marks { get; init; }
+    /// <summary>Gets the mark that the acknowledgement lets expire; null if the event has none.</summary>
+    public Mark? Mark { get; init; }
 
     public bool IsAcknowledged => Outcome is EntryOutcome.Handled or EntryOutcome.Skipped;
 

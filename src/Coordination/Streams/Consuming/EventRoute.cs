@@ -84,7 +84,7 @@ internal sealed record EventRoute(
         using var scope = scopes.CreateScope();
         foreach (var outbox in scope.ServiceProvider.GetServices<IOutbox>())
         {
-            if (await outbox.HasHandledAsync(delivery.Marks.Keys, cancellationToken).ConfigureAwait(false))
+            if (await outbox.HasHandledAsync(delivery.Mark.DeliveryId, cancellationToken).ConfigureAwait(false))
             {
                 return true;
             }
@@ -99,10 +99,10 @@ internal sealed record EventRoute(
         Func<THandler, Task> callAsync)
         where THandler : notnull
     {
-        using var work = delivery.Enter();
+        delivery.Enter();
         var scope = scopes.CreateAsyncScope();
         await using var disposal = scope.ConfigureAwait(false);
-        await work.Writes.RunAsync(() => callAsync(scope.ServiceProvider.GetRequiredService<THandler>()))
+        await delivery.RunAsync(() => callAsync(scope.ServiceProvider.GetRequiredService<THandler>()))
             .ConfigureAwait(false);
     }
 }

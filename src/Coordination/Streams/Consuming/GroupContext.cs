@@ -19,6 +19,8 @@ internal sealed record GroupContext(
     /// <summary>Gets a value indicating whether the group also serves its tenants in another stream.</summary>
     public bool SharesTenants { get; init; }
 
+    public CommitPartitions CommitPartitions { get; } = new(Marks, Stream.Name, Options);
+
     public GroupFailures Failures { get; } = new(Options.Group, Clock, Logger);
 
     /// <summary>Gets the callback with which a test learns that the queue has stored an outcome.</summary>

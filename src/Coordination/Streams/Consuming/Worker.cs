@@ -51,7 +51,7 @@ internal sealed class Worker(GroupContext group, Action wake)
     }
 
     private static DeliveryDecision Handled(Delivery delivery)
-        => new(EntryOutcome.Handled) { Marks = delivery.MayHaveMarks ? delivery.Marks.Keys : null };
+        => new(EntryOutcome.Handled) { Mark = delivery.MayHaveMark ? delivery.Mark : null };
 
     private async ValueTask DeliverAsync(EventRun run, int index, IReadOnlyList<UnreadableEvents> unreadable)
     {

@@ -103,15 +103,16 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
 
     private static void WriteMarks(Utf8JsonWriter json, RunReport report, List<RedisKey> keys)
     {
-        var marks = report.Decisions.Select(decision => decision.Marks).OfType<MarkKeys>().ToList();
+        var marks = report.Decisions.Select(decision => decision.Mark).OfType<Mark>()
+            .Where(mark => mark.Partition == HashTag.Of(report.Run.Part.Key))
+            .ToList();
         if (marks.Count == 0)
         {
             return;
         }
 
-        keys.Add(marks[0].UnfinishedKey);
-        json.WriteNumber("firstMark", keys.Count);
-        keys.AddRange(marks.Select(mark => (RedisKey)mark.HomeKey));
+        json.WriteNumber("firstMark", keys.Count + 1);
+        keys.AddRange(marks.Select(mark => (RedisKey)mark.Key));
         json.WriteNumber("lastMark", keys.Count);
     }
 

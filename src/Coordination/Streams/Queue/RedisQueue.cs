@@ -102,6 +102,7 @@ internal sealed class RedisQueue(
             if (await partition.Script.RunAsync(writer, request, durability, cancellationToken).ConfigureAwait(false) is { } reply)
             {
                 partition.HasExisted = true;
+                ExpireMarksInOtherPartitions(partition.Part, request, reply);
                 return reply;
             }
 
@@ -109,6 +110,37 @@ internal sealed class RedisQueue(
             var startAt = partition.HasExisted ? StartPosition.Beginning : _startAt;
             await CheckAsync(partition, cancellationToken).ConfigureAwait(false);
             await CreateGroupAsync(partition.Part, startAt, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Lets the marks of acknowledged events expire that the script cannot reach.</summary>
+    /// <remarks>Another shard must not delay this one, so nothing waits for the calls. After a failure, the marks expire later.</remarks>
+    private void ExpireMarksInOtherPartitions(StreamPart own, ExchangeRequest request, ExchangeReply reply)
+    {
+        if (group.Options.CommitPartitions.Count == 0)
+        {
+            return;
+        }
+
+        var options = new TransactionOptions { Durability = Durability.Memory };
+        var marks = request.Reports
+            .Where(report => !reply.Lost.Contains(report.Run.Id))
+            .SelectMany(report => report.Decisions, (_, decision) => decision.Mark)
+            .OfType<Mark>()
+            .Where(mark => mark.Partition != HashTag.Of(own.Key));
+        foreach (var ofPartition in marks.GroupBy(mark => mark.Partition))
+        {
+            _ = group.Marks.TransactAsync(work: null, tx => ExpireAsync(tx, ofPartition), options, default).Observed();
+        }
+
+        Task<bool> ExpireAsync(IRawTransaction tx, IEnumerable<Mark> handled)
+        {
+            foreach (var mark in handled)
+            {
+                tx.Expire(mark.Key, group.Options.DeduplicationPeriod);
+            }
+
+            return Task.FromResult(true);
         }
     }
 

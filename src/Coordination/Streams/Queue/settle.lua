@@ -120,10 +120,8 @@ local function settle(run, codes, details)
   if is_running then save_run(run) else delete_run(run) end
 end
 
--- Lets the marks of handled events expire. The first key lists the marks of the group's unfinished events.
 local function expire_marks(first_key, last_key)
-  for i = first_key + 1, last_key do redis.call('PEXPIRE', KEYS[i], settings.deduplicationPeriod) end
-  redis.call('ZREM', unpack(KEYS, first_key, last_key))
+  for i = first_key, last_key do redis.call('PEXPIRE', KEYS[i], settings.deduplicationPeriod) end
 end
 
 local function settle_reports()

@@ -5,8 +5,8 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Coordination.Tests.Full.AspNetCore;
 
-/// <summary>Tests endpoints that have set <see cref="IdempotencyOptions.IsOneTransaction"/> on a primary with a replica.</summary>
-public sealed class OneTransactionTests
+/// <summary>Tests idempotent requests on a primary with a replica.</summary>
+public sealed class KeyClaimTests
 {
     [Fact]
     public async Task README_endpoint_takes_three_round_trips_and_one_WAIT()
@@ -37,12 +37,12 @@ public sealed class OneTransactionTests
 
         var reply = app.PostAsync("/?id=counted", "2");
 
-        await UntilSentAsync("claim, marks, claim, record");
+        await UntilSentAsync("commit, read, read, read");
         reads.SetResult();
-        await UntilSentAsync("claim, marks, claim, record, commit, WAIT");
+        await UntilSentAsync("commit, read, read, read, commit, WAIT");
         commit.SetResult();
         Assert.Equal("200 ", await reply);
-        Assert.Equal("claim, marks, claim, record, commit, WAIT", Sent());
+        Assert.Equal("commit, read, read, read, commit, WAIT", Sent());
 
         string Sent() => string.Join(", ", commands.SelectMany(Describe));
 
@@ -54,11 +54,8 @@ public sealed class OneTransactionTests
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         var replica = own.Redis[own.Redis.Topology.Replicas[0]];
-        var started = new TestSignal("Started");
         await using var app = await StartAsync(own.ConnectionString, TimeSpan.FromMilliseconds(200), async (IIdempotentRequest request) =>
         {
-            started.Raise();
-            await started.WaitAsync(2);
             return await request.CommitAsync(async tx =>
             {
                 var balance = await tx.CreditAsync("a");
@@ -92,13 +89,7 @@ public sealed class OneTransactionTests
         {
             return [keys[0].Split(':')[0]];
         }
-        return keys.Select(key => key.Split(':')[0] switch
-        {
-            "idempotency-claim" => "claim",
-            "handled" => "marks",
-            "account" => "record",
-            _ => key,
-        });
+        return keys.Select(_ => "read");
     }
 
     private static Task<TestApp> StartAsync(string connectionString, TimeSpan acknowledgeTimeout, Delegate endpoint)
@@ -106,5 +97,5 @@ public sealed class OneTransactionTests
         {
             redis.Configure(options => options.Durability = Durability.Replica);
             redis.Services.Configure<DurableWriterOptions>(options => options.AcknowledgeTimeout = acknowledgeTimeout);
-        }, app => app.MapPost("/", endpoint).RequireIdempotencyKey(key => key.IsOneTransaction = true));
+        }, app => app.MapPost("/", endpoint).RequireIdempotencyKey());
 }
