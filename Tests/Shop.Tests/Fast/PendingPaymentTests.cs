@@ -135,7 +135,8 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
         var events = _shop.OrdersInstance.Get<IEventPublisher>();
 
         // The gateway denies the payment when it is asked, so the order of the two events decides.
-        await Task.WhenAll(orderIds.SelectMany((id, i) => new object[] { new PaymentResult(id, true, _shop.Memory.Clock.GetUtcNow()), new PaymentOverdue(id) }
+        var now = _shop.Memory.Clock.GetUtcNow();
+        await Task.WhenAll(orderIds.SelectMany((id, i) => new object[] { new PaymentResult(id, true, now), new PaymentOverdue(id) }
             .OrderBy(happened => happened is PaymentResult == (i % 2 == 0)).Select(happened => events.PublishAsync(happened))));
 
         await _shop.WaitUntilSettledAsync();
