@@ -21,7 +21,7 @@ internal static class IdleJobs
         }
         var result = await measure();
 
-        // A low figure means nothing if the schedulers have stopped working.
+        // A low figure means nothing if the consumers have stopped working.
         await jobs.RunNowAsync(Name, "0");
         using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(30));
         while (await jobs.GetAsync(Name, "0") is not { History: [{ Outcome: RecurringJobOutcome.Succeeded }] })

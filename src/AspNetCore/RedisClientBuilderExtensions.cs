@@ -145,7 +145,7 @@ public static class RedisClientBuilderExtensions
     {
         Add("redis", null, (root, _) => CreateConnectionCheck(root));
         Add("consumers", HealthStatus.Degraded, CreateConsumerCheck);
-        Add("jobs", HealthStatus.Degraded, (root, _) => new JobHealthCheck(root.Backend.Region, root.JobAlarms));
+        Add("jobs", HealthStatus.Degraded, (root, _) => new JobHealthCheck(root.Backend.Region, root.JobService));
         Add("redis-server", HealthStatus.Degraded, CreateServerCheck);
 
         void Add(string name, HealthStatus? failure, Func<DeploymentRoot, IServiceProvider, IHealthCheck> create)

@@ -59,17 +59,12 @@ internal sealed class DeploymentRoot
         DeadLetters = backend.CreateDeadLetters(types.Events);
 
         var jobs = application.GetKeyedServices<JobDefinition>(name);
-        JobStore = new JobStore(
-            Store,
-            backend.Storage,
-            types.Records,
-            backend.JobClock,
-            jobs,
-            Logger<JobStore>());
+        JobStore = new JobStore(Store, backend.Storage, types.Records, backend.JobClock, jobs, Logger<JobStore>());
         JobAlarms = new JobAlarms(Clock, Logger<JobAlarms>());
-        JobRunner = new JobRunner(JobStore, leases, JobAlarms, _scopes, Clock, Logger<JobRunner>());
-        JobService = new JobService(jobs.Select(CreateScheduler), Clock);
-        Jobs = new RecurringJobs(JobService, JobStore, backend.JobClock);
+        var environment = new JobEnvironment(
+            JobStore, JobAlarms, backend.Region, leases, Store, _scopes, Clock, Logger<JobHandler>());
+        JobService = new JobService(environment, backend.CreateQueue);
+        Jobs = new RecurringJobs(JobService, JobStore);
     }
 
     public string Name { get; }
@@ -99,8 +94,6 @@ internal sealed class DeploymentRoot
     public JobStore JobStore { get; }
 
     public JobAlarms JobAlarms { get; }
-
-    public JobRunner JobRunner { get; }
 
     public JobService JobService { get; }
 
@@ -137,9 +130,6 @@ internal sealed class DeploymentRoot
         Func<IServiceProvider, BackgroundService> create)
         => new(leaseName, options, create, _scopes, Backend.Region, _leases, JobAlarms, Clock, Logger<LeaderService>());
 
-    private JobScheduler CreateScheduler(JobDefinition job)
-        => new(job, JobStore, JobRunner, JobAlarms, Backend.JobClock, Backend.Region, Clock, Logger<JobScheduler>());
-
     private ConsumerGroupService CreateConsumers() => new(
         Types.Options.Handlers,
         Types.Events,
@@ -155,8 +145,7 @@ internal sealed class DeploymentRoot
         Redis.Deployment,
         Types.Events,
         Consumers,
-        JobStore,
-        JobAlarms,
+        JobService,
         Clock,
         _application.GetService<IHostEnvironment>(),
         _application.GetService<HealthProbe>());

@@ -118,10 +118,10 @@ public sealed class RedisAccessRules
     /// <param name="names">The names of the jobs and services.</param>
     public RedisAccessRules Jobs(params string[] names)
     {
-        return With($"{Strings} {SortedSets}", names, RecordsOf)
+        var rules = With($"{Strings} {SortedSets}", names, RecordsOf)
             .Locks([.. names.SelectMany(LocksOf)])
-            .Locks("lock:recurring-job-*:{default}:indexes")
-            .WithMarks([.. names.Select(name => $"job:{name}")]);
+            .Locks("lock:recurring-job-*:{default}:indexes");
+        return names.Aggregate(rules, (all, name) => all.Handles(JobDefinition.GroupOf(name), JobDefinition.StreamOf(name)));
 
         static string[] RecordsOf(string name) =>
         [

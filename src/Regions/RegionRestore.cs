@@ -288,7 +288,7 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     /// group's handlers.
     /// </summary>
     [GeneratedRegex(
-        @"^redis:|^commit:\{[^{}]+\}:[0-9a-f]{32}$|^(index:)?recurring-job-[a-z]+:|:partitions$")]
+        @"^redis:|^commit:\{[^{}]+\}:[0-9a-f]{32}$|^(index:)?recurring-job-[a-z]+:|^group:recurring-job-|:partitions$")]
     private static partial Regex Bookkeeping();
 
     /// <summary>Returns true for a key that describes the running deployment, so that a backup must not replace it.</summary>

@@ -97,17 +97,10 @@ public sealed class InMemoryRedis
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         timeout.CancelAfter(IdleTimeout);
-        HashSet<string> triedJobs = [];
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            var (busy, startJob, changed) = State.Read(() => InspectWork(triedJobs));
-            if (startJob is not null)
-            {
-                startJob();
-                continue;
-            }
-
+            var (busy, changed) = State.Read(() => (State.Busy.ToList(), State.Changed));
             if (busy.Count == 0)
             {
                 return;
@@ -150,7 +143,7 @@ public sealed class InMemoryRedis
         await WaitUntilIdleAsync(cancellationToken).ConfigureAwait(false);
         for (var now = clock.GetUtcNow(); now < end; now = clock.GetUtcNow())
         {
-            var next = State.Read(() => NextDeadline(end));
+            var next = State.Read(() => State.Deadlines.Append(end).Min());
             clock.Advance(next > now ? next - now : TimeSpan.Zero);
             await WaitUntilIdleAsync(cancellationToken).ConfigureAwait(false);
         }
@@ -220,30 +213,6 @@ public sealed class InMemoryRedis
     {
         ArgumentNullException.ThrowIfNull(prefix);
         State.Change(() => State.Leases.Lose(prefix));
-    }
-
-    /// <summary>Returns the running work or, if there is none, an action that starts a due job.</summary>
-    private (List<string> Busy, Action? StartJob, Task Changed) InspectWork(HashSet<string> triedJobs)
-    {
-        var busy = State.Busy.ToList();
-        if (busy.Count > 0)
-        {
-            return (busy, null, State.Changed);
-        }
-
-        var startJob = State.Hosts
-            .Select(host => host.FindDueJob(triedJobs))
-            .FirstOrDefault(action => action is not null);
-        return (busy, startJob, State.Changed);
-    }
-
-    private DateTimeOffset NextDeadline(DateTimeOffset latest)
-    {
-        var jobDeadlines = State.Hosts.SelectMany(host => host.Deadlines);
-        return State.Deadlines
-            .Concat(jobDeadlines)
-            .Append(latest)
-            .Min();
     }
 
     private IEnumerable<(StoredStream Stream, StoredEntry Entry, T Event)> EventsOf<T>()

@@ -93,7 +93,7 @@ public static class InMemoryRedisServiceCollectionExtensions
     {
         var state = provider.GetRequiredKeyedService<InMemoryRedis>(name).State;
         var root = provider.Deployment(name);
-        return new MemoryHost(state, root.Types.Records, root.JobStore, root.JobRunner, root.Jobs)
+        return new MemoryHost(state, root.Jobs)
         {
             Outboxes = [.. provider.GetServices<IOutbox>()],
         };

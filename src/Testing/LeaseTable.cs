@@ -5,18 +5,11 @@ internal sealed class LeaseTable(MemoryState state)
 {
     // The holders and waiters, in the order of their arrival.
     private readonly List<MemoryLease> _active = [];
-
-    // A job that has lost its lease runs until it notices the loss.
-    private readonly HashSet<MemoryLease> _undisposed = [];
     private readonly Dictionary<string, long> _lastTokens = [];
 
     public IEnumerable<DateTimeOffset> Deadlines => _active
         .Select(lease => lease.Deadline)
         .OfType<DateTimeOffset>();
-
-    public IEnumerable<string> RunningJobs => _undisposed
-        .Where(lease => Coordination.JobRunner.IsLeaseOfRun(lease.Resource))
-        .Select(lease => $"the holder of {lease.Resource}");
 
     /// <summary>Returns the holder and the waiters of an exclusive lease.</summary>
     public IEnumerable<MemoryLease> Of(string key)
@@ -32,11 +25,7 @@ internal sealed class LeaseTable(MemoryState state)
         return lease;
     }
 
-    public void Remove(MemoryLease lease)
-    {
-        _active.Remove(lease);
-        _undisposed.Remove(lease);
-    }
+    public void Remove(MemoryLease lease) => _active.Remove(lease);
 
     public void Lose(string prefix)
     {
@@ -111,7 +100,6 @@ internal sealed class LeaseTable(MemoryState state)
 
             waiter.Grant(IssueToken(waiter, holders), FreePermit(waiter.Kind, holders));
             holders.Add(waiter);
-            _undisposed.Add(waiter);
         }
     }
 

@@ -1,41 +1,14 @@
-using System.Text;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Testing;
 
-/// <summary>Gives a test access to the jobs of one host.</summary>
-/// <remarks>
-/// The host's schedulers run as in production. A test cannot know when they have noticed a jump of the clock, so it
-/// starts due jobs itself. It competes for their leases like another instance.
-/// </remarks>
-internal sealed class MemoryHost(
-    MemoryState state,
-    RecordTypes records,
-    JobStore store,
-    JobRunner runner,
-    IRecurringJobs jobs)
-    : IHostedService, IDisposable
+/// <summary>Represents one host that uses the data in memory.</summary>
+internal sealed class MemoryHost(MemoryState state, IRecurringJobs jobs) : IHostedService, IDisposable
 {
-    // Never disposed, because a stuck job may outlive the host.
-    private readonly CancellationTokenSource _stopping = new();
-
     public IOutbox[] Outboxes { get; init; } = [];
 
-    public bool HasStopped => _stopping.IsCancellationRequested;
-
-    /// <summary>
-    /// Gets the times at which jobs are due. A job that is due but may not start yet is tried again each second.
-    /// </summary>
-    public IEnumerable<DateTimeOffset> Deadlines
-    {
-        get
-        {
-            var nextTry = state.Now.AddSeconds(1);
-            return ScheduledJobs().Select(job => job.DueAt > state.Now ? job.DueAt : nextTry);
-        }
-    }
+    public bool HasStopped { get; private set; }
 
     public Task StartAsync(CancellationToken cancellationToken)
     {
@@ -46,55 +19,13 @@ internal sealed class MemoryHost(
         return jobs.ListAsync(cancellationToken);
     }
 
-    public Task StopAsync(CancellationToken cancellationToken) => _stopping.CancelAsync();
-
-    public void Dispose() => state.Change(() => _ = _stopping.CancelAsync());
-
-    /// <summary>Returns an action that starts a due job; null if there is none.</summary>
-    /// <param name="tried">
-    /// The records of the jobs that were returned before. If such a job is unchanged, it may not start yet.
-    /// </param>
-    public Action? FindDueJob(HashSet<string> tried)
+    public Task StopAsync(CancellationToken cancellationToken)
     {
-        var dueJobs = ScheduledJobs()
-            .Where(job => job.DueAt <= state.Now)
-            .OrderBy(job => job.DueAt);
-        foreach (var job in dueJobs)
-        {
-            var key = records.Of<RecurringJobState>().KeyOf(job.Id);
-            var record = state.ValueOf(key).Value!.Value;
-            if (tried.Add(Encoding.UTF8.GetString(record.Span)))
-            {
-                return () => Start(job);
-            }
-        }
-
-        return null;
+        Dispose();
+        return Task.CompletedTask;
     }
 
-    private void Start(ScheduledJob job)
-    {
-        _ = Background.Start(() => runner.RunAsync(job.Definition, job.Id, _stopping.Token, _stopping.Token));
-    }
-
-    private IEnumerable<ScheduledJob> ScheduledJobs()
-    {
-        if (HasStopped)
-        {
-            yield break;
-        }
-
-        foreach (var job in store.Jobs)
-        {
-            var indexKey = store.IndexKeyOf(job.Name, JobStore.Due);
-            foreach (var (id, score) in state.Indexes.GetValueOrDefault(indexKey) ?? [])
-            {
-                yield return new ScheduledJob(job, id, DateTimeOffset.FromUnixTimeMilliseconds((long)score));
-            }
-        }
-    }
-
-    private sealed record ScheduledJob(JobDefinition Definition, string Id, DateTimeOffset DueAt);
+    public void Dispose() => state.Change(() => HasStopped = true);
 }
 
 /// <summary>Lets jobs start by the clock of the test.</summary>
@@ -102,7 +33,7 @@ internal sealed class MemoryJobClock(MemoryState state) : IJobClock
 {
     public Task<DateTimeOffset> NowAsync(CancellationToken cancellationToken)
     {
-        // Like Redis, this returns whole milliseconds. The index of due jobs has no finer times.
+        // Like Redis, this returns whole milliseconds. The index of overdue jobs has no finer times.
         var milliseconds = state.Clock.GetUtcNow().ToUnixTimeMilliseconds();
         return Task.FromResult(DateTimeOffset.FromUnixTimeMilliseconds(milliseconds));
     }

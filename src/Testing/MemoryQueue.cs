@@ -165,7 +165,7 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     /// <summary>Returns the entries with which this consumer could start a run.</summary>
     private IEnumerable<OpenEntry> Ready()
     {
-        if (!IsReading || Stored.Open.Count == 0 || Stored.IsPaused || Stored.HeldUntil > state.Now)
+        if (!IsReading || group.IsSuspended || Stored.Open.Count == 0 || Stored.IsPaused || Stored.HeldUntil > state.Now)
         {
             return [];
         }

@@ -82,7 +82,6 @@ internal sealed class MemoryState
                 .Select(subscription => $"the channel {subscription.Type.Name}");
             return Streams
                 .SelectMany(stream => stream.Busy)
-                .Concat(Leases.RunningJobs)
                 .Concat(channels);
         }
     }

@@ -34,6 +34,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("product", false, $"(product|product-sales|stock-change):{Tag}:.+"),
         new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:(by-[a-z]+|paid|unpaid|is-offered/.+)|[^{{]+:partitions"),
         new("recurring job", false, $"(job|(index:)?recurring-job-[a-z]+):{Tag}:delete-old-orders.*"),
+        new("queue of a recurring job", false, "(recurring-job-queue:|group:recurring-job-)delete-old-orders:.+"),
         new("instances of a consumer group", false, $"{Stream}:(instances|handler|state):.+"),
         new("reports of the instances", false, "redis:instances"),
         new("counter of the run", false, $"counter:{Tag}:.+"),

@@ -24,23 +24,31 @@ local function count_after(stream, id)
   return count
 end
 
+-- Returns the name of the job that a stream belongs to, or nil.
+local function job_of(stream)
+  return string.match(stream, '^recurring%-job%-queue:([^:]+)')
+end
+
 each_key('*', 'stream', function(stream)
   for _, reply in ipairs(redis.call('XINFO', 'GROUPS', stream)) do
     local group = {}
     for i = 1, #reply, 2 do group[reply[i]] = reply[i + 1] end
     local count = group['pending'] + count_after(stream, group['last-delivered-id'])
-    if count > 0 then lines[#lines + 1] = 'group ' .. group['name'] .. ' of ' .. stream .. ', unfinished events: ' .. count end
+    local owner = job_of(stream) and 'job ' .. job_of(stream) or 'group ' .. group['name'] .. ' of ' .. stream
+    if count > 0 then lines[#lines + 1] = owner .. ', unfinished events: ' .. count end
   end
 end)
 
 each_key('*:schedule', 'zset', function(schedule)
   local count = redis.call('ZCOUNT', schedule, '-inf', now)
   local stream = string.sub(schedule, 1, -10)
-  if count > 0 then lines[#lines + 1] = 'all groups of ' .. stream .. ', scheduled events that are due: ' .. count end
-end)
-
-each_key('index:recurring-job-state:*:due', 'zset', function(index)
-  for _, job in ipairs(redis.call('ZRANGE', index, '-inf', now, 'BYSCORE')) do lines[#lines + 1] = 'job ' .. job .. ' is due' end
+  if job_of(stream) then
+    for _, argument in ipairs(redis.call('ZRANGE', schedule, '-inf', now, 'BYSCORE')) do
+      lines[#lines + 1] = 'job ' .. job_of(stream) .. (argument == '' and '' or ':' .. argument) .. ' is due'
+    end
+  elseif count > 0 then
+    lines[#lines + 1] = 'all groups of ' .. stream .. ', scheduled events that are due: ' .. count
+  end
 end)
 
 table.sort(lines)

@@ -7,7 +7,7 @@ namespace AspireRedis.AspNetCore;
 /// Reports the alarms of recurring jobs and leader services. The result is degraded at worst, because the service can
 /// still respond to requests.
 /// </summary>
-internal sealed class JobHealthCheck(RegionRole region, JobAlarms alarms) : IHealthCheck
+internal sealed class JobHealthCheck(RegionRole region, JobService jobs) : IHealthCheck
 {
     private const int MaxProblems = 10;
 
@@ -25,7 +25,7 @@ internal sealed class JobHealthCheck(RegionRole region, JobAlarms alarms) : IHea
             return HealthCheckResult.Healthy("This region is a standby, so it runs no jobs.");
         }
 
-        var problems = alarms.Problems;
+        var problems = jobs.Problems;
         return problems.Count == 0
             ? HealthCheckResult.Healthy()
             : HealthCheckResult.Degraded(string.Join(' ', problems.Take(MaxProblems)));

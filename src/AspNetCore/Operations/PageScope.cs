@@ -42,7 +42,7 @@ internal sealed class PageScope
         get
         {
             var reported = Instances.SelectMany(instance => instance.Jobs);
-            return new RecurringJobs(_root.JobService, _root.JobStore, _root.Backend.JobClock)
+            return new RecurringJobs(_root.JobService, _root.JobStore)
             {
                 OfOtherServices = reported.Select(GetJobDefinition),
             };

@@ -15,8 +15,4 @@ internal sealed class RegionRole(RedisDeployment? deployment)
     /// <inheritdoc cref="RedisDeployment.WaitUntilActiveAsync"/>
     public Task WaitUntilActiveAsync(CancellationToken cancellationToken)
         => deployment?.WaitUntilActiveAsync(cancellationToken) ?? Task.CompletedTask;
-
-    /// <summary>Returns true if jobs must wait for an operator after a restore; see <see cref="RestoreHold"/>.</summary>
-    public Task<bool> IsHeldAfterRestoreAsync(CancellationToken cancellationToken)
-        => RestoreHold.IsActiveAsync(deployment, cancellationToken);
 }

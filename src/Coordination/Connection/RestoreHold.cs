@@ -15,9 +15,9 @@ internal static class RestoreHold
 
     /// <summary>Returns true if the key exists.</summary>
     /// <remarks>A cluster has no such key, because all shards would then depend on the one that stores it.</remarks>
-    public static async Task<bool> IsActiveAsync(RedisDeployment? deployment, CancellationToken cancellationToken)
+    public static async Task<bool> IsActiveAsync(RedisDeployment deployment, CancellationToken cancellationToken)
     {
-        if (deployment is null or { IsCluster: true })
+        if (deployment.IsCluster)
         {
             return false;
         }

@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// Each attempt creates a new job object in its own service scope. The constructor can request the <see cref="ILease"/>
 /// that the instance holds, for example to pass its fencing token to a database. An occurrence can run again, so each
-/// of its writes is either a named write (<c>context.OnceAsync</c>) or repeatable; see docs/once.md.
+/// of its writes is either its final commit (<c>context.CommitAsync</c>) or repeatable; see docs/once.md.
 /// </remarks>
 public interface IRecurringJob
 {
@@ -13,7 +13,7 @@ public interface IRecurringJob
     /// <param name="cancellationToken">
     /// The token to monitor for cancellation requests. It is cancelled by an operator, by the loss of the lease, and
     /// after <see cref="RecurringJobOptions.TimeLimit"/> or <see cref="RecurringJobOptions.ShutdownTimeout"/>. From
-    /// then on, the run cannot succeed, even if the method returns normally.
+    /// then on, the run succeeds only if its final commit does, even if the method returns normally.
     /// </param>
     Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken);
 }

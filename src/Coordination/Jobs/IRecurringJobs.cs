@@ -140,7 +140,7 @@ public enum RecurringJobOutcome
     /// <summary>The run has not ended yet.</summary>
     Running,
 
-    /// <summary>The job returned, and its token had not been cancelled.</summary>
+    /// <summary>The job made its final commit, or returned before its token was cancelled.</summary>
     Succeeded,
 
     /// <summary>The job threw an exception or exceeded its time limit. Another attempt follows.</summary>

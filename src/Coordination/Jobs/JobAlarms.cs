@@ -46,19 +46,35 @@ internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
         await work.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    /// <summary>One possible problem. Disposing it clears it. Not safe for concurrent use.</summary>
+    /// <summary>One possible problem. Disposing it clears it. Safe for concurrent use.</summary>
     public sealed class Alarm(JobAlarms alarms, string name, LogLevel level) : IDisposable
     {
         /// <summary>Raises the alarm. If it is already raised, the log entry has the level Debug.</summary>
         public void Raise(string problem, Exception? exception = null)
         {
-            var isNew = !alarms._raised.ContainsKey(this);
-            alarms._raised[this] = problem;
+            var isNew = alarms._raised.TryAdd(this, problem);
+            if (alarms._raised.TryGetValue(this, out var earlier))
+            {
+                alarms._raised.TryUpdate(this, problem, earlier);
+            }
+
             alarms._logger.Log(isNew ? level : LogLevel.Debug, exception, "{Problem}", problem);
             if (isNew)
             {
                 Count(1);
             }
+        }
+
+        /// <summary>Raises the alarm or, if the problem is null, clears it.</summary>
+        public void Set(string? problem)
+        {
+            if (problem is null)
+            {
+                Clear();
+                return;
+            }
+
+            Raise(problem);
         }
 
         public void Clear()

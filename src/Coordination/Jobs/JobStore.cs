@@ -6,9 +6,8 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Reads and changes the records of jobs, and reports the occurrences that a change has dropped.</summary>
 /// <remarks>
-/// Each job name has three indexes: all its jobs, the times at which they are due, and the times at which they are
-/// overdue. An idle instance reads only the beginning of the last two, so its cost does not depend on the number of
-/// jobs.
+/// Each change also updates the job's timer, so a job with an occurrence ahead always has one current event in the
+/// queue. Each job name has two indexes: all its jobs, and the times at which they are overdue.
 /// </remarks>
 internal sealed class JobStore(
     IRedisStore store,
@@ -18,205 +17,150 @@ internal sealed class JobStore(
     IEnumerable<JobDefinition> jobs,
     ILogger<JobStore> logger)
 {
-    public const string Due = "due";
-    public const string Overdue = "overdue";
+    private const string Overdue = "overdue";
     private const string All = "all";
     private const int PageSize = 100;
+    private const int MaxNamedInAlarm = 3;
 
     private static readonly Counter<long> s_dropped = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.job.dropped",
         "{report}",
         "Occurrences of recurring jobs that were given up, and series of skipped occurrences.");
 
-    private delegate Task<RecurringJobState?> JobChange(
-        IRedisTransaction tx,
-        RecurringJobState? state,
-        DateTimeOffset now);
+    /// <summary>Returns the job that replaces the stored one. In both places, null means that there is no job.</summary>
+    private delegate RecurringJobState? JobChange(RecurringJobState? state, DateTimeOffset now);
 
     public IReadOnlyList<JobDefinition> Jobs { get; } = [.. jobs];
 
     /// <summary>
-    /// Gets the interval at which an idle instance checks each job name. It grows so that the total cost is constant.
+    /// Gets the interval at which an instance checks each job name. It grows so that the total cost is constant.
     /// </summary>
-    public TimeSpan IdleInterval => RecurringJobState.CheckInterval * Jobs.Count;
+    public TimeSpan CheckInterval => TimeSpan.FromSeconds(5) * Jobs.Count;
 
-    public Task<RecurringJobState?> GetAsync(string id, CancellationToken cancellationToken)
-        => store.GetAsync<RecurringJobState>(id, cancellationToken);
+    public async Task<RecurringJobState?> GetAsync(JobDefinition job, string? argument, CancellationToken cancellationToken)
+    {
+        var state = await store.GetAsync<RecurringJobState>(job.IdOf(argument), cancellationToken).ConfigureAwait(false);
+        return state?.Identify(job.Name, argument);
+    }
 
-    public async Task<Page<RecurringJobStatus>> ListAsync(
-        string name,
-        string? cursor,
-        CancellationToken cancellationToken)
+    public async Task<Page<RecurringJobStatus>> ListAsync(JobDefinition job, string? cursor, CancellationToken cancellationToken)
     {
         var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
         var entries = await storage
-            .ListAsync(IndexKeyOf(name, All), after, PageSize + 1, descending: false, cancellationToken)
+            .ListAsync(IndexKeyOf(job, All), after, PageSize + 1, descending: false, cancellationToken)
             .ConfigureAwait(false);
 
-        var reads = entries.Take(PageSize).Select(entry => GetAsync(entry.Id, cancellationToken));
+        var reads = entries.Take(PageSize).Select(entry => GetAsync(job, ArgumentOf(entry), cancellationToken));
         var states = await Task.WhenAll(reads).ConfigureAwait(false);
         var statuses = states.OfType<RecurringJobState>().Select(state => state.ToStatus());
         var next = entries.Length > PageSize ? entries[PageSize - 1].ToCursor() : null;
         return new([.. statuses], next);
     }
 
-    public string IndexKeyOf(string name, string index)
-        => records.Of<RecurringJobState>().IndexKeyOf($"{name}:{index}", HashTag.Default);
-
-    /// <summary>
-    /// Returns the ids and times of the earliest jobs in the <see cref="Due"/> or <see cref="Overdue"/> index. Does not
-    /// read the records.
-    /// </summary>
-    public async Task<ScheduledJob[]> ListEarliestAsync(
-        string name,
-        string index,
-        int count,
-        CancellationToken cancellationToken)
+    /// <summary>Returns the ids of the first jobs whose <see cref="RecurringJobState.AlarmAt"/> has passed.</summary>
+    public async Task<string[]> ListOverdueAsync(JobDefinition job, CancellationToken cancellationToken)
     {
+        var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
         var entries = await storage
-            .ListAsync(IndexKeyOf(name, index), null, count, descending: false, cancellationToken)
+            .ListAsync(IndexKeyOf(job, Overdue), null, MaxNamedInAlarm, descending: false, cancellationToken)
             .ConfigureAwait(false);
-        return Array.ConvertAll(
-            entries,
-            entry => new ScheduledJob(entry.Id, DateTimeOffset.FromUnixTimeMilliseconds((long)entry.Score)));
+        var overdue = entries.Where(entry => entry.Score <= now.ToUnixTimeMilliseconds());
+        return [.. overdue.Select(entry => job.IdOf(ArgumentOf(entry)))];
     }
 
     /// <summary>Stores or renews the definition of this instance, if that is necessary.</summary>
     /// <returns>The class of the definition that was in force before the call; null if there was none.</returns>
-    public async Task<string?> SaveDeclarationAsync(
-        JobDefinition job,
-        bool isStarting,
-        DateTimeOffset now,
-        CancellationToken cancellationToken)
+    public async Task<string?> SaveDeclarationAsync(JobDefinition job, bool isStarting, CancellationToken cancellationToken)
     {
+        var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
         var stored = await store.GetAsync<RecurringJobDeclaration>(job.Name, cancellationToken).ConfigureAwait(false);
         if (isStarting || NeedsRenewal(stored, job, now))
         {
-            await CommitAsync(job, job.Name, ReplaceAsync, WithoutReplicas(job), cancellationToken)
-                .ConfigureAwait(false);
+            var options = new TransactionOptions { Durability = Durability.Memory, EvenIfFull = job.Options.FreesMemory };
+            await CommitAsync(ReplaceAsync, options, cancellationToken).ConfigureAwait(false);
         }
 
         return stored?.ExpiresAt >= now ? stored.Class : null;
 
-        async Task<RecurringJobState?> ReplaceAsync(IRedisTransaction tx, RecurringJobState? state, DateTimeOffset time)
+        async Task<RecurringJobState?> ReplaceAsync(IRedisTransaction tx)
         {
             if (!isStarting && await tx.GetAsync<RecurringJobDeclaration>(job.Name).ConfigureAwait(false) != stored)
-            {
-                return state;
-            }
-
-            tx.Set(job.Name, job.Declaration with { ExpiresAt = time + (IdleInterval * 15) });
-            if (job.Cron is null)
             {
                 return null;
             }
 
-            return WithSchedule(state, job, argument: null, job.Cron, job.Declaration.TimeZone, time);
+            tx.Set(job.Name, job.Declaration with { ExpiresAt = now + (CheckInterval * 5) });
+            return await ApplyAsync(tx, job, argument: null, Schedule, cancellationToken).ConfigureAwait(false);
         }
+
+        RecurringJobState? Schedule(RecurringJobState? state, DateTimeOffset time)
+            => job.Cron is null ? null : WithSchedule(state, job.Cron, job.Declaration.TimeZone, time);
     }
 
-    public Task SetAsync(
-        JobDefinition job,
-        string argument,
-        string cron,
-        string timeZone,
-        CancellationToken cancellationToken)
+    public Task SetAsync(JobDefinition job, string argument, string cron, string timeZone, CancellationToken cancellationToken)
     {
-        var id = RecurringJobState.IdOf(job.Name, argument);
-        return CommitAsync(job, id, ScheduleAsync, new TransactionOptions(), cancellationToken);
+        return CommitAsync(tx => ApplyAsync(tx, job, argument, Schedule, cancellationToken), new(), cancellationToken);
 
-        Task<RecurringJobState?> ScheduleAsync(IRedisTransaction tx, RecurringJobState? state, DateTimeOffset now)
-            => Task.FromResult<RecurringJobState?>(WithSchedule(state, job, argument, cron, timeZone, now));
+        RecurringJobState Schedule(RecurringJobState? state, DateTimeOffset now) => WithSchedule(state, cron, timeZone, now);
     }
 
-    /// <summary>Changes a job if it exists.</summary>
-    /// <param name="job">The definition of the job.</param>
-    /// <param name="id">The id of the job.</param>
-    /// <param name="change">
-    /// Receives the job and the current time; null to remove the job. It may be called several times.
-    /// </param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>true if the job existed; otherwise, false.</returns>
-    public async Task<bool> ChangeAsync(
-        JobDefinition job,
-        string id,
-        Action<RecurringJobState, DateTimeOffset>? change,
-        CancellationToken cancellationToken)
+    public async Task<bool> RemoveAsync(JobDefinition job, string argument, CancellationToken cancellationToken)
     {
-        var result = await ApplyAsync(job, id, change, leases: [], cancellationToken).ConfigureAwait(false);
-        return result.Existed;
-    }
+        return await CommitAsync(DeleteAsync, new(), cancellationToken).ConfigureAwait(false) is not null;
 
-    /// <summary>
-    /// Records the start of an attempt under its lease, and returns the job; null if no attempt is due.
-    /// </summary>
-    public async Task<RecurringJobState?> TryStartAsync(JobDefinition job, string id, ILease lease, Guid instance)
-    {
-        var token = lease.FencingToken;
-        var result = await ApplyAsync(
-            job,
-            id,
-            (state, now) => state.TryStart(token, instance, job.Options, now),
-            [lease],
-            CancellationToken.None).ConfigureAwait(false);
-
-        var hasStarted = result.State?.Open is { RetryAt: null } open && open.Token == token;
-        return hasStarted ? result.State : null;
-    }
-
-    /// <summary>
-    /// Records the end of an attempt, even if its lease is lost. Returns false if the job was removed.
-    /// </summary>
-    public Task<bool> EndAsync(JobDefinition job, string id, long token, AttemptResult result)
-        => ChangeAsync(job, id, (state, now) => state.End(token, result, job.Options, now), CancellationToken.None);
-
-    /// <summary>Marks an attempt as alive, so that other instances do not try to acquire its lease.</summary>
-    /// <returns>
-    /// false if the attempt must end, because it was cancelled or its job was removed; otherwise, true.
-    /// </returns>
-    public Task<bool> KeepAliveAsync(JobDefinition job, string id, long token, CancellationToken cancellationToken)
-    {
-        return store.TransactAsync(PostponeAsync, WithoutReplicas(job), cancellationToken);
-
-        async Task<bool> PostponeAsync(IRedisTransaction tx)
+        async Task<RecurringJobState?> DeleteAsync(IRedisTransaction tx)
         {
-            var state = await tx.GetAsync<RecurringJobState>(id).ConfigureAwait(false);
-            if (state?.Open is not { } open || open.Token != token)
-            {
-                return false;
-            }
-
-            var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
-            Index(tx, job, Due, id, now + RecurringJobState.CheckInterval);
-            return !open.IsCancelled;
+            var removed = await tx.GetAsync<RecurringJobState>(job.IdOf(argument)).ConfigureAwait(false);
+            await ApplyAsync(tx, job, argument, (_, _) => null, cancellationToken).ConfigureAwait(false);
+            return removed;
         }
     }
 
-    private static TransactionOptions WithoutReplicas(JobDefinition job)
-        => new() { Durability = Durability.Memory, EvenIfFull = job.Options.FreesMemory };
-
-    private static RecurringJobState WithSchedule(
-        RecurringJobState? state,
+    /// <summary>Changes a job, and returns it; null if it does not exist. The function may run several times.</summary>
+    public Task<RecurringJobState?> ChangeAsync(
         JobDefinition job,
         string? argument,
-        string cron,
-        string timeZone,
-        DateTimeOffset now)
+        Action<RecurringJobState, DateTimeOffset> change,
+        ILease[] leases,
+        CancellationToken cancellationToken)
     {
-        if (state is not null)
+        var options = new TransactionOptions { Leases = leases, EvenIfFull = job.Options.FreesMemory };
+        return CommitAsync(tx => ApplyAsync(tx, job, argument, Update, cancellationToken), options, cancellationToken);
+
+        RecurringJobState? Update(RecurringJobState? state, DateTimeOffset now)
         {
-            state.Reschedule(cron, timeZone, now);
+            if (state is not null)
+            {
+                change(state, now);
+            }
+
             return state;
         }
+    }
 
-        return new RecurringJobState
+    private static string? ArgumentOf(IndexEntry entry) => entry.Id.Length == 0 ? null : entry.Id;
+
+    private static RecurringJobState WithSchedule(RecurringJobState? state, string cron, string timeZone, DateTimeOffset now)
+    {
+        state ??= new RecurringJobState { Cron = cron, TimeZone = timeZone, HandledUntil = now };
+        state.Reschedule(cron, timeZone, now);
+        return state;
+    }
+
+    /// <summary>Replaces the timer of a job that has no open occurrence. An event that has already fired becomes obsolete.</summary>
+    private static Change ReplaceTimer(JobDefinition job, string member, RecurringJobState? state)
+    {
+        var stream = job.Stream.Parts[0].Key;
+        if (state?.DueAt() is not { } dueAt)
         {
-            Name = job.Name,
-            Argument = argument,
-            Cron = cron,
-            TimeZone = timeZone,
-            HandledUntil = now,
-        };
+            state?.EventTag = null;
+            return new Change.Unschedule(stream, member);
+        }
+
+        state.EventTag = JobEvent.NewTag();
+        var fields = new JobEvent(state.EventTag, state.Argument).ToFields();
+        return new Change.Schedule(stream, member, fields, dueAt, Delay: null);
     }
 
     private bool NeedsRenewal(RecurringJobDeclaration? stored, JobDefinition job, DateTimeOffset now)
@@ -228,121 +172,96 @@ internal sealed class JobStore(
 
         // An instance renews its own definition early, and replaces another one only after it has expired.
         var isOwn = stored == job.Declaration with { ExpiresAt = stored.ExpiresAt };
-        var margin = isOwn ? IdleInterval * 10 : TimeSpan.Zero;
+        var margin = isOwn ? CheckInterval * 3 : TimeSpan.Zero;
         return stored.ExpiresAt < now + margin;
     }
 
-    // These indexes cannot be declared, because their scores depend on the clock and change without the record.
-    private void Index(IRedisTransaction tx, JobDefinition job, string index, string id, DateTimeOffset? time)
-        => ((Transaction)tx).Index(IndexKeyOf(job.Name, index), id, time?.ToUnixTimeMilliseconds());
+    // These indexes cannot be declared, because their scores depend on the options of the job.
+    private string IndexKeyOf(JobDefinition job, string index)
+        => records.Of<RecurringJobState>().IndexKeyOf($"{job.Name}:{index}", HashTag.Default);
 
-    private Task<ChangeResult> ApplyAsync(
-        JobDefinition job,
-        string id,
-        Action<RecurringJobState, DateTimeOffset>? change,
-        ILease[] leases,
-        CancellationToken cancellationToken)
-    {
-        var options = new TransactionOptions { Leases = leases, EvenIfFull = job.Options.FreesMemory };
-        return CommitAsync(job, id, UpdateAsync, options, cancellationToken);
-
-        Task<RecurringJobState?> UpdateAsync(IRedisTransaction tx, RecurringJobState? state, DateTimeOffset now)
-        {
-            if (state is null || change is null)
-            {
-                return Task.FromResult<RecurringJobState?>(null);
-            }
-
-            change(state, now);
-            return Task.FromResult<RecurringJobState?>(state);
-        }
-    }
-
-    /// <summary>Replaces a job with the result of a function, or removes it if the result is null.</summary>
-    private async Task<ChangeResult> CommitAsync(
-        JobDefinition job,
-        string id,
-        JobChange change,
+    private async Task<RecurringJobState?> CommitAsync(
+        Func<IRedisTransaction, Task<RecurringJobState?>> function,
         TransactionOptions options,
         CancellationToken cancellationToken)
     {
         UnitOfWork.Suppress();
 
         // If the change was applied although the call failed, a retry would have nothing to report.
-        options.OnPossiblyApplied = uncertain => Report(job, id, ((ChangeResult)uncertain).State);
-        var result = await store.TransactAsync(ReadAndWriteAsync, options, cancellationToken).ConfigureAwait(false);
-
-        Report(job, id, result.State);
-        return result;
-
-        async Task<ChangeResult> ReadAndWriteAsync(IRedisTransaction tx)
+        options.OnPossiblyApplied = uncertain => Report((RecurringJobState)uncertain);
+        var state = await store.TransactAsync(function, options, cancellationToken).ConfigureAwait(false);
+        if (state is not null)
         {
-            var state = await tx.GetAsync<RecurringJobState>(id).ConfigureAwait(false);
-            var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
-            var occurrence = state?.Open?.FirstToken;
-
-            var changed = await change(tx, state, now).ConfigureAwait(false);
-            Write(tx, job, id, changed, now);
-
-            var endedOccurrence = changed?.Open?.FirstToken == occurrence ? null : occurrence;
-            return new ChangeResult(Existed: state is not null, changed, endedOccurrence);
+            Report(state);
         }
+
+        return state;
     }
 
-    private void Write(IRedisTransaction tx, JobDefinition job, string id, RecurringJobState? state, DateTimeOffset now)
+    private async Task<RecurringJobState?> ApplyAsync(
+        IRedisTransaction transaction,
+        JobDefinition job,
+        string? argument,
+        JobChange change,
+        CancellationToken cancellationToken)
     {
+        var tx = (Transaction)transaction;
+        var id = job.IdOf(argument);
+        var stored = await tx.GetAsync<RecurringJobState>(id).ConfigureAwait(false);
+        var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
+        var formerDueAt = stored?.Identify(job.Name, argument).DueAt();
+        var state = change(stored, now)?.Identify(job.Name, argument);
+        if (stored is null && state is null)
+        {
+            return null;
+        }
+
+        var member = argument ?? "";
+        if (state is null || !state.KeepsEvent(formerDueAt))
+        {
+            tx.Add(ReplaceTimer(job, member, state), layout: null);
+        }
+
+        tx.Index(IndexKeyOf(job, All), member, state is null ? null : 0);
+        tx.Index(IndexKeyOf(job, Overdue), member, state?.AlarmAt(job.Options)?.ToUnixTimeMilliseconds());
         if (state is null)
         {
             tx.Delete<RecurringJobState>(id);
-        }
-        else
-        {
-            tx.Set(id, state);
+            return null;
         }
 
-        Index(tx, job, All, id, state is null ? null : DateTimeOffset.UnixEpoch);
-        Index(tx, job, Due, id, state?.DueAt(now));
-        Index(tx, job, Overdue, id, state?.AlarmAt(job.Options));
+        tx.Set(id, state);
+        return state;
     }
 
-    private void Report(JobDefinition job, string id, RecurringJobState? state)
+    private void Report(RecurringJobState state)
     {
-        foreach (var run in state?.Added ?? [])
+        foreach (var run in state.Added)
         {
-            // JobRunner logs a failure itself, together with its stack trace.
-            if (run.Outcome is RecurringJobOutcome.Succeeded or RecurringJobOutcome.Failed)
+            if (run.Outcome == RecurringJobOutcome.Succeeded)
             {
                 continue;
             }
 
             var isGivenUp = run.Outcome == RecurringJobOutcome.GivenUp;
             logger.Log(
-                isGivenUp ? LogLevel.Error : LogLevel.Warning,
+                isGivenUp || run.Outcome == RecurringJobOutcome.Failed ? LogLevel.Error : LogLevel.Warning,
                 "The job {Job} of {Occurrence:O} has the outcome {Outcome}. {Reason}",
-                id,
+                RecurringJobState.IdOf(state.Name, state.Argument),
                 run.Occurrence,
                 run.Outcome,
                 run.Error);
             if (isGivenUp || run.Outcome == RecurringJobOutcome.Skipped)
             {
                 var outcome = isGivenUp ? "given_up" : "skipped";
-                s_dropped.Add(1, new("redis.job.name", job.Name), new("redis.job.outcome", outcome));
+                s_dropped.Add(1, new("redis.job.name", state.Name), new("redis.job.outcome", outcome));
             }
         }
     }
-
-    /// <param name="Existed">Whether the job existed before the change.</param>
-    /// <param name="State">The job after the change; null if it does not exist.</param>
-    /// <param name="EndedOccurrence">
-    /// The first fencing token of the occurrence that the change has ended, if any.
-    /// </param>
-    private sealed record ChangeResult(bool Existed, RecurringJobState? State, long? EndedOccurrence);
 }
 
-/// <summary>A job, and the time by which an index sorts it.</summary>
-internal readonly record struct ScheduledJob(string Id, DateTimeOffset At);
-
 /// <summary>Lets a trimmed application store jobs.</summary>
+[JsonSerializable(typeof(JobEvent))]
 [JsonSerializable(typeof(RecurringJobState))]
 [JsonSerializable(typeof(RecurringJobDeclaration))]
 internal sealed partial class JobJson : JsonSerializerContext;

@@ -34,8 +34,7 @@ public sealed class RecurringJobOptions
     public bool AtMostOnce { get; set; }
 
     /// <summary>
-    /// Gets or sets the time between two attempts. The instance of the last attempt waits 3 s longer, so that another
-    /// instance gets the next one. Default 10 s.
+    /// Gets or sets the time between two attempts. After a failure, it is randomly shortened by up to half. Default 10 s.
     /// </summary>
     public TimeSpan RetryDelay { get; set; } = TimeSpan.FromSeconds(10);
 
@@ -61,7 +60,7 @@ public sealed class RecurringJobOptions
 
     /// <summary>
     /// Gets the options of the lease that each run holds. If an instance crashes, another one repeats the run after
-    /// <see cref="LeaseOptions.Ttl"/> plus <see cref="RetryDelay"/>.
+    /// <see cref="LeaseOptions.Ttl"/>.
     /// </summary>
     public LeaseOptions Lease { get; } = new();
 

@@ -7,54 +7,58 @@ namespace AspireRedis.Coordination;
 /// <see cref="JobStore"/>.
 /// </summary>
 /// <remarks>
-/// The record contains the schedule, so old and new instances follow the same one during a deployment.
+/// The record contains the schedule, so old and new instances follow the same one during a deployment. The stored
+/// names are short, because each tenant can have a job.
 /// </remarks>
 internal sealed class RecurringJobState
 {
     public const int MaxHistory = 10;
 
     /// <summary>
-    /// The number of crashes after which an occurrence is given up. A crash is not an attempt, because other code may
-    /// have caused it. But without a limit, a job that kills its process would never stop doing so.
-    /// </summary>
-    public const int MaxCrashes = 5;
-
-    /// <summary>
     /// The number of interruptions from which an occurrence degrades the health. It is still repeated.
     /// </summary>
     public const int AlarmingInterruptions = 5;
 
-    /// <summary>The interval at which the other instances check a running job.</summary>
-    public static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
+    private const string Crashed = "The instance crashed or lost its connection.";
 
-    // Longer than CheckInterval, so that another instance gets the next attempt. The failure may be specific to one
-    // instance.
-    private static readonly TimeSpan s_headStart = TimeSpan.FromSeconds(3);
+    [JsonIgnore]
+    public string Name { get; set; } = "";
 
-    public required string Name { get; set; }
-
+    [JsonIgnore]
     public string? Argument { get; set; }
 
     public required string Cron { get; set; }
 
+    [JsonPropertyName("zone")]
     public required string TimeZone { get; set; }
 
     /// <summary>
     /// Gets or sets the time up to which all occurrences have started or were skipped. It never decreases.
     /// </summary>
+    [JsonPropertyName("until")]
     public DateTimeOffset HandledUntil { get; set; }
 
+    [JsonPropertyName("paused")]
     public bool IsPaused { get; set; }
 
+    [JsonPropertyName("request")]
     public DateTimeOffset? RequestedAt { get; set; }
 
     /// <summary>
     /// Gets or sets a value indicating whether an occurrence was skipped or given up since the last success.
     /// </summary>
+    [JsonPropertyName("dropped")]
     public bool HasDropped { get; set; }
+
+    /// <summary>
+    /// Gets or sets the <see cref="JobEvent.Tag"/> of the event for the open or the next occurrence; null if there is none.
+    /// </summary>
+    [JsonPropertyName("tag")]
+    public string? EventTag { get; set; }
 
     public OpenOccurrence? Open { get; set; }
 
+    [JsonPropertyName("runs")]
     public List<RecurringJobRun> History { get; set; } = [];
 
     /// <summary>Gets the entries that were added to <see cref="History"/> since the record was read.</summary>
@@ -63,23 +67,21 @@ internal sealed class RecurringJobState
 
     public static string IdOf(string name, string? argument) => argument is null ? name : $"{name}:{argument}";
 
+    /// <summary>Sets the name and the argument, which are stored only in the key of the record.</summary>
+    public RecurringJobState Identify(string name, string? argument)
+    {
+        Name = name;
+        Argument = argument;
+        return this;
+    }
+
     public DateTimeOffset? NextRun() => IsPaused ? null : Schedule().Next(HandledUntil);
 
-    /// <summary>
-    /// Returns the time at which an instance must call <see cref="TryStart"/>; null if there is nothing to run.
-    /// </summary>
-    /// <remarks>
-    /// <see cref="JobStore"/> keeps this time in an index, and the schedulers sleep until the first time in that index.
-    /// </remarks>
-    public DateTimeOffset? DueAt(DateTimeOffset now)
-    {
-        if (Open is null)
-        {
-            return RequestedAt ?? NextRun();
-        }
+    /// <summary>Returns the time of the next occurrence that has not started; null if there is none.</summary>
+    public DateTimeOffset? DueAt() => RequestedAt ?? NextRun();
 
-        return Open.RetryAt ?? now + CheckInterval;
-    }
+    /// <summary>Returns true if the current event is still the right one after a change.</summary>
+    public bool KeepsEvent(DateTimeOffset? formerDueAt) => Open is not null || (EventTag is not null && DueAt() == formerDueAt);
 
     /// <summary>
     /// Returns the time from which the job degrades the health, unless it makes progress; null for never.
@@ -118,51 +120,30 @@ internal sealed class RecurringJobState
         TimeZone = timeZone;
     }
 
-    /// <summary>
-    /// Starts an attempt if one is due. The caller holds the lease of the job, and may repeat the call.
-    /// </summary>
-    /// <param name="token">The fencing token of the lease, which identifies the attempt.</param>
-    /// <param name="instance">The id of the calling instance.</param>
+    /// <summary>Records the start of an attempt, unless there is nothing to run. The caller may repeat the call.</summary>
+    /// <param name="token">The fencing token of the caller's lease, which identifies the attempt.</param>
     /// <param name="options">The options of the job.</param>
     /// <param name="now">The current time.</param>
-    public bool TryStart(long token, Guid instance, RecurringJobOptions options, DateTimeOffset now)
+    public bool TryStart(long token, RecurringJobOptions options, DateTimeOffset now)
     {
-        if (Open is { Token: not 0 } abandoned && abandoned.Token != token)
-        {
-            // After an outage of Redis, the former holder may still be alive. It gets some time to record its outcome.
-            abandoned.RetryAt ??= now + options.RetryDelay;
-            if (now < abandoned.RetryAt)
-            {
-                return false;
-            }
-
-            abandoned.Crashes++;
-            End(
-                abandoned.Token,
-                new(RecurringJobOutcome.Interrupted, null, "The instance crashed or lost its connection."),
-                options,
-                now);
-
-            abandoned.RetryAt = RetryTimeAfterCrash(abandoned, options, now);
-        }
-
-        SkipLateRetry(options, now);
-        Open ??= TakeNext(options, now);
         if (Open is null)
         {
-            return false;
+            Open = TakeNext(options, now);
+        }
+        else if (Open.Token != token)
+        {
+            PrepareRetry(Open, options, now);
         }
 
-        var headStart = Open.FailedOn == instance ? s_headStart : TimeSpan.Zero;
-        if (now < Open.RetryAt + headStart)
+        if (Open is null)
         {
+            Close();
             return false;
         }
 
         Open.Token = token;
         Open.StartedAt = now;
         Open.RetryAt = null;
-        Open.FirstToken ??= token;
         return true;
     }
 
@@ -176,24 +157,37 @@ internal sealed class RecurringJobState
             return;
         }
 
-        if (result.Outcome == RecurringJobOutcome.Failed)
-        {
-            open.Failures++;
-        }
-        else if (result.Outcome == RecurringJobOutcome.Interrupted)
+        var isCancelled = open.IsCancelled && result.Outcome != RecurringJobOutcome.Succeeded;
+        var outcome = isCancelled ? RecurringJobOutcome.Cancelled : result.Outcome;
+        Add(new(open.Occurrence, open.StartedAt, outcome, result.Duration, result.Message));
+        open.Token = 0;
+        open.RetryAt = now + result.RetryDelay(options);
+        if (outcome == RecurringJobOutcome.Interrupted)
         {
             open.Interruptions++;
         }
-
-        var outcome = OutcomeOf(open, result, options);
-        Add(new(open.Occurrence, open.StartedAt, outcome, result.Duration, result.Error));
-        open.Token = 0;
-        open.RetryAt = now + options.RetryDelay;
-        open.FailedOn = result.Instance;
-        if (outcome is not (RecurringJobOutcome.Failed or RecurringJobOutcome.Interrupted))
+        else if (outcome != RecurringJobOutcome.Failed)
         {
-            Open = null;
+            Close();
         }
+    }
+
+    /// <summary>Ends the occurrence, and corrects the outcome of its last attempt to Succeeded or GivenUp.</summary>
+    public void Finish(RecurringJobOutcome outcome)
+    {
+        if (Open is { } open)
+        {
+            var last = new RecurringJobRun(open.Occurrence, open.StartedAt, outcome, Error: Crashed);
+            if (open.Token == 0 && History.Find(run => run.Occurrence == open.Occurrence) is { } recorded)
+            {
+                History.Remove(recorded);
+                last = recorded with { Outcome = outcome };
+            }
+
+            Add(outcome == RecurringJobOutcome.Succeeded ? last with { Error = null } : last);
+        }
+
+        Close();
     }
 
     public void Cancel(DateTimeOffset now)
@@ -201,74 +195,43 @@ internal sealed class RecurringJobState
         RequestedAt = null;
         if (Open is { Token: 0 })
         {
-            Add(
-                new(
-                    Open.Occurrence,
-                    now,
-                    RecurringJobOutcome.Cancelled,
-                    Error: "An operator cancelled the next attempt."));
-            Open = null;
+            Add(new(Open.Occurrence, now, RecurringJobOutcome.Cancelled, Error: "An operator cancelled the next attempt."));
+            Close();
         }
 
         Open?.IsCancelled = true;
     }
 
-    /// <summary>
-    /// Returns the time at which the retry of a crashed run was due. The time of the crash is unknown.
-    /// </summary>
-    private static DateTimeOffset RetryTimeAfterCrash(
-        OpenOccurrence crashed,
-        RecurringJobOptions options,
-        DateTimeOffset now)
+    // The next occurrence needs a new event, because the queue keeps the attempts and the mark for each event.
+    private void Close()
     {
-        if (options.Missed != MissedOccurrences.Skip)
-        {
-            return now;
-        }
-
-        // Only a time limit shows for how long the run may have been alive.
-        var runTime = options.TimeLimit == Timeout.InfiniteTimeSpan ? TimeSpan.Zero : options.TimeLimit;
-        var dueAt = crashed.StartedAt + runTime + options.Lease.Ttl + options.RetryDelay;
-        return dueAt < now ? dueAt : now;
+        Open = null;
+        EventTag = null;
     }
 
     private CronSchedule Schedule() => new(Cron, TimeZone, IdOf(Name, Argument));
 
-    private void SkipLateRetry(RecurringJobOptions options, DateTimeOffset now)
+    /// <summary>Records a crash of the last attempt, and ends an occurrence that must not start again.</summary>
+    private void PrepareRetry(OpenOccurrence open, RecurringJobOptions options, DateTimeOffset now)
     {
-        if (options.Missed != MissedOccurrences.Skip || Open is not { Token: 0, IsRequested: false } open)
+        if (open.Token != 0)
         {
-            return;
+            // The time of the crash is unknown. Only a time limit shows for how long the run may have been alive.
+            var runTime = options.TimeLimit == Timeout.InfiniteTimeSpan ? TimeSpan.Zero : options.TimeLimit;
+            var crash = new AttemptResult(RecurringJobOutcome.Interrupted, new TimeoutException(Crashed));
+            End(open.Token, crash, options, open.StartedAt + runTime + options.Lease.Ttl);
         }
 
-        var headStart = open.FailedOn is null ? TimeSpan.Zero : s_headStart;
-        if (now - open.RetryAt > options.OverdueAfter + headStart)
+        var maySkip = options.Missed == MissedOccurrences.Skip && Open is { IsRequested: false };
+        if (options.AtMostOnce)
         {
-            Add(
-                new(
-                    open.Occurrence,
-                    now,
-                    RecurringJobOutcome.Skipped,
-                    Error: "The next attempt did not start in time."));
-            Open = null;
+            Finish(RecurringJobOutcome.GivenUp);
         }
-    }
-
-    private static RecurringJobOutcome OutcomeOf(OpenOccurrence open, AttemptResult result, RecurringJobOptions options)
-    {
-        if (result.Outcome == RecurringJobOutcome.Succeeded)
+        else if (maySkip && now - open.RetryAt > options.OverdueAfter)
         {
-            return result.Outcome;
+            Add(new(open.Occurrence, now, RecurringJobOutcome.Skipped, Error: "The next attempt did not start in time."));
+            Close();
         }
-
-        if (open.IsCancelled)
-        {
-            return RecurringJobOutcome.Cancelled;
-        }
-
-        var maxAttempts = open.IsRequested ? 1 : options.MaxAttempts;
-        var isLast = options.AtMostOnce || open.Crashes >= MaxCrashes || open.Failures >= maxAttempts;
-        return isLast ? RecurringJobOutcome.GivenUp : result.Outcome;
     }
 
     private OpenOccurrence? TakeNext(RecurringJobOptions options, DateTimeOffset now)
@@ -341,28 +304,10 @@ internal sealed class OpenOccurrence
     /// <summary>Gets or sets the fencing token of the running attempt; 0 between two attempts.</summary>
     public long Token { get; set; }
 
-    /// <summary>
-    /// Gets or sets the fencing token of the first attempt. It identifies the occurrence, and is higher in later ones.
-    /// </summary>
-    public long? FirstToken { get; set; }
-
     public DateTimeOffset StartedAt { get; set; }
 
-    /// <summary>Gets or sets the earliest time of the next attempt; null while an attempt holds the lease.</summary>
+    /// <summary>Gets or sets the time by which the queue should start the next attempt; null during one.</summary>
     public DateTimeOffset? RetryAt { get; set; }
 
-    public Guid? FailedOn { get; set; }
-
-    public int Failures { get; set; }
-
     public int Interruptions { get; set; }
-
-    public int Crashes { get; set; }
 }
-
-/// <summary>The result of an attempt, as its instance saw it.</summary>
-internal sealed record AttemptResult(
-    RecurringJobOutcome Outcome,
-    TimeSpan? Duration,
-    string? Error,
-    Guid? Instance = null);

@@ -1,7 +1,7 @@
 namespace AspireRedis.Coordination;
 
 /// <inheritdoc cref="IRecurringJobs"/>
-internal sealed class RecurringJobs(JobService service, JobStore store, IJobClock clock) : IRecurringJobs
+internal sealed class RecurringJobs(JobService service, JobStore store) : IRecurringJobs
 {
     /// <summary>
     /// Gets or sets the jobs that the page for operators controls, although this process does not run them.
@@ -30,13 +30,13 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
         _ = new CronSchedule(cron, zone, name);
 
         await store.SetAsync(job, argument, cron, zone, cancellationToken).ConfigureAwait(false);
-        service.Schedulers.GetValueOrDefault(name)?.Wake();
     }
 
-    public Task<bool> RemoveAsync(string name, string argument, CancellationToken cancellationToken = default)
+    public async Task<bool> RemoveAsync(string name, string argument, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(argument);
-        return ChangeAsync(name, argument, change: null, cancellationToken);
+        var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
+        return job is not null && await store.RemoveAsync(job, argument, cancellationToken).ConfigureAwait(false);
     }
 
     public async Task<RecurringJobStatus?> GetAsync(
@@ -50,8 +50,7 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
             return null;
         }
 
-        var id = RecurringJobState.IdOf(name, argument);
-        var state = await store.GetAsync(id, cancellationToken).ConfigureAwait(false);
+        var state = await store.GetAsync(job, argument, cancellationToken).ConfigureAwait(false);
         return state?.ToStatus();
     }
 
@@ -73,7 +72,7 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
             return null;
         }
 
-        return await store.ListAsync(name, cursor, cancellationToken).ConfigureAwait(false);
+        return await store.ListAsync(job, cursor, cancellationToken).ConfigureAwait(false);
     }
 
     public Task<bool> RunNowAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
@@ -91,7 +90,7 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
     public async Task<bool> ChangeAsync(
         string name,
         string? argument,
-        Action<RecurringJobState, DateTimeOffset>? change,
+        Action<RecurringJobState, DateTimeOffset> change,
         CancellationToken cancellationToken)
     {
         var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
@@ -100,28 +99,26 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
             return false;
         }
 
-        var id = RecurringJobState.IdOf(name, argument);
-        var exists = await store.ChangeAsync(job, id, change, cancellationToken).ConfigureAwait(false);
-        service.Schedulers.GetValueOrDefault(name)?.Wake();
-        return exists;
+        var state = await store.ChangeAsync(job, argument, change, leases: [], cancellationToken).ConfigureAwait(false);
+        return state is not null;
     }
 
     private async Task<JobDefinition?> FindAsync(string name, string? argument, CancellationToken cancellationToken)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
 
-        if (!service.Schedulers.TryGetValue(name, out var scheduler))
+        var monitor = service.Monitors.FirstOrDefault(candidate => candidate.Job.Name == name);
+        if (monitor is null)
         {
             return OfOtherServices.FirstOrDefault(job => job.Name == name);
         }
 
         if (argument is null)
         {
-            // The scheduler may not have stored the job yet.
-            var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
-            await store.SaveDeclarationAsync(scheduler.Job, isStarting: false, now, cancellationToken).ConfigureAwait(false);
+            // The monitor may not have stored the job yet.
+            await monitor.TryClaimNameAsync(cancellationToken).ConfigureAwait(false);
         }
 
-        return scheduler.Job;
+        return monitor.Job;
     }
 }

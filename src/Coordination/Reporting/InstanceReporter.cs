@@ -12,8 +12,7 @@ internal sealed class InstanceReporter(
     RedisDeployment deployment,
     EventTypes events,
     ConsumerGroupService consumers,
-    JobStore jobs,
-    JobAlarms alarms,
+    JobService jobs,
     TimeProvider clock,
     IHostEnvironment? host = null,
     HealthProbe? probe = null) : BackgroundService
@@ -34,8 +33,9 @@ internal sealed class InstanceReporter(
     public InstanceReport Describe()
     {
         var streamReports = events.Streams.Select(stream => new StreamReport(stream.Name, stream.Layout.Partitions));
-        var jobReports = jobs.Jobs.Select(
-            job => new JobReport(job.Name, job.Options.OverdueAfter, job.Options.FreesMemory));
+        var jobReports = jobs.Monitors
+            .Select(monitor => monitor.Job)
+            .Select(job => new JobReport(job.Name, job.Options.OverdueAfter, job.Options.FreesMemory));
         return new InstanceReport(
             Id: $"{_instance:N}{_service}",
             Service: _service,
@@ -80,7 +80,7 @@ internal sealed class InstanceReporter(
             return await probe(cancellationToken).ConfigureAwait(false);
         }
 
-        var problems = consumers.Failures.Concat(alarms.Problems);
+        var problems = consumers.Failures.Concat(jobs.Problems);
         return [.. problems.Select(problem => new FailedCheck("background work", problem))];
     }
 

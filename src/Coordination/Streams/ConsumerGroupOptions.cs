@@ -128,6 +128,17 @@ public class ConsumerGroupOptions
     /// </summary>
     public bool DeleteHandled { get; set; }
 
+    /// <summary>Gets the number of crashes after which an event gets its last try; null to derive it from MaxDeliveries.</summary>
+    internal int? CrashesBeforeLastTry { get; init; }
+
+    /// <summary>Gets the time between heartbeats while the group has no unfinished event; null for the usual interval.</summary>
+    internal TimeSpan? IdleInterval { get; init; }
+
+    /// <inheritdoc cref="UnitOfWork.MayExceedMemory"/>
+    internal bool MayExceedMemory { get; init; } = true;
+
+    internal bool MeasuresLag { get; init; } = true;
+
     internal TimeSpan HeartbeatInterval => TimeSpan.FromSeconds(Math.Min(1, MinIdle.TotalSeconds / 5));
 
     internal bool HasRateLimit => MaxKeyRate is not null || MaxGroupRate is not null;

@@ -267,7 +267,7 @@ internal sealed partial class RedisConsumerGroups(
         CancellationToken cancellationToken)
     {
         RedisValue[] arguments = [group, "create", from.AfterId];
-        return (bool)await deployment.EvaluateAsync(s_change, KeysOf(part, group), arguments, cancellationToken)
+        return (bool)await deployment.EvaluateAsync(s_change.EvenIfFull, KeysOf(part, group), arguments, cancellationToken)
             .ConfigureAwait(false);
     }
 

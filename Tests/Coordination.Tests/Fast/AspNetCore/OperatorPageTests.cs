@@ -150,7 +150,7 @@ public sealed class OperatorPageTests
         await host.ActAsync(
             "jobs/cancel", new { name = Job, argument = "7", occurrence = occurrence.AddDays(-1) }, HttpStatusCode.Conflict);
 
-        Assert.False((await host.Get<DeploymentRoot>().JobStore.GetAsync($"{Job}:7", default))!.Open!.IsCancelled);
+        Assert.False((await host.Get<IRedisStore>().GetAsync<RecurringJobState>($"{Job}:7"))!.Open!.IsCancelled);
         await host.ActAsync("jobs/cancel", new { name = Job, argument = "7", occurrence });
         await Eventually.TrueAsync(
             async () => (await jobs.GetAsync(Job, "7"))!.History[0].Outcome == RecurringJobOutcome.Cancelled, "the run is cancelled");

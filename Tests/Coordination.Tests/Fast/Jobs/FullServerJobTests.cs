@@ -30,11 +30,11 @@ public sealed class FullServerJobTests
     public async Task Ordinary_job_waits_until_Redis_has_free_memory()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0 });
-        await using var scene = new JobScene(own.ConnectionString, "2026-01-01T08:30Z");
+        await using var scene = new JobScene(own.ConnectionString, "2082-01-01T08:30Z");
         var instance = await scene.StartAsync("0 9 * * *");
         await instance.Client.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 1);
 
-        scene.SetTime(At("2026-01-01T09:00Z"));
+        scene.SetTime(At("2082-01-01T09:00Z"));
         await Eventually.TrueAsync(() => instance.HasLogged(LogLevel.Warning, "OOM"), "Redis has refused the start");
         Assert.Empty(scene.Runs);
 

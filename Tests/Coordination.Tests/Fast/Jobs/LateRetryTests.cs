@@ -23,13 +23,13 @@ public sealed class LateRetryTests
         }
 
         var job = new RecurringJobState { Name = "weekly", Cron = "0 2 * * 5", TimeZone = "UTC", HandledUntil = s_friday.AddHours(-1) };
-        Assert.True(job.TryStart(token: 1, Guid.NewGuid(), options, s_friday));
+        Assert.True(job.TryStart(token: 1, options, s_friday));
         if (!hasCrashed)
         {
-            job.End(token: 1, new AttemptResult(RecurringJobOutcome.Interrupted, null, null), options, s_friday);
+            job.End(token: 1, new AttemptResult(RecurringJobOutcome.Interrupted), options, s_friday);
         }
 
-        var hasStarted = job.TryStart(token: 2, Guid.NewGuid(), options, s_friday.AddSeconds(secondsLater));
+        var hasStarted = job.TryStart(token: 2, options, s_friday.AddSeconds(secondsLater));
 
         Assert.Equal(isRepeated, hasStarted);
         Assert.Equal(!isRepeated, job.History.Exists(run => run.Occurrence == s_friday && run.Outcome == RecurringJobOutcome.Skipped));

@@ -14,16 +14,16 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     [Fact]
     public async Task Paused_job_runs_only_on_request_until_it_is_resumed()
     {
-        await using var scene = new JobScene(redis.ConnectionString, "2026-01-01T08:30Z")
+        await using var scene = new JobScene(redis.ConnectionString, "2082-01-01T08:30Z")
         {
             Work = (run, _) => run == 2 ? throw new InvalidOperationException("the second time") : Task.CompletedTask,
         };
         var jobs = (await scene.StartAsync("0 9 * * *")).Jobs;
         var status = Assert.Single(await jobs.ListAsync());
-        Assert.Equal((scene.Name, false, At("2026-01-01T09:00Z"), 0), (status.Name, status.IsPaused, status.NextRun, status.History.Count));
+        Assert.Equal((scene.Name, false, At("2082-01-01T09:00Z"), 0), (status.Name, status.IsPaused, status.NextRun, status.History.Count));
 
         Assert.True(await jobs.PauseAsync(scene.Name));
-        scene.SetTime(At("2026-01-01T09:30Z"));
+        scene.SetTime(At("2082-01-01T09:30Z"));
         RecurringJobOutcome[] outcomes = [Succeeded, GivenUp, Succeeded, Succeeded];
         for (var run = 1; run <= 3; run++)
         {
@@ -35,7 +35,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
         Assert.True(await jobs.ResumeAsync(scene.Name));
         await scene.UntilHistoryAsync(outcomes);
 
-        Assert.Equal([scene.Now, scene.Now, scene.Now, At("2026-01-01T09:00Z")], scene.Occurrences);
+        Assert.Equal([scene.Now, scene.Now, scene.Now, At("2082-01-01T09:00Z")], scene.Occurrences);
         Assert.False(await jobs.RunNowAsync("unknown"));
     }
 
@@ -43,7 +43,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     public async Task Failure_is_recorded_when_shortening_its_message_splits_a_character()
     {
         var start = new string('x', 499);
-        await using var scene = new JobScene(redis.ConnectionString, "2026-01-01T08:30Z")
+        await using var scene = new JobScene(redis.ConnectionString, "2082-01-01T08:30Z")
         {
             Work = (_, _) => throw new InvalidOperationException($"{start}😀"),
         };
@@ -58,8 +58,8 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
 
     /// <summary>The time 2:30 does not exist on the day in spring, and exists twice on the day in autumn.</summary>
     [Theory]
-    [InlineData("2026-03-29T03:00+02:00", "2026-03-30T02:30+02:00")]
-    [InlineData("2026-10-25T02:30+02:00", "2026-10-26T02:30+01:00")]
+    [InlineData("2082-03-29T03:00+02:00", "2082-03-30T02:30+02:00")]
+    [InlineData("2082-10-25T02:30+02:00", "2082-10-26T02:30+01:00")]
     public async Task Daily_job_runs_once_a_day_when_daylight_saving_changes(string first, string second)
     {
         await using var scene = new JobScene(redis.ConnectionString, $"{At(first).AddMinutes(-15):O}");
@@ -77,8 +77,8 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Theory]
-    [InlineData("2026-03-28T23:00Z")]
-    [InlineData("2026-10-24T22:00Z")]
+    [InlineData("2082-03-28T23:00Z")]
+    [InlineData("2082-10-24T22:00Z")]
     public async Task Job_runs_once_per_scheduled_time_across_instances_when_daylight_saving_changes(string start)
     {
         await using var scene = new JobScene(redis.ConnectionString, start);
@@ -100,57 +100,58 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     [Fact]
     public async Task Changed_schedule_applies_to_all_instances_and_only_to_later_times()
     {
-        await using var scene = new JobScene(redis.ConnectionString, "2026-01-01T01:59:59Z");
+        await using var scene = new JobScene(redis.ConnectionString, "2082-01-01T01:59:59Z");
         await scene.StartAsync("0 0 2 * * *");
-        scene.SetTime(At("2026-01-01T02:00:04Z"));
+        scene.SetTime(At("2082-01-01T02:00:04Z"));
         await scene.UntilHistoryAsync(Succeeded);
 
         // The time of the new schedule is over too. Only the old instance remains to follow it.
         await (await scene.StartAsync("2,8 0 2 * * *")).DisposeAsync();
 
-        Assert.Equal(At("2026-01-01T02:00:08Z"), (await scene.StatusAsync()).NextRun);
-        scene.SetTime(At("2026-01-01T02:00:08Z"));
+        Assert.Equal(At("2082-01-01T02:00:08Z"), (await scene.StatusAsync()).NextRun);
+        scene.SetTime(At("2082-01-01T02:00:08Z"));
         await scene.UntilHistoryAsync(Succeeded, Succeeded);
-        Assert.Equal([At("2026-01-01T02:00:00Z"), At("2026-01-01T02:00:08Z")], scene.Occurrences);
+        Assert.Equal([At("2082-01-01T02:00:00Z"), At("2082-01-01T02:00:08Z")], scene.Occurrences);
     }
 
     [Fact]
     public async Task Previous_schedule_is_restored_after_a_deployment_rollback()
     {
-        await using var scene = new JobScene(redis.ConnectionString, "2026-01-01T12:00Z");
+        await using var scene = new JobScene(redis.ConnectionString, "2082-01-01T12:00Z");
         var old = await scene.StartAsync("0 2 * * *");
         await (await scene.StartAsync("0 3 * * *")).DisposeAsync();
 
-        scene.SetTime(scene.Now.AddSeconds(31));
+        scene.SetTime(scene.Now.AddSeconds(26));
+        await old.CheckJobsAsync();
 
         await Eventually.TrueAsync(
-            async () => (await old.Store.GetAsync<RecurringJobState>(scene.Name))!.NextRun() == At("2026-01-02T02:00Z"), "the schedule returns");
+            async () => (await old.Store.GetAsync<RecurringJobState>(scene.Name))!.NextRun() == At("2082-01-02T02:00Z"), "the schedule returns");
     }
 
     [Fact]
     public async Task Job_run_that_a_schedule_change_skips_is_reported()
     {
-        await using var scene = new JobScene(redis.ConnectionString, "2026-01-01T01:59Z");
+        await using var scene = new JobScene(redis.ConnectionString, "2082-01-01T01:59Z");
         await (await scene.StartAsync("0 2 * * *")).DisposeAsync();
-        scene.SetTime(At("2026-01-01T02:01Z"));
+        scene.SetTime(At("2082-01-01T02:01Z"));
 
         var next = await scene.StartAsync("0 1 * * *");
 
         await Eventually.TrueAsync(next.IsDegradedAsync, "the health is degraded");
         Assert.True(next.HasLogged(LogLevel.Warning, "because the schedule was changed"));
-        Assert.Equal((At("2026-01-01T02:00Z"), Skipped), (await scene.StatusAsync()).History.Select(r => (r.Occurrence, r.Outcome)).Single());
+        Assert.Equal((At("2082-01-01T02:00Z"), Skipped), (await scene.StatusAsync()).History.Select(r => (r.Occurrence, r.Outcome)).Single());
         Assert.Empty(scene.Runs);
     }
 
     [Theory]
-    [InlineData("@daily", "2026-01-02T00:00Z")]
-    [InlineData("@every_second", "2026-01-01T12:00:01Z")]
-    [InlineData("0 0 2 ? * MON-FRI", "2026-01-02T02:00Z")]
-    [InlineData("0 2 L * *", "2026-01-31T02:00Z")]
-    [InlineData("0 2 * * 5#3", "2026-01-16T02:00Z")]
+    [InlineData("@daily", "2082-01-02T00:00Z")]
+    [InlineData("@every_second", "2082-01-01T12:00:01Z")]
+    [InlineData("0 0 2 ? * MON-FRI", "2082-01-02T02:00Z")]
+    [InlineData("0 2 L * *", "2082-01-31T02:00Z")]
+    [InlineData("0 2 * * 5#3", "2082-01-16T02:00Z")]
     [InlineData("0 0 31 2 *", null)]
     public void Cron_syntax_of_the_Cronos_library_is_accepted(string cron, string? next)
-        => Assert.Equal(next is null ? null : At(next), new CronSchedule(cron, "UTC", "report").Next(At("2026-01-01T12:00Z")));
+        => Assert.Equal(next is null ? null : At(next), new CronSchedule(cron, "UTC", "report").Next(At("2082-01-01T12:00Z")));
 
     [Fact]
     public void Hashed_cron_field_spreads_jobs_and_gives_each_job_a_stable_time()
@@ -162,7 +163,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
         Assert.InRange(Times().Distinct().Count(), 30, 60);
 
         static List<DateTimeOffset> Times() => [.. Enumerable.Range(0, 100)
-            .Select(tenant => new CronSchedule("H 2 * * *", "UTC", $"report:{tenant}").Next(At("2026-01-01T12:00Z"))!.Value)];
+            .Select(tenant => new CronSchedule("H 2 * * *", "UTC", $"report:{tenant}").Next(At("2082-01-01T12:00Z"))!.Value)];
     }
 
     [Fact]

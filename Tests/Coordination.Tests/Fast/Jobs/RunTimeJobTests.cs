@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Fast.Jobs;
 /// <summary>Checks jobs that are added at run time.</summary>
 public sealed class RunTimeJobTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
-    private const string Start = "2026-01-01T00:00Z";
+    private const string Start = "2082-01-01T00:00Z";
 
     [Fact]
     public async Task Job_is_added_changed_and_removed_for_all_instances()
@@ -23,7 +23,7 @@ public sealed class RunTimeJobTests(RedisFixture redis) : IClassFixture<RedisFix
         }
         var jobs = (await scene.StartAsync(cron: null)).Jobs;
 
-        scene.SetTime(At("2026-01-01T04:00Z"));
+        scene.SetTime(At("2082-01-01T04:00Z"));
 
         await scene.UntilRunsAsync(2);
         Assert.Equal([("{ann}:fence", "02:00+01:00"), ("bob", "03:00+00:00")],
@@ -43,7 +43,7 @@ public sealed class RunTimeJobTests(RedisFixture redis) : IClassFixture<RedisFix
         var tenants = Enumerable.Range(100, 120).Select(tenant => $"{tenant}").ToList();
         await Task.WhenAll(tenants.Select(tenant => jobs.SetAsync(scene.Name, tenant, "0 2 * * *")));
 
-        scene.SetTime(At("2026-01-01T02:00Z"));
+        scene.SetTime(At("2082-01-01T02:00Z"));
 
         await scene.UntilRunsAsync(16);
         var first = (await jobs.ListByNameAsync(scene.Name))!;

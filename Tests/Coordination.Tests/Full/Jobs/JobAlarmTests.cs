@@ -10,7 +10,9 @@ namespace AspireRedis.Coordination.Tests.Full.Jobs;
 public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     private const string Daily = "0 2 * * *";
-    private const string Before = "2026-01-01T01:59:59Z";
+    private const string Before = "2082-01-01T01:59:59Z";
+
+    private static readonly TimeSpan s_shortDelay = TimeSpan.FromMilliseconds(200);
 
     [Fact]
     public async Task Job_that_exhausted_its_attempts_is_reported_until_a_run_succeeds()
@@ -22,7 +24,8 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
         };
         var instance = await scene.StartAsync(Daily, job => (job.MaxAttempts, job.RetryDelay) = (2, TimeSpan.Zero));
 
-        await scene.AdvanceUntilHistoryAsync(Failed, GivenUp);
+        scene.SetTime(At("2082-01-01T02:00Z"));
+        await scene.UntilHistoryAsync(Failed, GivenUp);
 
         await Eventually.TrueAsync(() => instance.HasLogged(LogLevel.Error, "GivenUp. no database"), "the occurrence is logged");
         await Eventually.TrueAsync(instance.IsDegradedAsync, "the health is degraded");
@@ -39,13 +42,15 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
         {
             Work = (_, _) => Volatile.Read(ref isDown) ? throw new RedisUnavailableException(new IOException()) : Task.CompletedTask,
         };
-        var instance = await scene.StartAsync(Daily, job => (job.RetryDelay, job.OverdueAfter) = (TimeSpan.Zero, TimeSpan.FromDays(1)));
+        var instance = await scene.StartAsync(Daily, job => (job.RetryDelay, job.OverdueAfter) = (s_shortDelay, TimeSpan.FromDays(1)));
 
-        await scene.AdvanceUntilAsync(instance.IsDegradedAsync, "the health is degraded");
+        scene.SetTime(At("2082-01-01T02:00Z"));
+        await Eventually.TrueAsync(() => instance.HasLogged(LogLevel.Warning, "keep being interrupted"), "the alarm is raised");
 
+        Assert.True(await instance.IsDegradedAsync());
         Assert.True(scene.Runs.Count >= 5);
         Volatile.Write(ref isDown, false);
-        await scene.AdvanceUntilAsync(async () => !await instance.IsDegradedAsync(), "the health recovers");
+        await Eventually.TrueAsync(async () => !await instance.IsDegradedAsync(), "the health recovers");
     }
 
     [Fact]
@@ -55,9 +60,9 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
         await using var scene = new JobScene(redis.ConnectionString, Before);
         var instance = await scene.StartAsync(Daily, job => job.Missed = MissedOccurrences.Skip);
 
-        scene.SetTime(At("2026-01-01T02:01:00Z"));
+        scene.SetTime(At("2082-01-01T02:01:00Z"));
         await scene.UntilHistoryAsync(Succeeded);
-        scene.SetTime(At("2026-01-02T02:01:01Z"));
+        scene.SetTime(At("2082-01-02T02:01:01Z"));
         await scene.UntilHistoryAsync(Succeeded, Skipped);
 
         await Eventually.TrueAsync(() => Sum(telemetry, scene, "redis.job.dropped") == 1, "the occurrence is counted");
@@ -73,11 +78,11 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
         var end = new TaskCompletionSource();
         await using var scene = new JobScene(redis.ConnectionString, Before) { Work = (_, token) => end.Task.WaitAsync(token) };
         Instance[] instances = [await scene.StartAsync(Daily), await scene.StartAsync(Daily)];
-        scene.SetTime(At("2026-01-01T02:00Z"));
+        scene.SetTime(At("2082-01-01T02:00Z"));
         await scene.UntilRunsAsync(1);
         Assert.False(await instances[0].IsDegradedAsync());
 
-        scene.SetTime(At("2026-01-02T02:01Z"));
+        scene.SetTime(At("2082-01-02T02:01Z"));
 
         await Eventually.TrueAsync(() => Sum(telemetry, scene, "redis.job.alarms") == 2, "both instances raise an alarm");
         foreach (var instance in instances)
@@ -104,7 +109,7 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
             },
         };
         var instance = await scene.StartAsync(Daily, job => job.TimeLimit = TimeSpan.FromSeconds(1), clock);
-        scene.SetTime(At("2026-01-01T02:00Z"));
+        scene.SetTime(At("2082-01-01T02:00Z"));
         try
         {
             await scene.UntilRunsAsync(1);
@@ -129,14 +134,14 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
         var first = await scene.StartAsync(Daily);
         var second = await scene.StartAsync<OtherJob>(Daily);
 
-        scene.SetTime(At("2026-01-01T02:00Z"));
+        scene.SetTime(At("2082-01-01T02:00Z"));
 
         await Eventually.TrueAsync(() => first.HasLogged(LogLevel.Error, "both use the job name"), "the first service reports it");
         await Eventually.TrueAsync(() => second.HasLogged(LogLevel.Warning, "both use the job name"), "the second service reports it");
         Assert.True(await first.IsDegradedAsync());
         await scene.UntilHistoryAsync(Succeeded);
         await second.DisposeAsync();
-        scene.SetTime(At("2026-01-02T02:00Z"));
+        scene.SetTime(At("2082-01-02T02:00Z"));
         await scene.UntilRunsAsync(2);
         Assert.Equal([1, 0], scene.Runs.Select(run => run.Instance));
         await Eventually.TrueAsync(async () => !await first.IsDegradedAsync(), "the health recovers");

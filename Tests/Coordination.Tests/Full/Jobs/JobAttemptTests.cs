@@ -11,10 +11,11 @@ namespace AspireRedis.Coordination.Tests.Full.Jobs;
 /// <summary>Checks what happens when a run fails or is interrupted.</summary>
 public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
+    private const int MaxCrashes = 5;
     private const string Daily = "0 2 * * *";
-    private const string Before = "2026-01-01T01:59:59Z";
+    private const string Before = "2082-01-01T01:59:59Z";
 
-    private static readonly DateTimeOffset s_time = At("2026-01-01T02:00Z");
+    private static readonly DateTimeOffset s_time = At("2082-01-01T02:00Z");
 
     [Fact]
     public async Task Run_that_fails_or_times_out_is_retried()
@@ -26,32 +27,36 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
         };
         await scene.StartAsync(Daily, job => (job.RetryDelay, job.TimeLimit) = (TimeSpan.Zero, TimeSpan.FromSeconds(2)));
 
-        await scene.AdvanceUntilHistoryAsync(Failed, Failed, Succeeded);
+        scene.SetTime(s_time);
+        await scene.UntilHistoryAsync(Failed, Failed, Succeeded);
 
         Assert.Equal([s_time, s_time, s_time], scene.Occurrences);
         Assert.Equal([null, "The run exceeded its time limit of 00:00:02.", "the first time"],
             (await scene.StatusAsync()).History.Select(run => run.Error));
         Assert.Equal(["failed", "failed", "succeeded"], telemetry.With(scene.Name).Where(m => m.Name == "redis.job.run.duration")
             .Select(m => m.Tags.Single(t => t.Key == "redis.job.outcome").Value));
-        var spans = telemetry.Spans.Where(s => s.OperationName == $"run {scene.Name}").ToList();
+        await scene.DisposeAsync();
+        var spans = telemetry.Spans.Where(s => s.DisplayName == $"run {scene.Name}").ToList();
         Assert.Equal([ActivityStatusCode.Error, ActivityStatusCode.Error, ActivityStatusCode.Unset], spans.Select(s => s.Status));
         Assert.All(spans, s => Assert.Equal(s_time.AddDays(1), At((string)s.GetTagItem("redis.job.next_run")!)));
     }
 
     [Fact]
-    public async Task Another_instance_retries_a_failed_run()
+    public async Task Another_instance_retries_a_failed_run_and_continues_to_count_its_attempts()
     {
-        await using var scene = new JobScene(redis.ConnectionString, Before)
-        {
-            Work = (run, _) => run < 3 ? throw new IOException("no database") : Task.CompletedTask,
-        };
-        await scene.StartAsync(Daily, job => job.RetryDelay = TimeSpan.Zero);
-        await scene.StartAsync(Daily, job => job.RetryDelay = TimeSpan.Zero);
-
+        var failure = new TaskCompletionSource();
+        await using var scene = new JobScene(redis.ConnectionString, Before) { Work = (_, _) => failure.Task };
+        var first = await scene.StartAsync(Daily, job => job.RetryDelay = TimeSpan.Zero);
         scene.SetTime(s_time);
+        await scene.UntilRunsAsync(1);
+        var stopping = first.DisposeAsync().AsTask();
+        await scene.StartAsync(Daily, job => job.RetryDelay = TimeSpan.Zero);
 
-        await scene.UntilHistoryAsync(Failed, Failed, Succeeded);
-        Assert.All(scene.Runs.Zip(scene.Runs.Skip(1)), runs => Assert.NotEqual(runs.First.Instance, runs.Second.Instance));
+        failure.SetException(new IOException("no database"));
+
+        await stopping;
+        await scene.UntilHistoryAsync(Failed, Failed, GivenUp);
+        Assert.Equal([0, 1, 1], scene.Runs.Select(run => run.Instance));
     }
 
     [Fact]
@@ -77,9 +82,9 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
     {
         await using var scene = new JobScene(redis.ConnectionString, Before)
         {
-            Work = (run, token) => ReturnWhenCancelledAsync(run <= RecurringJobState.MaxCrashes + 1, token),
+            Work = (run, token) => ReturnWhenCancelledAsync(run <= MaxCrashes + 1, token),
         };
-        for (var run = 1; run <= RecurringJobState.MaxCrashes + 1; run++)
+        for (var run = 1; run <= MaxCrashes + 1; run++)
         {
             var instance = await StartAsync();
             scene.SetTime(s_time);
@@ -90,7 +95,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
 
         await StartAsync();
 
-        await scene.UntilHistoryAsync([.. Enumerable.Repeat(Interrupted, RecurringJobState.MaxCrashes + 1), Succeeded]);
+        await scene.UntilHistoryAsync([.. Enumerable.Repeat(Interrupted, MaxCrashes + 1), Succeeded]);
         Assert.All(scene.Occurrences, occurrence => Assert.Equal(s_time, occurrence));
 
         Task<Instance> StartAsync()
@@ -106,8 +111,8 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
         {
             Work = (run, token) => ReturnWhenCancelledAsync(run == 1, token),
         };
-        Action<RecurringJobOptions> options = job
-            => (job.AtMostOnce, job.MaxAttempts, job.Lease.Ttl) = (atMostOnce, 1, TimeSpan.FromSeconds(2));
+        Action<RecurringJobOptions> options = RecoverQuickly;
+        options += job => (job.AtMostOnce, job.MaxAttempts) = (atMostOnce, 1);
         var crashing = await scene.StartAsync(Daily, options);
         scene.SetTime(s_time);
         await scene.UntilRunsAsync(1);
@@ -115,32 +120,67 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
 
         await scene.StartAsync(Daily, options);
 
-        await scene.AdvanceUntilHistoryAsync(atMostOnce ? [GivenUp] : [Interrupted, Succeeded]);
+        await scene.UntilHistoryAsync(atMostOnce ? [GivenUp] : [Interrupted, Succeeded]);
         Assert.Equal(atMostOnce ? [s_time] : [s_time, s_time], scene.Occurrences);
         Assert.Equal(scene.Runs.Select(run => run.Token).Order().Distinct(), scene.Runs.Select(run => run.Token));
     }
 
     [Fact]
-    public void Job_run_that_keeps_crashing_its_instances_is_abandoned()
+    public async Task Job_run_that_keeps_crashing_its_instances_is_abandoned_and_the_next_one_starts()
     {
-        var (state, options) = (NewState(), new RecurringJobOptions { RetryDelay = TimeSpan.Zero });
+        await using var scene = new JobScene(redis.ConnectionString, Before)
+        {
+            Work = (run, token) => ReturnWhenCancelledAsync(run <= MaxCrashes, token),
+        };
+        for (var run = 1; run <= MaxCrashes; run++)
+        {
+            var instance = await scene.StartAsync(Daily, RecoverQuickly);
+            scene.SetTime(s_time);
+            await scene.UntilRunsAsync(run);
+            await instance.CrashAsync();
+        }
 
-        var starts = Enumerable.Range(1, 10).Count(token => state.TryStart(token, Guid.NewGuid(), options, s_time));
+        await scene.StartAsync(Daily, RecoverQuickly);
+        scene.SetTime(s_time.AddDays(1));
 
-        Assert.Equal((RecurringJobState.MaxCrashes, GivenUp), (starts, state.History[0].Outcome));
+        await scene.UntilHistoryAsync(Interrupted, Interrupted, Interrupted, Interrupted, GivenUp, Succeeded);
+        Assert.Equal([.. Enumerable.Repeat(s_time, MaxCrashes), s_time.AddDays(1)], scene.Occurrences);
     }
 
     [Fact]
-    public void Instance_whose_lease_expired_in_an_outage_can_still_record_its_success()
+    public async Task Instance_that_was_idle_repeats_the_run_of_a_crashed_instance()
     {
-        var (state, options) = (NewState(), new RecurringJobOptions());
-        Assert.True(state.TryStart(1, Guid.NewGuid(), options, s_time));
+        await using var scene = new JobScene(redis.ConnectionString, Before)
+        {
+            Work = (run, token) => ReturnWhenCancelledAsync(run == 1, token),
+        };
+        Instance[] instances = [await scene.StartAsync(Daily, RecoverQuickly), await scene.StartAsync(Daily, RecoverQuickly)];
+        scene.SetTime(s_time);
+        await scene.UntilRunsAsync(1);
 
-        Assert.False(state.TryStart(2, Guid.NewGuid(), options, s_time.AddMinutes(5)));
-        state.End(1, new(Succeeded, TimeSpan.Zero, null), options, s_time.AddMinutes(5));
+        await instances[scene.Runs.Single().Instance].CrashAsync();
 
-        Assert.False(state.TryStart(3, Guid.NewGuid(), options, s_time.AddMinutes(10)));
-        Assert.Equal(Succeeded, Assert.Single(state.History).Outcome);
+        await scene.UntilHistoryAsync(Interrupted, Succeeded);
+    }
+
+    [Fact]
+    public async Task Run_that_succeeds_while_Redis_refuses_writes_is_recorded_later_and_not_repeated()
+    {
+        var end = new TaskCompletionSource();
+        await using var own = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 0, Sentinels = 0 });
+        await using var scene = new JobScene(own.ConnectionString) { Work = (_, _) => end.Task };
+        var instance = await scene.StartAsync("0 0 31 2 *", RecoverQuickly);
+        await scene.StartAsync("0 0 31 2 *", RecoverQuickly);
+        await instance.Jobs.RunNowAsync(scene.Name);
+        await scene.UntilRunsAsync(1);
+
+        await instance.Client.Database.ExecuteAsync("CONFIG", "SET", "min-replicas-to-write", 1);
+        end.SetResult();
+        await Eventually.TrueAsync(() => scene.HasLogged("cannot start or record a run"), "the first write has failed");
+        await instance.Client.Database.ExecuteAsync("CONFIG", "SET", "min-replicas-to-write", 0);
+
+        await scene.UntilHistoryAsync(Succeeded);
+        Assert.Single(scene.Runs);
     }
 
     [Fact]
@@ -150,9 +190,10 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
         {
             Work = (run, _) => run == 1 ? throw new NotDurableException(1, 0, TimeSpan.Zero, null!) : Task.CompletedTask,
         };
-        await scene.StartAsync(Daily, job => job.MaxAttempts = 1);
+        await scene.StartAsync(Daily, job => (job.MaxAttempts, job.RetryDelay) = (1, TimeSpan.Zero));
 
-        await scene.AdvanceUntilHistoryAsync(Interrupted, Succeeded);
+        scene.SetTime(s_time);
+        await scene.UntilHistoryAsync(Interrupted, Succeeded);
     }
 
     [Fact]
@@ -181,7 +222,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
             replica.Thaw();
         }
 
-        await scene.UntilHistoryAsync(Interrupted, Succeeded);
+        await scene.UntilHistoryAsync(Succeeded);
         Assert.Equal([s_time], scene.Occurrences);
     }
 
@@ -194,7 +235,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
         {
             Work = (_, token) => isRunning ? ReturnWhenCancelledAsync(true, token) : throw new IOException("no database"),
         };
-        await scene.StartAsync(Daily);
+        await scene.StartAsync(Daily, job => job.RetryDelay = TimeSpan.FromHours(1));
         scene.SetTime(s_time);
         await scene.UntilHistoryAsync(isRunning ? Running : Failed);
         var other = await scene.StartAsync(Daily);
@@ -202,10 +243,18 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
         Assert.True(await other.Jobs.CancelAsync(scene.Name));
 
         await scene.UntilHistoryAsync(isRunning ? [Cancelled] : [Failed, Cancelled]);
-        Assert.Equal(s_time.AddDays(1), (await other.Store.GetAsync<RecurringJobState>(scene.Name))!.DueAt(s_time));
+        Assert.Equal(s_time.AddDays(1), (await other.Store.GetAsync<RecurringJobState>(scene.Name))!.DueAt());
+        scene.SetTime(s_time.AddDays(1));
+        await scene.UntilRunsAsync(2);
+        await other.Jobs.CancelAsync(scene.Name);
+        Assert.Equal([s_time, s_time.AddDays(1)], scene.Occurrences.Take(2));
     }
 
-    private static RecurringJobState NewState() => new() { Name = "report", Cron = Daily, TimeZone = "UTC", HandledUntil = At(Before) };
+    private static void RecoverQuickly(RecurringJobOptions job)
+    {
+        job.Lease.Ttl = TimeSpan.FromSeconds(3);
+        job.ShutdownTimeout = TimeSpan.Zero;
+    }
 
     private static async Task ReturnWhenCancelledAsync(bool waits, CancellationToken token)
         => await Task.Delay(waits ? Timeout.Infinite : 0, token).ConfigureAwait(

@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination.Tests.Full.Jobs;
 /// <summary>Checks jobs that are added at run time.</summary>
 public sealed class RunTimeJobTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
-    private const string Start = "2026-01-01T00:00Z";
+    private const string Start = "2082-01-01T00:00Z";
 
     [Fact]
     public async Task Removing_a_job_cancels_its_run()

@@ -49,12 +49,13 @@ internal sealed class Instance(TestClient client, IHost host, LogLines log) : IA
     public bool HasLogged(LogLevel level, string text)
         => log.Lines.Any(line => line.Level == level && line.Text.Contains(text, StringComparison.Ordinal));
 
-    /// <summary>Makes the instance read the clock of the jobs now, instead of after its current sleep.</summary>
-    public void Wake()
+    /// <summary>Makes the instance check its jobs now, instead of after its current sleep.</summary>
+    public async Task CheckJobsAsync()
     {
-        foreach (var scheduler in host.Services.GetRequiredService<DeploymentRoot>().JobService.Schedulers.Values)
+        foreach (var monitor in host.Services.GetRequiredService<DeploymentRoot>().JobService.Monitors)
         {
-            scheduler.Wake();
+            await monitor.TryClaimNameAsync(default);
+            await monitor.CheckOverdueAsync(default);
         }
     }
 

@@ -2,19 +2,33 @@ using System.Collections.Concurrent;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Tests.Support;
 
 /// <summary>The instances of a service with one job, and the runs of that job.</summary>
 /// <param name="connectionString">The connection string of the server.</param>
-/// <param name="start">The time of a clock that only the test advances; null for the clock of the server.</param>
+/// <param name="start">
+/// The time of a clock that only the test advances; null for the clock of the server. It must be in the future, so that
+/// only this class fires the timers. Retries always follow the clock of the server.
+/// </param>
 internal sealed class JobScene(string connectionString, string? start = null) : IJobClock, IAsyncDisposable
 {
     public const string EachSecond = "* * * * * *";
 
+    private const string FireTimers = """
+        #!lua flags=allow-oom
+        for _, timer in ipairs(redis.call('ZRANGE', KEYS[1], 1, ARGV[1], 'BYSCORE')) do
+          redis.call('ZADD', KEYS[1], 0, timer)
+          redis.call('PUBLISH', ARGV[2], 'schedule')
+        end
+        """;
+
     private readonly List<Instance> _instances = [];
     private long _now = start is null ? 0 : DateTimeOffset.Parse(start).UtcTicks;
     private int _runs;
+    private Task? _firing;
+    private volatile bool _isDisposed;
 
     public string Name { get; } = $"job-{Guid.NewGuid():N}";
 
@@ -49,24 +63,15 @@ internal sealed class JobScene(string connectionString, string? start = null) : 
             }
         }, clock);
         _instances.Add(instance);
+        _firing ??= start is null ? Task.CompletedTask : FireTimersAsync();
         await Eventually.TrueAsync(async () => await instance.Store.GetAsync<RecurringJobDeclaration>(Name) is { } declared
             && declared.Cron == cron && declared.Class.Contains($"+{typeof(TJob).Name},", StringComparison.Ordinal), "the job is declared");
         return instance;
     }
 
-    public void SetTime(DateTimeOffset time)
-    {
-        Volatile.Write(ref _now, time.UtcTicks);
-        _instances.Where(instance => !instance.IsStopped).ToList().ForEach(instance => instance.Wake());
-    }
+    public void SetTime(DateTimeOffset time) => Volatile.Write(ref _now, time.UtcTicks);
 
-    /// <summary>Advances the clock in steps of one second until a condition is true.</summary>
-    public Task AdvanceUntilAsync(Func<Task<bool>> condition, string what) => Eventually.TrueAsync(async () =>
-    {
-        var isTrue = await condition();
-        SetTime(isTrue ? Now : Now.AddSeconds(1));
-        return isTrue;
-    }, what);
+    public bool HasLogged(string warning) => _instances.Exists(instance => instance.HasLogged(LogLevel.Warning, warning));
 
     public Task UntilRunsAsync(int count) => Eventually.TrueAsync(() => Runs.Count >= count, $"the job has started {count} times");
 
@@ -80,12 +85,26 @@ internal sealed class JobScene(string connectionString, string? start = null) : 
     public Task UntilHistoryAsync(params RecurringJobOutcome[] outcomes)
         => Eventually.TrueAsync(() => HasHistoryAsync(outcomes), $"the history is {string.Join(", ", outcomes)}");
 
-    public Task AdvanceUntilHistoryAsync(params RecurringJobOutcome[] outcomes)
-        => AdvanceUntilAsync(() => HasHistoryAsync(outcomes), $"the history is {string.Join(", ", outcomes)}");
-
     public Task<DateTimeOffset> NowAsync(CancellationToken cancellationToken) => Task.FromResult(Now);
 
-    public async ValueTask DisposeAsync() => await Task.WhenAll(_instances.Select(instance => instance.DisposeAsync().AsTask()));
+    public async ValueTask DisposeAsync()
+    {
+        _isDisposed = true;
+        await Task.WhenAll(_instances.Select(instance => instance.DisposeAsync().AsTask()));
+        await (_firing ?? Task.CompletedTask);
+    }
+
+    private async Task FireTimersAsync()
+    {
+        await using var client = await TestClient.ConnectAsync(connectionString);
+        var stream = HashTag.OrDefault(JobDefinition.StreamOf(Name));
+        while (!_isDisposed)
+        {
+            await client.Database.ScriptEvaluateAsync(
+                FireTimers, StreamKeys.ScheduleOf(stream), [Now.ToUnixTimeMilliseconds(), StreamKeys.ChannelOf(stream)]);
+            await Task.Delay(20);
+        }
+    }
 
     public class Job(Place place, ILease lease) : IRecurringJob
     {

@@ -47,7 +47,7 @@ public abstract class OccurrenceModelTestBase
         Schedule schedule = Schedule.Near(wall[change], random), changed = Schedule.Near(wall[change], random);
         var (deployedAt, description) = (random.Next(2 * Minutes), $"{zone.Id} {times[change]:O} {missed} '{schedule.Cron}'");
         var state = new RecurringJobState { Name = "job", Cron = schedule.Cron, TimeZone = zone.Id, HandledUntil = times[0] };
-        var (dueAt, latestWall) = (state.DueAt(times[0]), wall[0]);
+        var (dueAt, latestWall) = (state.DueAt(), wall[0]);
         List<DateTimeOffset> waiting = [], expected = [], expectedSkips = [], runs = [];
         for (var i = 1; i < Minutes; i++)
         {
@@ -65,7 +65,7 @@ public abstract class OccurrenceModelTestBase
                 expectedSkips.AddRange(waiting.Take(1));
                 waiting.Clear();
                 state.Reschedule(changed.Cron, zone.Id, now);
-                dueAt = state.DueAt(now);
+                dueAt = state.DueAt();
             }
             if (isDown[i])
             {
@@ -79,12 +79,12 @@ public abstract class OccurrenceModelTestBase
                 expectedSkips.AddRange(waiting.SkipLast(count).Take(1));
                 waiting.Clear();
             }
-            for (; dueAt <= now && runs.Count < Minutes; dueAt = state.DueAt(now))
+            for (; dueAt <= now && runs.Count < Minutes; dueAt = state.DueAt())
             {
-                if (state.TryStart(i, Guid.Empty, options, now))
+                if (state.TryStart(i, options, now))
                 {
                     runs.Add(state.Open!.Occurrence);
-                    state.End(i, new(RecurringJobOutcome.Succeeded, TimeSpan.Zero, null), options, now);
+                    state.End(i, new(RecurringJobOutcome.Succeeded), options, now);
                 }
             }
         }

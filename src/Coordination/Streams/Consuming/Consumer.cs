@@ -86,6 +86,9 @@ internal sealed class Consumer
         }
     });
 
+    /// <summary>Waits for the handlers that have ignored their cancellation. Call it after the consumer has stopped.</summary>
+    public Task WhenHandlersEndAsync() => Task.WhenAll(_working.Values);
+
     private async Task LoopAsync(CancellationToken stopping, CancellationToken stopped)
     {
         while (true)
@@ -194,7 +197,7 @@ internal sealed class Consumer
     /// <summary>Divides the free workers among the partitions that have work, and makes the calls that are due.</summary>
     private void StartExchanges(CancellationToken stopped)
     {
-        var free = FreeWorkers - _partitions.Sum(partition => partition.ReservedWorkers);
+        var free = _group.IsSuspended ? 0 : FreeWorkers - _partitions.Sum(partition => partition.ReservedWorkers);
         var askers = _partitions.Count(partition => partition.WantsWorkers);
         var share = (int)Math.Ceiling((double)free / Math.Max(1, askers));
         var first = _firstPartition;

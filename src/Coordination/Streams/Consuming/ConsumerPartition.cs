@@ -144,6 +144,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
         UpdateRuns(call.Request, reply);
         ReportUnreadable(reply.Unreadable);
         PlanNextCall(reply);
+        PlanIdleHeartbeat(reply);
         return reply;
     }
 
@@ -204,6 +205,24 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
         else if (reply is { HasCaughtUp: true, Runs.Count: > 0 } && group.Options.BatchDelay > TimeSpan.Zero)
         {
             _delayedUntil = Now + group.Options.BatchDelay;
+        }
+    }
+
+    /// <summary>Makes heartbeats rare while no instance has an event that another might have to take over.</summary>
+    private void PlanIdleHeartbeat(ExchangeReply reply)
+    {
+        if (group.Options.IdleInterval is not { } idleInterval || _isStopping)
+        {
+            return;
+        }
+
+        if (reply.IsIdle && _runs.Count == 0)
+        {
+            _heartbeatAt = Now + idleInterval;
+        }
+        else if (_heartbeatAt > Now + group.Options.HeartbeatInterval)
+        {
+            _heartbeatAt = Now + group.Options.HeartbeatInterval;
         }
     }
 

@@ -24,7 +24,7 @@ internal sealed class Delivery : UnitOfWork
     {
         _group = group;
         _queued = queued;
-        MayExceedMemory = true;
+        MayExceedMemory = group.Options.MayExceedMemory;
         Fence = new WriteFence(run.Fence, EventRun.FenceVersion);
         FaultAfterWrite = queued.FaultAfterWrite;
         Context = context with { Work = this };

@@ -78,7 +78,7 @@ internal static class DeliveryRules
 
     /// <summary>Returns true if so many deliveries had no result that the event may be crashing the process.</summary>
     public static bool SuspectsCrashes(this ConsumerGroupOptions options, EntryAttempts attempts)
-        => attempts.Crashes >= Math.Min(options.MaxDeliveries, MaxCrashes);
+        => attempts.Crashes >= (options.CrashesBeforeLastTry ?? Math.Min(options.MaxDeliveries, MaxCrashes));
 
     public static TimeoutException TimeoutOf(this ConsumerGroupOptions options, Exception? cause)
         => new($"The handler has exceeded the HandlerTimeout of {options.HandlerTimeout}.", cause);

@@ -46,6 +46,9 @@ internal sealed record ExchangeReply(IReadOnlyList<EventRun> Runs, IReadOnlyList
     /// <summary>Gets a value indicating whether the group has no backlog, so that the batch delay applies.</summary>
     public bool HasCaughtUp { get; init; }
 
+    /// <summary>Gets a value indicating whether no event of the group is running or waiting, in any instance.</summary>
+    public bool IsIdle { get; init; }
+
     /// <summary>Gets the time until a timer or a retry is due, or a tenant's wait ends; null if nothing waits.</summary>
     public TimeSpan? NextDue { get; init; }
 

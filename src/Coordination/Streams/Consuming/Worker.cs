@@ -62,6 +62,11 @@ internal sealed class Worker(GroupContext group, Action wake)
         try
         {
             decision = await DecideAsync(run, index, unreadable).ConfigureAwait(false);
+            if (group.FinishAsync is not null && decision.Outcome is EntryOutcome.Handled or EntryOutcome.DeadLettered)
+            {
+                decision = await group.FinishAsync(queued, decision, run.Token).ConfigureAwait(false);
+            }
+
             group.Failures.Clear(run.Part, Work);
         }
         catch (Exception e)

@@ -221,6 +221,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         return new ExchangeReply(runs, Lost: (string[])result[2]!, HasMore: hasMore == 1 || canReadMore)
         {
             HasCaughtUp = backlog == 0,
+            IsIdle = (long)result[5] == 0 && hasMore == 0,
             NextDue = wait < 0 ? null : TimeSpan.FromMilliseconds(Math.Min(wait, int.MaxValue)),
             Unreadable = unreadable,
             Refused = ReadRefused((string[])result[4]!),

@@ -198,6 +198,11 @@ internal sealed class RedisQueue(
 
         async Task SampleAsync()
         {
+            if (!group.Options.MeasuresLag)
+            {
+                return;
+            }
+
             await StreamMetrics.SampleAsync(deployment, part, group.Name, stopped).ConfigureAwait(false);
             group.Failures.Clear(part, Sampling);
         }

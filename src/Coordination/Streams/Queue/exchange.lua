@@ -142,4 +142,4 @@ if (has_more and has_new_turns) or has_new_unreadable then wake_consumers(settin
 local wait = due < PAUSED and math.max(0, math.ceil(due - now)) or -1
 local backlog = redis.call('EXISTS', ready, blocked)
 local numbers = { tonumber(epoch) or 0, has_more and 1 or 0, backlog, wait, reply.recovered, reply.retries, reply.skipped }
-return { numbers, reply.runs, reply.lost, reply.formats, reply.refused }
+return { numbers, reply.runs, reply.lost, reply.formats, reply.refused, info['pending'] }

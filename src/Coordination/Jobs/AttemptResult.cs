@@ -1,0 +1,24 @@
+using System.Text;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The result of one attempt of a job, as its instance saw it.</summary>
+internal sealed record AttemptResult(RecurringJobOutcome Outcome, Exception? Error = null, TimeSpan? Duration = null)
+{
+    private const int MaxMessageLength = 500;
+
+    /// <summary>Gets the error's text for the history; null if there is no error.</summary>
+    public string? Message
+    {
+        get
+        {
+            var start = Error?.Message[..Math.Min(Error.Message.Length, MaxMessageLength)];
+
+            // A record must not contain half of a surrogate pair. The conversion replaces it.
+            return start is null ? null : Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(start));
+        }
+    }
+
+    /// <summary>Returns the longest time until the next delivery.</summary>
+    public TimeSpan RetryDelay(RecurringJobOptions options) => (Error as RetryLaterException)?.Delay ?? options.RetryDelay;
+}

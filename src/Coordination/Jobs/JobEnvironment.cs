@@ -1,0 +1,15 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The services that all jobs of a deployment share.</summary>
+internal sealed record JobEnvironment(
+    JobStore Store,
+    JobAlarms Alarms,
+    RegionRole Region,
+    ILeaseProvider Leases,
+    IMarkStore Marks,
+    IServiceScopeFactory Scopes,
+    TimeProvider Clock,
+    ILogger Logger);
