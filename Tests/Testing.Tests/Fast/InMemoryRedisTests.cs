@@ -46,6 +46,18 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
+    public async Task Job_has_no_time_limit_by_default_and_wakes_when_the_clock_advances()
+    {
+        OnJob = token => Task.Delay(TimeSpan.FromHours(2), Clock, token);
+        await StartAsync(redis => redis.AddRecurringJob<Handler>("daily", "1 0 * * *"));
+
+        await Redis.AdvanceAsync(TimeSpan.FromHours(3));
+
+        var run = Assert.Single((await Get<IRecurringJobs>().GetAsync("daily"))!.History);
+        Assert.Equal((RecurringJobOutcome.Succeeded, TimeSpan.FromHours(2)), (run.Outcome, run.Duration));
+    }
+
+    [Fact]
     public async Task Job_runs_only_once_after_the_clock_jumps_over_several_scheduled_times()
     {
         await StartAsync(redis => redis.AddRecurringJob<Handler>("hourly", "0 * * * *"));
