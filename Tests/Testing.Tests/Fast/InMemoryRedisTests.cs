@@ -48,6 +48,7 @@ public sealed class InMemoryRedisTests : TestHosts
     [Fact]
     public async Task Job_has_no_time_limit_by_default_and_wakes_when_the_clock_advances()
     {
+        _clock = new TestClock();
         OnJob = token => Task.Delay(TimeSpan.FromHours(2), Clock, token);
         await StartAsync(redis => redis.AddRecurringJob<Handler>("daily", "1 0 * * *"));
 
