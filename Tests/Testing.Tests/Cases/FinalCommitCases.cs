@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination;
+using AspireRedis.LocalServers;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -48,7 +49,7 @@ public abstract class FinalCommitCases : TestHosts
             _ = context.CommitAsync(CreditSlowlyAsync);
             return Task.CompletedTask;
         };
-        await StartAsync(redis => Configure(redis, isElsewhere: true).AddRecurringJob<Scripted>("job", "0 0 29 2 *"));
+        await StartJobAsync(isElsewhere: true);
 
         await Get<IRecurringJobs>().RunNowAsync("job");
 
@@ -371,20 +372,16 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Run_once_write_in_a_job_happens_once_per_scheduled_run(bool isElsewhere)
+    public async Task Final_commit_of_a_job_happens_once_for_each_occurrence(bool isElsewhere)
     {
         _job = async context =>
         {
             await Assert.ThrowsAsync<InvalidOperationException>(() => CreditAsync());
             var isApplied = await context.CommitAsync(tx => CreditAsync(tx));
             _results.Enqueue(isApplied);
-            // A requested run is repeated only after an outage.
-            if (isApplied)
-            {
-                throw new RedisOutcomeUnknownException(new TimeoutException());
-            }
+            throw new RedisOutcomeUnknownException(new TimeoutException());
         };
-        await StartAsync(redis => Configure(redis, isElsewhere).AddRecurringJob<Scripted>("job", "0 0 29 2 *", job => job.RetryDelay = default));
+        await StartJobAsync(isElsewhere);
         var jobs = Get<IRecurringJobs>();
 
         for (var runs = 1; runs <= 2; runs++)
@@ -394,13 +391,52 @@ public abstract class FinalCommitCases : TestHosts
                 runs, (await jobs.GetAsync("job"))!.History.Count(run => run.Outcome == RecurringJobOutcome.Succeeded)));
         }
 
-        Assert.Equal([true, false, true, false], _results);
+        Assert.Equal([true, true], _results);
         Assert.Equal(2, await BalanceAsync());
         await SoonAsync(async () =>
         {
             await PassWindowAsync();
             await AssertNoMarksAsync();
         });
+    }
+
+    [Fact]
+    public async Task Job_that_catches_the_failure_of_its_final_commit_has_failed()
+    {
+        _job = context => Record.ExceptionAsync(() => context.CommitAsync(_ => Task.FromException(new IOException("no rate"))));
+        await StartJobAsync(isElsewhere: false);
+
+        await Get<IRecurringJobs>().RunNowAsync("job");
+
+        await UntilOnlyRunIsAsync(RecurringJobOutcome.GivenUp, "no rate");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Job_succeeds_without_another_run_if_the_reply_to_its_final_commit_is_lost(bool atMostOnce)
+    {
+        var runs = 0;
+        _job = context =>
+        {
+            runs++;
+            return context.CommitAsync(tx => CreditAsync(tx));
+        };
+        await StartAsync(redis => Configure(redis, isElsewhere: false)
+            .AddRecurringJob<Scripted>("job", "0 0 29 2 *", job => (job.AtMostOnce, job.RetryDelay) = (atMostOnce, default))
+            .Services.InterceptCommits(LoseReplyAsync));
+
+        await Get<IRecurringJobs>().RunNowAsync("job");
+
+        await UntilOnlyRunIsAsync(RecurringJobOutcome.Succeeded, error: null);
+        Assert.Equal((1, 1), (runs, await BalanceAsync()));
+
+        static async Task<CommitOutcome> LoseReplyAsync(Commit commit, IStorage storage)
+        {
+            var outcome = await storage.CommitAsync(commit);
+            var isFinal = commit.Writes.Keys.Any(key => key.StartsWith("account:", StringComparison.Ordinal));
+            return outcome.IsApplied && isFinal ? throw new RedisOutcomeUnknownException(new TimeoutException()) : outcome;
+        }
     }
 
     /// <summary>Runs assertions as soon as the background work is done.</summary>
@@ -435,6 +471,22 @@ public abstract class FinalCommitCases : TestHosts
             }
             configure?.Invoke(group);
         }));
+
+    private Task<IHost> StartJobAsync(bool isElsewhere)
+        => StartAsync(redis => Configure(redis, isElsewhere).AddRecurringJob<Scripted>("job", "0 0 29 2 *", job =>
+        {
+            job.RetryDelay = TimeSpan.Zero;
+            if (isElsewhere)
+            {
+                job.CommitIn(s_accounts, "ann");
+            }
+        }));
+
+    private Task UntilOnlyRunIsAsync(RecurringJobOutcome outcome, string? error) => SoonAsync(async () =>
+    {
+        var run = Assert.Single((await Get<IRecurringJobs>().GetAsync("job"))!.History);
+        Assert.Equal((outcome, error), (run.Outcome, run.Error));
+    });
 
     private Task UntilMarksHaveExpiredAsync() => SoonAsync(async () =>
     {

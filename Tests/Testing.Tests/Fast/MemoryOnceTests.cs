@@ -15,6 +15,10 @@ public sealed class MemoryOnceTests : OnceCases
     public async Task Model_test_detects_request_deduplication_that_is_not_atomic_with_the_commit()
         => Assert.Contains(await RunRequestsAsync(hasPlantedFault: true), IsAppliedTwice);
 
+    [Fact]
+    public async Task Model_test_detects_job_deduplication_that_is_not_atomic_with_the_commit()
+        => Assert.Contains(await RunJobsAsync(hasPlantedFault: true), IsAppliedTwice);
+
     protected override void Connect(WebApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
 
     protected override Task LetTimePassAsync() => _redis.AdvanceAsync(TimeSpan.FromSeconds(1));

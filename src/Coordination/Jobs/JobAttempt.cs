@@ -94,7 +94,7 @@ internal sealed class JobAttempt(
             return new AttemptResult(RecurringJobOutcome.Cancelled, error);
         }
 
-        var isBlameless = thrown is RetryLaterException || RedisFailure.IsOutage(thrown);
+        var isBlameless = thrown is RetryLaterException || DeliveryRules.IsInterruption(thrown);
         return new AttemptResult(isBlameless ? RecurringJobOutcome.Interrupted : RecurringJobOutcome.Failed, thrown);
     }
 

@@ -26,6 +26,11 @@ internal sealed class JobHandler
         _outOfTime = outOfTime;
 
         var options = job.ToGroupOptions(idleInterval: Store.CheckInterval * 2);
+        if (job.Options.CommitPartition is { } declared)
+        {
+            options.CommitPartitions[typeof(JobEvent)] = declared;
+        }
+
         var type = new EventType(typeof(JobEvent), new EventOptions(), job.Stream, JobJson.Default.Options);
         var routes = new EventRoutes([new EventRoute(type, HandleAsync)], options);
         Group = new GroupContext(job.Stream, routes, options, environment.Marks, environment.Clock, environment.Logger)
@@ -101,7 +106,7 @@ internal sealed class JobHandler
             return new PermanentFailureException(result.Error!.Message);
         }
 
-        return hasFailed || RedisFailure.IsOutage(result.Error)
+        return hasFailed || DeliveryRules.IsInterruption(result.Error)
             ? result.Error
             : new RetryLaterException(result.RetryDelay(_job.Options));
     }

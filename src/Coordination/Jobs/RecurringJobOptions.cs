@@ -1,4 +1,5 @@
 using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Streams.Consuming;
 
 namespace AspireRedis.Coordination;
 
@@ -63,6 +64,22 @@ public sealed class RecurringJobOptions
     /// <see cref="LeaseOptions.Ttl"/>.
     /// </summary>
     public LeaseOptions Lease { get; } = new();
+
+    internal CommitPartition? CommitPartition { get; private set; }
+
+    /// <summary>Declares that the job's final commit is in one of these partitions, instead of the default one.</summary>
+    /// <remarks>After the first commit, you can change the declaration only by renaming the job. See docs/once.md.</remarks>
+    /// <param name="partitions">The partitions of the records that the job changes.</param>
+    /// <param name="partitionKey">The key that selects the partition; null to use the argument of each job.</param>
+    public void CommitIn(Partitions partitions, string? partitionKey = null)
+    {
+        ArgumentNullException.ThrowIfNull(partitions);
+        var byArgument = $"{partitions.Count} partitions '{partitions.Name}' by the argument";
+        CommitPartition = new CommitPartition(partitionKey is null ? byArgument : partitions.TagOf(partitionKey), TagOf);
+
+        string TagOf(Delivery delivery)
+            => partitions.TagOf(partitionKey ?? JobEvent.Parse(delivery.Context.EventId).Argument ?? "");
+    }
 
     internal void Validate()
     {

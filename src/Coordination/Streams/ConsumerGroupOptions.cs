@@ -184,7 +184,7 @@ public class ConsumerGroupOptions
         var keyOf = partitionKey.Compile();
         CommitPartitions[typeof(TEvent)] = new CommitPartition(
             $"{partitions.Count} partitions '{partitions.Name}' by {property.Member.Name}",
-            message => partitions.TagOf(keyOf((TEvent)message) ?? ""));
+            delivery => partitions.TagOf(keyOf((TEvent)delivery.Event!) ?? ""));
     }
 
     /// <summary>Declares that the final commit for a partitioned event type is in the default partition.</summary>

@@ -21,7 +21,7 @@ public sealed class FullServerJobTests
         await Eventually.TrueAsync(
             async () => await instance.Jobs.GetAsync("clean-up") is { History: [{ Outcome: RecurringJobOutcome.Succeeded }] },
             "the run has succeeded");
-        Assert.NotNull(await instance.Store.GetAsync<Progress>("named"));
+        Assert.NotNull(await instance.Store.GetAsync<Progress>("final"));
         Assert.NotNull(await instance.Store.GetAsync<Progress>("repeatable"));
         await Assert.ThrowsAsync<TransactionRejectedException>(() => instance.Store.WriteAsync(tx => tx.Set("other", new Progress(3))));
     }
@@ -50,6 +50,7 @@ public sealed class FullServerJobTests
         {
             var options = new TransactionOptions { IsRepeatable = true, Locks = ["clean-up"] };
             await store.WriteAsync(tx => tx.Set("repeatable", new Progress(2)), options, cancellationToken);
+            await context.CommitAsync(tx => tx.Set("final", new Progress(1)), cancellationToken);
         }
     }
 }

@@ -48,7 +48,8 @@ internal class FaultyStorage : DispatchProxy
         {
             luck = _random.Next(24);
         }
-        if (luck > 2)
+        // A host in memory does not start if it cannot declare its jobs.
+        if (luck > 2 || commit.Records.Any(key => key.StartsWith("recurring-job-declaration:", StringComparison.Ordinal)))
         {
             return await _storage.CommitAsync(commit);
         }

@@ -153,7 +153,7 @@ internal sealed class Scenario
     }
 }
 
-/// <summary>The operations that differ between a handler and an endpoint.</summary>
+/// <summary>The operations that differ between a handler, a job and an endpoint.</summary>
 internal interface IAttempt
 {
     Task<bool?> CommitAsync(Func<IRedisTransaction, Task<string>> function);

@@ -4,8 +4,8 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>A handler's declaration of the partition of its final commit.</summary>
 /// <param name="Description">The text that must be the same in all instances.</param>
-/// <param name="TagOf">Returns the hash tag for an event.</param>
-internal sealed record CommitPartition(string Description, Func<object, string> TagOf);
+/// <param name="TagOf">Returns the hash tag for a delivery.</param>
+internal sealed record CommitPartition(string Description, Func<Delivery, string> TagOf);
 
 /// <summary>
 /// Refuses a changed <see cref="CommitPartition"/>, with which an instance would miss the marks of earlier commits. The
@@ -14,7 +14,7 @@ internal sealed record CommitPartition(string Description, Func<object, string> 
 internal sealed class CommitPartitions(IMarkStore store, string stream, ConsumerGroupOptions options)
 {
     private const string Remedy = "With another CommitIn, events could take effect twice. Restore the earlier "
-        + "declaration, or restart the group with IConsumerGroups.RestartAsync.";
+        + "declaration, or restart the group with IConsumerGroups.RestartAsync. Give a job a new name instead.";
 
     private readonly ConcurrentDictionary<(EventType Type, long Epoch), PartitionLayout> _layouts = [];
 

@@ -167,7 +167,7 @@ internal sealed class Delivery : UnitOfWork
     {
         if (Type is not null && _group.Options.CommitPartitions.TryGetValue(Type.Type, out var declared))
         {
-            return declared.TagOf(Event!);
+            return declared.TagOf(this);
         }
 
         return HashTag.Of(Context.Stream);

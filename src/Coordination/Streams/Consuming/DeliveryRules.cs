@@ -31,13 +31,17 @@ internal static class DeliveryRules
             return new DeliveryDecision(EntryOutcome.Deferred, attempts, later.Delay, failure);
         }
 
-        if (RedisFailure.IsOutage(failure) || failure is CommitPartitionChangedException)
+        if (IsInterruption(failure))
         {
             return options.AfterOutage(attempts, failure);
         }
 
         return options.AfterFailure(attempts, failure);
     }
+
+    /// <summary>Returns true for an exception that is no fault of the event or its handler.</summary>
+    public static bool IsInterruption(Exception? failure)
+        => RedisFailure.IsOutage(failure) || failure is CommitPartitionChangedException;
 
     /// <summary>Returns the decision for an exception that counts towards MaxDeliveries.</summary>
     private static DeliveryDecision AfterFailure(
