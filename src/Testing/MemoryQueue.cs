@@ -7,6 +7,9 @@ namespace AspireRedis.Testing;
 /// <remarks>Use the properties only under the lock of <see cref="MemoryState"/>.</remarks>
 internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupContext group) : IEventQueue
 {
+    // The lane of all entries that lack an ordering key, but may need one.
+    private const string SharedLane = "*";
+
     // As in Redis, a tenant may start the runs of this period at once.
     private static readonly TimeSpan s_burst = TimeSpan.FromMilliseconds(100);
 
@@ -158,8 +161,16 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     /// <summary>Returns a value that the entries of one lane share.</summary>
     private object LaneOf(OpenEntry open)
     {
-        open.Lane ??= group.Routes.LaneOf(open.Entry.Fields);
+        open.Lane ??= ChooseLane(open.Entry);
         return open.Lane.Length == 0 ? open : (open.Entry.Key, open.Entry.FairnessKey, open.Lane);
+    }
+
+    private string ChooseLane(StoredEntry entry)
+    {
+        string? hash = StreamFields.Find(entry.Fields, StreamFields.RawOrderingHash);
+        var route = group.Routes.Of(entry.Fields);
+        var isUnordered = route is null ? group.Routes.Skips(entry.EventName!) : route.Type.OrderingKeyOf is null;
+        return hash ?? (isUnordered ? "" : SharedLane);
     }
 
     /// <summary>Returns the entries with which this consumer could start a run.</summary>
@@ -252,7 +263,12 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     {
         open.HasProvokedFault = false;
         open.UnknownFormat = null;
-        return new QueuedEvent(open.Entry.Id, open.Entry.Fields, open.Attempts, open.IsRepeated)
+        if (open.Lane is null or SharedLane)
+        {
+            open.Lane = ChooseLane(open.Entry);
+        }
+
+        return new QueuedEvent(open.Entry.Id, open.Entry.Fields, open.Lane, open.Attempts, open.IsRepeated)
         {
             FaultAfterWrite = state.FailAfterEachWrite ? FaultOfNextAttempt(open) : null,
         };

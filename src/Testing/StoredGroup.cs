@@ -8,7 +8,7 @@ internal sealed class OpenEntry(StoredEntry entry)
 {
     public StoredEntry Entry => entry;
 
-    /// <inheritdoc cref="EventRoutes.LaneOf"/>
+    /// <inheritdoc cref="QueuedEvent.Lane"/>
     public string? Lane { get; set; }
 
     /// <summary>Gets or sets the run that has the entry; null while it waits.</summary>

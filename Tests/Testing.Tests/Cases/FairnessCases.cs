@@ -371,6 +371,32 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
+    public async Task Events_without_their_key_stay_in_order_if_an_old_instance_reads_them_first()
+    {
+        await PublishToOldInstanceAsync(5);
+        await PublishAsync("bob", 2);
+        OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(s_brief) : Task.CompletedTask;
+
+        await StartAsync(redis => redis
+            .ConfigureEvent<Credited>(events => events.OrderingKey = credited => credited.AccountId)
+            .AddHandler<Credited, Handler>("bank"));
+
+        await HasStatusAsync(lag: 0, pending: 0);
+        Assert.Equal([0, 0, 1, 2, 3, 4, 0, 1], Deliveries.Select(delivery => (int)delivery.Event.Amount));
+    }
+
+    [Fact]
+    public async Task Unordered_events_do_not_block_each_other_if_an_old_instance_reads_them_first()
+    {
+        await PublishToOldInstanceAsync(5);
+        OnEvent = (_, _, token) => Task.Delay(s_long, Get<TimeProvider>(), token);
+
+        await StartHandlerAsync(group => group.DrainTimeout = TimeSpan.Zero);
+
+        await SoonAsync(() => Assert.Equal(5, CountOf("ann")));
+    }
+
+    [Fact]
     public async Task Invalid_fair_scheduling_settings_are_rejected()
     {
         await Assert.ThrowsAsync<InvalidOperationException>(() => StartHandlerAsync(group => group.MaxKeyRate = 5));
@@ -416,6 +442,20 @@ public abstract class FairnessCases : TestHosts
     });
 
     protected int CountOf(string account) => Deliveries.Count(delivery => delivery.Event.AccountId == account);
+
+    /// <summary>Publishes events without keys, and lets an instance read them that does not know their type.</summary>
+    private async Task PublishToOldInstanceAsync(int count)
+    {
+        await StartAsync();
+        await PublishAsync("ann", count);
+        var old = await StartAsync(redis => redis
+            .ConfigureEvent<Noted>(events => events.Stream = Stream)
+            .AddHandler<Noted, Noter>("bank")
+            .Services.AddSingleton(Notes));
+        await old.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Noted("last"));
+        await SoonAsync(() => Assert.Equal(["last"], Notes));
+        await old.StopAsync();
+    }
 
     private Task<IHost> StartTwoStreamsAsync(Partitions? ofSecond = null) => StartAsync(redis => redis
         .ConfigureEvent<Credited>(events => events.FairnessKey = credited => credited.AccountId)

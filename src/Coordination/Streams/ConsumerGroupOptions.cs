@@ -19,8 +19,8 @@ public class ConsumerGroupOptions
     public StartPosition StartAt { get; set; } = StartPosition.Beginning;
 
     /// <summary>
-    /// Gets or sets the maximum number of events that a worker takes from the queue at once. An <see cref="IBatchHandler{T}"/> gets them in
-    /// one call. Other handlers get only as many as they finish in about 10 ms. Default 100, at most 1,000.
+    /// Gets or sets the maximum number of events in one call of an <see cref="IBatchHandler{T}"/>. For other handlers, the library
+    /// fetches about 10 ms of work at a time, but never more events than this. Default 100, at most 1,000.
     /// </summary>
     public int BatchSize { get; set; } = 100;
 

@@ -7,11 +7,21 @@
 --   1 if the group is paused.
 --@include queue-keys
 if not info then return {} end
-local function time_of(id) return tonumber(string.match(id, '^%d+')) end
+
+-- Returns the time since which an entry has waited. Another program or a wrong clock can create an id in the future.
+-- The wait of such an entry starts when this script first sees it, and is stored in a field of the group's state.
+local function time_of(id, field)
+  local seen_id, seen_at = string.match(redis.call('HMGET', state, field)[1] or '', '^(%S+) (%d+)$')
+  if seen_id == id then return tonumber(seen_at) end
+  local time = tonumber(string.match(id, '^%d+'))
+  -- The caller may have only read access.
+  if time > now then redis.pcall('HSET', state, field, string.format('%s %.0f', id, now)) end
+  return time
+end
 
 local age, waiting_since = -1, tonumber(redis.call('ZRANGE', schedule, 0, 0, 'WITHSCORES')[2]) or now
 if info['pending'] > 0 then
-  local oldest = time_of(redis.call('XPENDING', stream, group)[2])
+  local oldest = time_of(redis.call('XPENDING', stream, group)[2], 'oldest-pending')
   age = math.max(0, now - oldest)
   waiting_since = math.min(waiting_since, oldest)
 end
@@ -21,7 +31,7 @@ local lag = info['lag'] or -1
 -- replica counts fewer reads than its primary (seen with Redis 7.0.15). If fewer than 100 entries are waiting, count them instead.
 local unread = redis.call('XRANGE', stream, '(' .. info['last-delivered-id'], '+', 'COUNT', 100)
 if #unread < 100 then lag = #unread end
-if unread[1] then waiting_since = math.min(waiting_since, time_of(unread[1][1])) end
+if unread[1] then waiting_since = math.min(waiting_since, time_of(unread[1][1], 'oldest-unread')) end
 
 local queued = redis.call('ZCARD', ready) + redis.call('ZCARD', blocked) + redis.call('ZCARD', unreadable)
 if lag >= 0 then lag = lag + queued + redis.call('ZCOUNT', schedule, '-inf', now) end

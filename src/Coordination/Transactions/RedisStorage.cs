@@ -9,7 +9,6 @@ namespace AspireRedis.Coordination;
 internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter writer, DefaultDurability defaults)
     : IStorage
 {
-    private const int LargeEntryBytes = 20_000;
     private const int HeaderLength = StoredValue.VersionLength + 1;
 
     private static readonly RedisScript s_listScript = RedisScript
@@ -135,21 +134,6 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             && Ascii.IsValid(text.AsSpan(0, HeaderLength));
 
     private static long ToMilliseconds(TimeSpan time) => (long)Math.Ceiling(time.TotalMilliseconds);
-
-    /// <summary>
-    /// Makes consumers read fewer entries at a time for a week, because Redis cannot limit the bytes that a stream read
-    /// returns.
-    /// </summary>
-    private static void ReportSize(CommitCall call, string stream, RedisValue[] fields)
-    {
-        var bytes = fields.Sum(field => field.Length());
-        if (bytes > LargeEntryBytes)
-        {
-            var key = StreamKeys.LargestOf(stream);
-            call.Add("ZADD", key, "GT", bytes, "bytes");
-            call.Add("PEXPIRE", key, ToMilliseconds(TimeSpan.FromDays(7)));
-        }
-    }
 
     private static void AddWrite(CommitCall call, Change.Write write)
     {
@@ -279,7 +263,6 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
     private void AddEvent(CommitCall call, Change.Append append)
     {
         call.Add("XADD", append.Key, ["*", .. append.Fields]);
-        ReportSize(call, append.Key, append.Fields);
         call.Add("wake", key: null, ChannelOf(append.Key));
     }
 
@@ -289,7 +272,6 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         var due = timer.Delay is { } delay ? ToMilliseconds(delay) : timer.DueAt.ToUnixTimeMilliseconds();
         call.Add("due", schedule[0]!, timer.Timer, due, timer.Delay is not null, ChannelOf(timer.Key));
         call.Add("timer", schedule[1]!, [timer.Timer, .. timer.Fields]);
-        ReportSize(call, timer.Key, timer.Fields);
     }
 
     private string ChannelOf(string stream) => deployment.ChannelPrefix + StreamKeys.ChannelOf(stream);

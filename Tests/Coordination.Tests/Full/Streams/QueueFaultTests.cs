@@ -11,6 +11,8 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 /// <summary>Tests the queue with slow calls, hung handlers, and entries that other programs have written.</summary>
 public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFixture>, IAsyncLifetime
 {
+    private const string FutureId = "99999999999999-0";
+
     private static readonly TimeSpan s_short = TimeSpan.FromMilliseconds(100);
 
     private readonly TestTopic<Webhook> _plain = new($"{{{Guid.NewGuid():N}}}");
@@ -72,11 +74,7 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
     [Fact]
     public async Task Slow_partition_gets_workers_while_another_one_has_a_backlog()
     {
-        var topic = new TestTopic<Webhook>("slow", events =>
-        {
-            events.Partitions = new Partitions("slow", 2);
-            events.PartitionKey = call => $"{call.Number}";
-        });
+        var topic = WithTwoPartitions("slow");
         _options.MaxConcurrency = 2;
         await _client.PublishAsync(topic, Webhooks(900));
 
@@ -88,6 +86,60 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
         await Eventually.TrueAsync(
             () => group.Received.Count(call => call.Context.Stream == topic.Type.Stream.Parts[0].Key) >= 2,
             "the slow partition is served");
+    }
+
+    [Fact]
+    public async Task Partition_with_slow_replies_gets_its_share_of_the_workers()
+    {
+        var topic = WithTwoPartitions("shared");
+        _options.MaxConcurrency = 16;
+        await _client.PublishAsync(topic, Webhooks(900));
+
+        // The handlers take different times, so that the workers become free one at a time.
+        await using var group = new RunningGroup<Webhook>(
+            _client, topic, _options, (call, token) => Task.Delay(200 + (call.Value.Number * 37 % 200), token))
+        {
+            Latency = 7 * s_short,
+        };
+
+        // The slow partition's workers spend most of their time waiting for replies, so they handle fewer events.
+        await group.ReceivedAsync(300);
+        var fromSlow = group.Received.Take(300).Count(call => call.Context.Stream == topic.Type.Stream.Parts[0].Key);
+        Assert.InRange(fromSlow, 20, 200);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Stall_is_reported_even_if_the_entry_id_is_in_the_future(bool isRead)
+    {
+        var key = _plain.Keys.Single();
+        await _client.Database.StreamAddAsync(key, _plain.Encode(new Webhook("a", 0), "0"), FutureId);
+        await _client.Database.StreamCreateConsumerGroupAsync(key, _options.Group, "0");
+        if (isRead)
+        {
+            await _client.Database.StreamReadGroupAsync(key, _options.Group, "stalled");
+        }
+
+        await Eventually.HoldsAsync(async () =>
+        {
+            var status = await _client.Groups.DescribeAsync(_plain.Name, _options.Group);
+            var waited = isRead ? status!.OldestPendingAge : status!.SilentFor;
+            Assert.InRange(waited!.Value, s_short, TimeSpan.FromHours(1));
+        }, "the reported wait grows");
+    }
+
+    [Fact]
+    public async Task Retries_do_not_starve_entries_whose_ids_are_in_the_future()
+    {
+        _options.MaxKeyRate = 10;
+        await _client.Database.StreamAddAsync(Fair.Keys.Single(), Fair.Encode(new Webhook("a", 0), "0"), FutureId);
+        await _client.PublishAsync(Fair, Webhooks(4));
+
+        await using var group = new RunningGroup<Webhook>(_client, Fair, _options, (call, _)
+            => call.Value.Number < 3 ? throw new RetryLaterException(s_short / 10) : Task.CompletedTask);
+
+        await group.AcknowledgedAsync(1);
     }
 
     [Fact]
@@ -166,6 +218,36 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
+    public async Task One_call_reads_only_a_few_large_entries_that_follow_a_small_one()
+    {
+        foreach (var call in Webhooks(30))
+        {
+            await AddAsync(_plain, call, "padding", new string('x', call.Number == 0 ? 1 : 500_000));
+        }
+
+        var reply = await ExchangeOnceAsync();
+
+        Assert.InRange(Assert.Single(reply.Runs).Events.Count, 1, 8);
+    }
+
+    [Fact]
+    public async Task One_call_fires_only_a_few_large_timers()
+    {
+        const string Schedule = """
+            for timer = 1, 30 do
+              redis.call('ZADD', KEYS[1], 0, timer)
+              redis.call('HSET', KEYS[2], timer, cmsgpack.pack({ 'padding', string.rep('x', 500000) }))
+            end
+            """;
+        await _client.Database.ScriptEvaluateAsync(Schedule, StreamKeys.ScheduleOf(_plain.Keys.Single()));
+
+        var reply = await ExchangeOnceAsync();
+
+        Assert.InRange(await _client.Database.StreamLengthAsync(_plain.Keys.Single()), 1, 8);
+        Assert.Equal(TimeSpan.Zero, reply.NextDue);
+    }
+
+    [Fact]
     public async Task Unreadable_entry_with_a_binary_tenant_becomes_a_dead_letter()
     {
         _options.UnreadableTimeout = s_short;
@@ -180,9 +262,10 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
     public async Task New_instance_finds_its_version_behind_a_hundred_unknown_types()
     {
         var newer = _plain.With(events => events.Version = 2);
+        var withOwnKeys = _plain.With(events => events.OrderingKey = call => $"{call.Number}");
         foreach (var call in Webhooks(100))
         {
-            await AddAsync(_plain, call, "event_type", $"unknown-{call.Number}");
+            await AddAsync(withOwnKeys, call, "event_type", $"unknown-{call.Number}");
         }
 
         await using (var old = new RunningGroup<Webhook>(_client, _plain, _options))
@@ -211,7 +294,21 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
         await group.AcknowledgedAsync(1);
     }
 
+    private static TestTopic<Webhook> WithTwoPartitions(string name) => new(name, events =>
+    {
+        events.Partitions = new Partitions(name, 2);
+        events.PartitionKey = call => $"{call.Number}";
+    });
+
     private static IEnumerable<Webhook> Webhooks(int count) => Enumerable.Range(0, count).Select(number => new Webhook("a", number));
+
+    private Task<ExchangeReply> ExchangeOnceAsync()
+    {
+        var routes = new EventRoutes([new EventRoute(_plain.Type, (_, _) => Task.CompletedTask)], _options);
+        var group = new GroupContext(_plain.Type.Stream, routes, _options, _client.MarksOf(_plain), _client.Clock, NullLogger.Instance);
+        var queue = new RedisQueue(group, _client.Deployment, _client.Writer, _client.Defaults, _client.Limiters);
+        return queue.ExchangeAsync(new(0, [], Workers: 1, RunLength: 100, Held: null, IsStopping: false), CancellationToken.None);
+    }
 
     /// <summary>Appends an entry with <c>XADD</c>, and replaces one field. A null value removes the field.</summary>
     private Task<RedisValue> AddAsync(TestTopic<Webhook> topic, Webhook call, string name, RedisValue value)

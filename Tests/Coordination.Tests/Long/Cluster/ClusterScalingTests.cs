@@ -106,8 +106,8 @@ public sealed class ClusterScalingTests
             var before = committed.ToArray();
             var messages = listener.Texts.Count;
             await Eventually.TrueAsync(
-                () => load.IsCompleted || (listener.Texts.Count > messages + 20 && committed.Zip(before).All(c => c.First > c.Second + 5)),
-                "transactions and messages make progress");
+                () => load.IsCompleted || committed.Zip(before).All(c => c.First > c.Second + 5), "each account has new commits");
+            await Eventually.TrueAsync(() => load.IsCompleted || listener.Texts.Count > messages + 20, "new messages arrive");
             if (load.IsCompleted)
             {
                 await load;

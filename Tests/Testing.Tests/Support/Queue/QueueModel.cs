@@ -34,7 +34,8 @@ internal sealed class QueueModel(QueueFeatures features)
 
     public List<Step> Published { get; } = [];
 
-    /// <summary>Gets the calls that have committed, and therefore had their events from their start until their commit.</summary>
+    /// <summary>Gets the handler calls whose commit has succeeded.</summary>
+    /// <remarks>Only these calls count towards the limits, because any other call may have lost its event in a takeover.</remarks>
     public ConcurrentQueue<(string Tenant, TimeSpan Start, TimeSpan End)> Calls { get; } = [];
 
     /// <summary>Gets or sets whether a failover may have lost the permits of MaxGroupConcurrency, which are not durable.</summary>

@@ -15,6 +15,9 @@ internal sealed class Consumer
     // After the drain timeout, the time for cancelled handlers to end, and for the queue to take their events back.
     private static readonly TimeSpan s_releaseTimeout = TimeSpan.FromSeconds(3);
 
+    // A worker that has been busy for this long is not expected to become free soon.
+    private static readonly TimeSpan s_longRun = TimeSpan.FromSeconds(1);
+
     private readonly GroupContext _group;
     private readonly IEventQueue _queue;
     private readonly Worker _worker;
@@ -197,7 +200,9 @@ internal sealed class Consumer
     /// <summary>Divides the free workers among the partitions that have work, and makes the calls that are due.</summary>
     private void StartExchanges(CancellationToken stopped)
     {
-        var free = _group.IsSuspended ? 0 : FreeWorkers - _partitions.Sum(partition => partition.ReservedWorkers);
+        var backlogShare = WorkersForEachBacklog();
+        var reserved = _partitions.Sum(partition => partition.ReservedWorkers(backlogShare));
+        var free = _group.IsSuspended ? 0 : FreeWorkers - reserved;
         var askers = _partitions.Count(partition => partition.WantsWorkers);
         var share = (int)Math.Ceiling((double)free / Math.Max(1, askers));
         var first = _firstPartition;
@@ -205,7 +210,8 @@ internal sealed class Consumer
         {
             var number = (first + i) % _partitions.Length;
             var partition = _partitions[number];
-            var workers = free > 0 && partition.WantsWorkers ? Math.Min(share, free) : 0;
+            var wanted = partition.HasBacklog ? Math.Max(share, backlogShare) : share;
+            var workers = free > 0 && partition.WantsWorkers ? Math.Min(wanted, free) : 0;
             if (workers > 0)
             {
                 free -= workers;
@@ -214,6 +220,14 @@ internal sealed class Consumer
 
             partition.ExchangeIfDue(workers, _worker.RunLength, stopped);
         }
+    }
+
+    /// <summary>Returns one busy partition's share of the workers that are free, or will probably be free soon.</summary>
+    private int WorkersForEachBacklog()
+    {
+        var available = FreeWorkers + _working.Keys.Count(run => run.Age < s_longRun);
+        var busyPartitions = _partitions.Count(partition => partition.HasBacklog || partition.WantsWorkers);
+        return available / Math.Max(1, busyPartitions);
     }
 
     private int SleepMilliseconds()

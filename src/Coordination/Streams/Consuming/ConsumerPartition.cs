@@ -37,7 +37,8 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
 
     public bool HasNoEvents => _runs.Count == 0 && !_mayHaveUnknownRuns;
 
-    public int ReservedWorkers => _call is { } call && Now < call.OverdueAt ? call.Request.Workers : 0;
+    /// <summary>Gets a value indicating whether the last call found more work than it had workers for.</summary>
+    public bool HasBacklog { get; private set; }
 
     // A finished event may let the next one of its lane or tenant start.
     public bool WantsWorkers => MayCall && !_isStopping && (_mayHaveWork || HasNews);
@@ -61,6 +62,18 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
     private bool MayCall => _call is null && _failures == 0 && _delayedUntil is null;
 
     private bool HasNews => Now >= _dueAt || _runs.Values.Any(run => run.NeedsReport);
+
+    /// <summary>Returns the number of workers that must stay free for this partition until its current call returns.</summary>
+    /// <remarks>Without the share, faster partitions would take each worker that becomes free during a slow call.</remarks>
+    public int ReservedWorkers(int share)
+    {
+        if (_call is null || Now >= _call.OverdueAt)
+        {
+            return 0;
+        }
+
+        return Math.Max(_call.Request.Workers, HasBacklog ? share : 0);
+    }
 
     /// <summary>Records that the partition may have new work. Safe for concurrent use.</summary>
     public void Notify()
@@ -129,6 +142,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
         {
             // A single failure is usual in a planned switchover.
             group.Failures.Report(part, Reading, e, _failures > 0 ? LogLevel.Warning : null);
+            HasBacklog = false;
             _failures = Math.Min(_failures + 1, 10);
             _heartbeatAt = Now + (group.Options.HeartbeatInterval * _failures / 10);
             return null;
@@ -198,6 +212,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
         _failures = 0;
         _mayHaveUnknownRuns = false;
         _dueAt = Now + reply.NextDue ?? TimeSpan.MaxValue;
+        HasBacklog = reply.HasMore;
         if (reply.HasMore)
         {
             _mayHaveWork = true;

@@ -27,8 +27,8 @@ internal sealed class EventRoutes(EventRoute[] routes, ConsumerGroupOptions opti
         return index < 0 ? null : routes[index];
     }
 
-    /// <summary>Returns the event's route if the event can be batched; otherwise, null.</summary>
-    /// <remarks>Only a first delivery may join one. Any other event could be the cause of an earlier failure.</remarks>
+    /// <summary>Returns the route to the event's batch handler; null if the event must be delivered by itself.</summary>
+    /// <remarks>An event that was delivered before never joins a batch, because it could make the whole batch fail.</remarks>
     public EventRoute? BatchRouteOf(QueuedEvent queued)
     {
         if (!HasBatches || queued.IsRepeated || queued.IsDeleted)
@@ -37,19 +37,6 @@ internal sealed class EventRoutes(EventRoute[] routes, ConsumerGroupOptions opti
         }
 
         return Of(queued.Fields) is { IsBatched: true } route ? route : null;
-    }
-
-    /// <summary>Returns the name that the entries with one ordering key share; empty if an entry is not ordered.</summary>
-    /// <remarks>All entries that lack the key of their ordered type share one lane.</remarks>
-    public string LaneOf(NameValueEntry[] fields)
-    {
-        var hash = StreamFields.Find(fields, StreamFields.RawOrderingHash);
-        if (!hash.IsNull)
-        {
-            return hash.ToString();
-        }
-
-        return Of(fields)?.Type.OrderingKeyOf is null ? "" : "*";
     }
 
     /// <summary>Returns true if the group skips a type for which it has no handler.</summary>

@@ -118,7 +118,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
             {
                 ReturnRest();
             }
-            else if (!decision.IsAcknowledged && group.Routes.LaneOf(events[index].Fields) is { Length: > 0 } lane)
+            else if (!decision.IsAcknowledged && events[index].Lane is { Length: > 0 } lane)
             {
                 _stoppedLanes ??= [];
                 _stoppedLanes.Add(lane);
@@ -256,7 +256,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
     private List<int> RunningIndexes()
         => [.. Enumerable.Range(0, _next).Where(index => _decisions[index].Outcome == EntryOutcome.Running)];
 
-    private bool IsStopped(QueuedEvent queued) => _stoppedLanes?.Contains(group.Routes.LaneOf(queued.Fields)) == true;
+    private bool IsStopped(QueuedEvent queued) => _stoppedLanes?.Contains(queued.Lane) == true;
 
     private bool MayJoinBatch(EventRoute route)
         => _next < events.Length && group.Routes.BatchRouteOf(events[_next]) == route && !IsStopped(events[_next]);

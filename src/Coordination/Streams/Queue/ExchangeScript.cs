@@ -74,7 +74,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
             json.WriteNumber("tenantInterval", options.KeyInterval.TotalMilliseconds);
         }
 
-        json.WriteString("withoutType", group.Routes.LaneOf([]).Length == 0 ? "unordered" : "ordered");
+        json.WriteString("withoutType", TreatmentOf(group.Routes.Of([])!));
         json.WriteString("otherTypes", options.SkipOtherEvents ? "skipped" : "unknown");
         json.WriteStartObject("types");
         foreach (var name in options.SkippedEvents)
@@ -84,10 +84,12 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
 
         foreach (var route in group.Routes.All)
         {
-            json.WriteString(route.Type.Name, route.Type.OrderingKeyOf is null ? "unordered" : "ordered");
+            json.WriteString(route.Type.Name, TreatmentOf(route));
         }
 
         json.WriteEndObject();
+
+        static string TreatmentOf(EventRoute route) => route.Type.OrderingKeyOf is null ? "unordered" : "ordered";
     }
 
     private static void WriteTime(Utf8JsonWriter json, string name, TimeSpan time)

@@ -4,7 +4,10 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Queue;
 
-/// <summary>Reads the entries of a run. Each has an id, its fields and, after an earlier delivery, its attempts.</summary>
+/// <summary>
+/// Reads the lanes of a run's entries, and then the entries. Each has an id, its fields and, after an earlier delivery,
+/// its attempts.
+/// </summary>
 /// <remarks>The format is MessagePack (https://msgpack.org) with only arrays and strings. No field is copied.</remarks>
 internal sealed class PackedEntries(byte[] bytes)
 {
@@ -12,16 +15,22 @@ internal sealed class PackedEntries(byte[] bytes)
 
     public QueuedEvent[] Read()
     {
+        var lanes = new string[ReadLength()];
+        for (var i = 0; i < lanes.Length; i++)
+        {
+            lanes[i] = Encoding.Latin1.GetString(ReadString().Span);
+        }
+
         var events = new QueuedEvent[ReadLength()];
         for (var i = 0; i < events.Length; i++)
         {
-            events[i] = ReadEntry();
+            events[i] = ReadEntry(lanes[i]);
         }
 
         return events;
     }
 
-    private QueuedEvent ReadEntry()
+    private QueuedEvent ReadEntry(string lane)
     {
         var hasAttempts = ReadLength() > 2;
         var id = Encoding.ASCII.GetString(ReadString().Span);
@@ -33,7 +42,7 @@ internal sealed class PackedEntries(byte[] bytes)
 
         var attempts = hasAttempts ? EntryAttempts.Parse(ReadString().Span) : EntryAttempts.None;
         var isRepeated = hasAttempts || StreamFields.IsRequeued(fields);
-        return new QueuedEvent(id, StreamFields.Unpack(fields), attempts, isRepeated);
+        return new QueuedEvent(id, StreamFields.Unpack(fields), lane, attempts, isRepeated);
     }
 
     private ReadOnlyMemory<byte> ReadString()

@@ -55,13 +55,17 @@ local function take_due(set, count, action)
   for _, member in ipairs(redis.call('ZRANGE', set, '-inf', now, 'BYSCORE', 'LIMIT', 0, count)) do
     action(member)
     redis.call('ZREM', set, member)
+    if bytes_left <= 0 then break end
   end
   return earliest(set)
 end
 
 local function append_timer(timer)
-  local fields = redis.call('HGET', scheduled, timer)
-  if fields then redis.call('XADD', stream, '*', unpack(cmsgpack.unpack(fields))) end
+  local packed = redis.call('HGET', scheduled, timer)
+  if not packed then return end
+  local fields = cmsgpack.unpack(packed)
+  record_size(fields)
+  redis.call('XADD', stream, '*', unpack(fields))
   redis.call('HDEL', scheduled, timer)
 end
 
@@ -111,7 +115,9 @@ if tonumber(request.sequence) <= last_sequence then return redis.error_reply('ER
 if redis.acl_check_cmd then check_permissions() end
 
 -- Other groups need the timers too, so they fire even during a pause.
-local due = take_due(schedule, math.min(100, max_read), append_timer)
+local due = take_due(schedule, 100, append_timer)
+-- Large timers must not use up the budget for other events.
+bytes_left = MAX_BYTES
 settle_reports()
 
 local has_runs = own_record

@@ -4,7 +4,9 @@
 local MAX_SLEEP, SHARED_SLEEP = 5000, 50
 -- The ms for which one stream may keep a tenant's turns while another stream waits for them.
 local TIME_SLICE = 200
-local LARGE_ENTRY, WEEK = 20000, 604800000
+local LARGE_ENTRY, WEEK, READ_STEP = 20000, 604800000, 8
+-- The lane of all entries that lack an ordering key, but may need one.
+local SHARED_LANE = '*'
 
 local free_workers, events_left, bytes_left, steps_left = request.workers, MAX_EVENTS, MAX_BYTES, MAX_STEPS
 local max_read = math.max(1, math.floor(MAX_BYTES / (redis.call('ZSCORE', largest, 'bytes') or 1)))
@@ -15,8 +17,11 @@ local function has_budget()
   return events_left > 0 and bytes_left > 0 and steps_left > 0
 end
 
--- Redis cannot limit the bytes of a read, so large entries lower the count. See also RedisStorage.ReportSize.
-local function record_size(size)
+-- Redis cannot limit the bytes of a read, so a large entry makes all consumers read fewer entries for a week.
+local function record_size(fields)
+  local size = 0
+  for i = 2, #fields, 2 do size = size + #fields[i] end
+  bytes_left = bytes_left - size
   if size <= LARGE_ENTRY or size * max_read <= MAX_BYTES then return end
   max_read = math.max(1, math.floor(MAX_BYTES / size))
   run_length = math.min(run_length, max_read)
@@ -24,21 +29,24 @@ local function record_size(size)
   redis.call('PEXPIRE', largest, WEEK)
 end
 
-local function peek()
-  return redis.call('XRANGE', stream, '(' .. info['last-delivered-id'], '+', 'COUNT', 1)[1]
+local function has_unread()
+  return redis.call('XRANGE', stream, '(' .. info['last-delivered-id'], '+', 'COUNT', 1)[1] ~= nil
 end
 
+-- Reads a few entries at a time, because their sizes are not known yet.
 local function read_new(reader, count)
-  -- Other programs do not report the sizes of their entries.
-  local first = peek()
-  may_have_unread = first ~= nil
-  if not first then return {} end
-  record_size(#table.concat(first[2]))
-
-  count = math.min(count, max_read)
-  local streams = redis.call('XREADGROUP', 'GROUP', group, reader, 'COUNT', count, 'STREAMS', stream, '>')
-  local entries = streams and streams[1][2] or {}
-  may_have_unread = #entries == count
+  local entries = {}
+  may_have_unread = has_unread()
+  while may_have_unread and #entries < math.min(count, max_read) do
+    local step = math.min(READ_STEP, count - #entries, max_read - #entries)
+    local streams = redis.call('XREADGROUP', 'GROUP', group, reader, 'COUNT', step, 'STREAMS', stream, '>')
+    local read = streams and streams[1][2] or {}
+    may_have_unread = #read == step
+    for _, entry in ipairs(read) do
+      record_size(entry[2])
+      entries[#entries + 1] = entry
+    end
+  end
   if entries[1] then info['last-delivered-id'] = entries[#entries][1] end
   return entries
 end
@@ -48,24 +56,22 @@ local function without(pattern, text)
   return string.find(text, pattern) and (string.gsub(text, pattern, '?')) or text
 end
 
--- Returns the tenant and the lane of an entry, or nil if the group skips it. EventRoutes has the same rules.
+-- Returns the tenant and the lane of an entry, or nil if the group skips it.
 local function classify(entry)
-  local fields, size = entry[2], 0
+  local fields = entry[2]
   local event_type, tenant, lane, only_for
   for i = #fields - 1, 1, -2 do
     local name, value = fields[i], fields[i + 1]
-    size = size + #value
     if name == 'event_type' then event_type = value
     elseif name == 'fairness_key' then tenant = without('[%z\255]', value)
     elseif name == 'ordering_hash' then lane = without('[%z \255]', value)
     elseif name == 'only_for_group' then only_for = value end
   end
-  bytes_left = bytes_left - size
-  record_size(size)
 
   local treatment = event_type and (settings.types[event_type] or settings.otherTypes) or settings.withoutType
   if treatment == 'skipped' or (only_for and only_for ~= group) then return nil end
-  return tenant or '', lane or (treatment == 'ordered' and '*' or '')
+  -- An unknown type may be ordered, and its order could not be restored later.
+  return tenant or '', lane or (treatment == 'unordered' and '' or SHARED_LANE)
 end
 
 -- Puts new entries into their lanes. If a run is given, it gets the entries that have no tenant and need not wait.
@@ -155,6 +161,21 @@ local function load_entries(run, entries)
   end
 end
 
+-- Takes unordered events out of the shared lane. They are there if an instance did not know their type.
+local function leave_shared_lane(run, entries)
+  local had_lane, keeps_lane = false, false
+  for i, lane in ipairs(run.lanes) do
+    if lane == SHARED_LANE then
+      had_lane = true
+      local _, needed_lane = classify(entries[i])
+      if needed_lane == '' then run.lanes[i] = '' else keeps_lane = true end
+    end
+  end
+  if keeps_lane or not had_lane then return end
+  advance_lane(run.tenant, SHARED_LANE)
+  flush()
+end
+
 local function restore_stream_order(run, entries)
   local lane = {}
   for i, entry in ipairs(entries) do lane[entry] = run.lanes[i] end
@@ -166,10 +187,11 @@ local function start(run, entries)
   local first_count = #run.ids
   extend(run)
   load_entries(run, entries)
+  leave_shared_lane(run, entries)
   if settings.hasBatches and #entries > first_count then restore_stream_order(run, entries) end
   save_run(run)
   -- One packed value costs both sides much less than a nested reply.
-  local packed = cmsgpack.pack(entries)
+  local packed = cmsgpack.pack(run.lanes, entries)
   push(reply.runs, run.id, packed)
   free_workers = free_workers - 1
   events_left = events_left - #entries
@@ -257,7 +279,7 @@ local function start_new_entries()
     if entries[1] then start(run, entries) end
     if waiting[1] and take_turns() then return true end
   end
-  return may_have_unread and peek() ~= nil
+  return may_have_unread and has_unread()
 end
 
 -- Returns true if more runs could start.

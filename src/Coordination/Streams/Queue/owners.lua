@@ -87,6 +87,7 @@ local function adopt_entries(living)
         for i, pending in ipairs(redis.call('XPENDING', stream, group, 'IDLE', settings.minIdle, '-', '+', count, name)) do
           ids[i] = pending[1]
           entries[i] = redis.call('XRANGE', stream, ids[i], ids[i])[1] or { ids[i], {} }
+          record_size(entries[i][2])
           count_crashes(ids[i], pending[4])
         end
         assign(BACKLOG, ids, 'JUSTID')

@@ -60,9 +60,9 @@ local function make_ready(tenant, id, lane, rank)
   new_turns[tenant] = true
 end
 
--- A retry queues like an event that is published now, so it cannot starve the newer events of its tenant.
+-- A retry queues behind earlier retries and all events that were read so far, so it cannot starve them.
 local function make_retry_ready(tenant, id, lane)
-  make_ready(tenant, id, lane, rank_of(string.format('%.0f-0', now + 1)))
+  make_ready(tenant, id, lane, rank_of(info['last-delivered-id']) .. string.format('%.0f', now))
 end
 
 local function block(tenant, id, lane)
