@@ -29,9 +29,8 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
     public async Task Permit_that_arrives_during_a_slow_call_is_used_in_the_next_call()
     {
         _options.MaxGroupConcurrency = 1;
-        var stream = _plain.Type.Stream;
-        var group = new GroupContext(stream, new([], _options), _options, _client.MarksOf(_plain), _client.Clock, NullLogger.Instance);
-        using var limits = new GroupLimits(_client.Limiters, group, stream.Parts[0], () => { }, CancellationToken.None);
+        var group = CreateGroup();
+        using var limits = new GroupLimits(_client.Limiters, group, group.Stream.Parts[0], () => { }, CancellationToken.None);
         var request = new ExchangeRequest(0, [], Workers: 1, RunLength: 1, Held: null, IsStopping: false);
         var permits = 0;
 
@@ -140,6 +139,30 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
             => call.Value.Number < 3 ? throw new RetryLaterException(s_short / 10) : Task.CompletedTask);
 
         await group.AcknowledgedAsync(1);
+    }
+
+    [Fact]
+    public async Task Outcome_is_counted_if_a_heartbeat_reports_it_before_its_worker_has_ended()
+    {
+        await _client.PublishAsync(_plain, Webhooks(1));
+        List<EntryOutcome> counted = [];
+        var group = CreateGroup(counted.Add);
+        var replied = new TestSignal("Replied");
+        var partition = new ConsumerPartition(group, QueueOf(group), group.Stream.Parts[0], () => replied.Raise());
+        partition.ExchangeIfDue(workers: 1, runLength: 1, CancellationToken.None);
+        await replied.WaitAsync(1);
+        var run = Assert.Single(partition.TakeReply()!.Runs);
+        run.TakeNext();
+        run.Shorten();
+        run.Finish(0, new DeliveryDecision(EntryOutcome.Handled));
+
+        // Stopping makes the next call a heartbeat.
+        partition.Stop();
+        partition.ExchangeIfDue(workers: 0, runLength: 1, CancellationToken.None);
+        await replied.WaitAsync(2);
+        partition.TakeReply();
+
+        Assert.Equal([EntryOutcome.Handled], counted);
     }
 
     [Fact]
@@ -302,12 +325,21 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
 
     private static IEnumerable<Webhook> Webhooks(int count) => Enumerable.Range(0, count).Select(number => new Webhook("a", number));
 
-    private Task<ExchangeReply> ExchangeOnceAsync()
+    private GroupContext CreateGroup(Action<EntryOutcome>? onSettled = null)
     {
         var routes = new EventRoutes([new EventRoute(_plain.Type, (_, _) => Task.CompletedTask)], _options);
-        var group = new GroupContext(_plain.Type.Stream, routes, _options, _client.MarksOf(_plain), _client.Clock, NullLogger.Instance);
-        var queue = new RedisQueue(group, _client.Deployment, _client.Writer, _client.Defaults, _client.Limiters);
-        return queue.ExchangeAsync(new(0, [], Workers: 1, RunLength: 100, Held: null, IsStopping: false), CancellationToken.None);
+        return new(_plain.Type.Stream, routes, _options, _client.MarksOf(_plain), _client.Clock, NullLogger.Instance)
+        {
+            OnSettled = onSettled,
+        };
+    }
+
+    private RedisQueue QueueOf(GroupContext group) => new(group, _client.Deployment, _client.Writer, _client.Defaults, _client.Limiters);
+
+    private Task<ExchangeReply> ExchangeOnceAsync()
+    {
+        var request = new ExchangeRequest(0, [], Workers: 1, RunLength: 100, Held: null, IsStopping: false);
+        return QueueOf(CreateGroup()).ExchangeAsync(request, CancellationToken.None);
     }
 
     /// <summary>Appends an entry with <c>XADD</c>, and replaces one field. A null value removes the field.</summary>

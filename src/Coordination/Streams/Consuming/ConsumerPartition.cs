@@ -104,7 +104,8 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
         List<string>? held = null;
         if (isHeartbeat)
         {
-            var ended = reports.Where(report => report.IsFinal).Select(report => report.Run.Id);
+            // The queue deletes a run with its last outcome, and would then report the run as lost.
+            var ended = reports.Where(report => report.HasAllOutcomes).Select(report => report.Run.Id);
             held = [.. _runs.Keys.Except(ended)];
             _heartbeatAt = Now + group.Options.HeartbeatInterval;
         }

@@ -281,4 +281,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
 /// <param name="Decisions">The outcome of each event, including those of earlier reports.</param>
 /// <param name="IsFinal">true if the run has ended.</param>
 /// <param name="Version">A number that increases with each change of the run.</param>
-internal sealed record RunReport(EventRun Run, DeliveryDecision[] Decisions, bool IsFinal, int Version);
+internal sealed record RunReport(EventRun Run, DeliveryDecision[] Decisions, bool IsFinal, int Version)
+{
+    public bool HasAllOutcomes => Array.TrueForAll(Decisions, decision => decision.Outcome != EntryOutcome.Running);
+}
