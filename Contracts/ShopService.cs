@@ -8,7 +8,7 @@ namespace AspireRedis.Contracts;
 public sealed record ShopService(string Project, RedisAccessRules Rules)
 {
     /// <summary>Gets the service that owns the products and their stock.</summary>
-    public static ShopService Inventory { get; } = new("Inventory.Api", new RedisAccessRules()
+    public static ShopService Inventory { get; } = new("Inventory.Api", new RedisAccessRules("inventory")
         .Records("product", "stock-change", "reserved-items", "unpaid-items", "abandoned-lines", "product-sales")
         .Locks("inventory_lock:")
         .Handles("stock", "events:order-paid", "events:order-ended")
@@ -18,11 +18,12 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
         .RateLimits());
 
     /// <summary>Gets the service that owns the orders and serves the pages for customers and operators.</summary>
-    public static ShopService Orders { get; } = new("Orders.Api", new RedisAccessRules()
+    public static ShopService Orders { get; } = new("Orders.Api", new RedisAccessRules("orders")
         .Records("order", "recipient", "simulated-payment")
         .Jobs("delete-old-orders")
         .InspectsLocks("inventory_lock:", "lock:")
         .ListsKeys()
+        .ForgetsServices()
         .Handles("payments", "events:order-placed", "events:payments")
         .Handles("timeouts", "events:reservation-overdue", "events:payments")
         .Publishes("events:order-paid", "events:order-ended", "events:items-sold", "email_stream")
@@ -31,7 +32,7 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
         .IdempotencyKeys("orders"));
 
     /// <summary>Gets the service that sends the emails.</summary>
-    public static ShopService Notifications { get; } = new("Notifications.Worker", new RedisAccessRules()
+    public static ShopService Notifications { get; } = new("Notifications.Worker", new RedisAccessRules("notifications")
         .Records("recipient", "notified-mailbox")
         .Handles("mailers", "email_stream")
         .Channels("order-changed"));
@@ -48,5 +49,5 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
     public string Name => Project.Replace('.', '-').ToLowerInvariant();
 
     /// <summary>Gets the name of the Redis user, such as <c>orders</c>.</summary>
-    public string User => Name.Split('-')[0];
+    public string User => Rules.User;
 }

@@ -27,17 +27,32 @@ public sealed class RedisAccessRules
     // Redis checks each command in a script, so permission to run scripts grants nothing else.
     private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +role +info "
         + "+cluster|nodes +asking +time +wait +multi +exec +discard (~* +eval +evalsha) (%R~redis:* +get +pttl) "
-        + "(~commit:* ~fence:* +get +getrange +set +del) (~redis:instances +hset +hdel +hgetall +hvals)";
+        + $"(~{UserKeys.Reporters} +sadd +smembers) (%R~{UserKeys.Reporters}:* +hvals)";
 
     // The keys and channels that each list of commands applies to.
-    private readonly (string Commands, string Pattern)[] _grants = [];
+    private readonly (string Commands, string Pattern)[] _grants;
 
     /// <summary>Initializes rules that allow no keys of the application.</summary>
-    public RedisAccessRules()
+    /// <param name="user">
+    /// The name of the Redis user that gets the rules. Only this user may write its commit receipts and instance reports.
+    /// </param>
+    /// <exception cref="ArgumentException">The name is empty.</exception>
+    public RedisAccessRules(string user)
     {
+        ArgumentException.ThrowIfNullOrWhiteSpace(user);
+        var keys = new UserKeys(user);
+        User = user;
+        _grants = [("+get +set", $"~{keys.ReceiptPrefix}*"), ("+hset +hdel +hgetall", $"~{keys.Reports}")];
     }
 
-    private RedisAccessRules((string, string)[] grants) => _grants = grants;
+    private RedisAccessRules(string user, (string, string)[] grants)
+    {
+        User = user;
+        _grants = grants;
+    }
+
+    /// <summary>Gets the name of the Redis user. A user with another name cannot commit with these rules.</summary>
+    public string User { get; }
 
     /// <summary>Allows reading and changing records, and their indexes.</summary>
     /// <param name="names">
@@ -93,15 +108,18 @@ public sealed class RedisAccessRules
         => With(
             $"{Strings} {Hashes} {SortedSets} {Lists} {Messages}",
             prefixes,
-            prefix => [$"~{prefix}*", $"~{{{prefix}*", "&*lease-wake:*"]);
+            prefix => [$"~{prefix}*", $"~{{{prefix}*", "&*lease-wake:*"]).WithFences(prefixes);
 
-    /// <summary>Allows acquiring leases with Redlock. Create the user on each lock node.</summary>
+    /// <summary>
+    /// Allows acquiring leases with Redlock. Create the user on each lock node. If transactions use these leases, the
+    /// user of the data needs this rule too.
+    /// </summary>
     /// <inheritdoc cref="Locks" path="/param"/>
     public RedisAccessRules Redlocks(params string[] prefixes)
         => With(
             $"{Strings} {Messages} +script|load",
             prefixes,
-            prefix => [$"~{prefix}*", $"~{{{prefix}*", "&redlock-free:*"]);
+            prefix => [$"~{prefix}*", $"~{{{prefix}*", "&redlock-free:*"]).WithFences(prefixes);
 
     /// <summary>Allows reading who holds locks and who waits for them.</summary>
     /// <inheritdoc cref="Locks" path="/param"/>
@@ -112,7 +130,10 @@ public sealed class RedisAccessRules
     /// Allows <c>SCAN</c>, which the page for operators and a rewrite of records need. It reveals the names of all
     /// keys.
     /// </summary>
-    public RedisAccessRules ListsKeys() => new([.. _grants, ("+scan", "resetkeys")]);
+    public RedisAccessRules ListsKeys() => new(User, [.. _grants, ("+scan", "resetkeys")]);
+
+    /// <summary>Allows deleting the reports of other services, which the action Forget on the page for operators needs.</summary>
+    public RedisAccessRules ForgetsServices() => new(User, [.. _grants, ("+hdel", $"~{UserKeys.Reporters}:*")]);
 
     /// <summary>Allows running recurring jobs and leader services.</summary>
     /// <param name="names">The names of the jobs and services.</param>
@@ -179,8 +200,14 @@ public sealed class RedisAccessRules
         }
 
         var added = names.SelectMany(patternsOf).Select(pattern => (commands, pattern));
-        return new RedisAccessRules([.. _grants, .. added]);
+        return new RedisAccessRules(User, [.. _grants, .. added]);
     }
+
+    private RedisAccessRules WithFences(string[] prefixes)
+        => With(
+            "+get +getrange +set",
+            prefixes,
+            prefix => [$"~{LeaseKeys.FencePrefixOf(prefix)}*", $"~{LeaseKeys.FencePrefixOf("{" + prefix)}*"]);
 
     private static bool IsValidName(string name)
         => !string.IsNullOrEmpty(name) && !name.Any(c => char.IsWhiteSpace(c) || c is '(' or ')');

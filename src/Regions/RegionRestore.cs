@@ -124,7 +124,7 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
         try
         {
             await target.ExecuteAsync(none, "SET", RestoreHold.Key, id, "NX").ConfigureAwait(false);
-            if (await ExistsAsync(target, InstanceReports.Key).ConfigureAwait(false))
+            if (await ExistsAsync(target, UserKeys.Reporters).ConfigureAwait(false))
             {
                 // Consumers do not read the key in a closed region.
                 await Task.Delay(s_consumersStopAfter, cancellationToken).ConfigureAwait(false);
@@ -288,12 +288,13 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     /// group's handlers.
     /// </summary>
     [GeneratedRegex(
-        @"^redis:|^commit:\{[^{}]+\}:[0-9a-f]{32}$|^(index:)?recurring-job-[a-z]+:|^group:recurring-job-|:partitions$")]
+        @"^redis:|^commit:[^:]+:\{[^{}]+\}:[0-9a-f]{32}$|^(index:)?recurring-job-[a-z]+:|^group:recurring-job-|:partitions$")]
     private static partial Regex Bookkeeping();
 
     /// <summary>Returns true for a key that describes the running deployment, so that a backup must not replace it.</summary>
     private static bool IsOfDeployment(string key)
-        => key is RegionPermit.Key or RestoreHold.Key or InstanceReports.Key
+        => key is RegionPermit.Key or RestoreHold.Key
+            || key.StartsWith(UserKeys.Reporters, StringComparison.Ordinal)
             || key.StartsWith(RegionPermit.Key + ":", StringComparison.Ordinal);
 
     /// <returns>The number of keys that were written.</returns>

@@ -19,17 +19,17 @@ public sealed class AclTests
 
     private static readonly Dictionary<string, RedisAccessRules> s_users = new()
     {
-        ["leases"] = new RedisAccessRules().Locks("job:"),
-        ["inspector"] = new RedisAccessRules().InspectsLocks("job:"),
-        ["jobs"] = new RedisAccessRules().Jobs("report", "import"),
-        ["limits"] = new RedisAccessRules().RateLimits(),
-        ["redlock"] = new RedisAccessRules().Redlocks("job:"),
-        ["records"] = new RedisAccessRules().Records("account"),
-        ["histories"] = new RedisAccessRules().Histories("wallet").Publishes("events:wallet").ListsKeys(),
-        ["publisher"] = new RedisAccessRules().Publishes("events:numbered", "{own}:numbers"),
-        ["consumer"] = new RedisAccessRules().Records("account").Handles("g", "events:numbered", "{own}:numbers"),
-        ["channels"] = new RedisAccessRules().Channels("said"),
-        ["requests"] = new RedisAccessRules().Records("account").IdempotencyKeys("bank"),
+        ["leases"] = new RedisAccessRules("leases").Locks("job:"),
+        ["inspector"] = new RedisAccessRules("inspector").InspectsLocks("job:"),
+        ["jobs"] = new RedisAccessRules("jobs").Jobs("report", "import"),
+        ["limits"] = new RedisAccessRules("limits").RateLimits(),
+        ["redlock"] = new RedisAccessRules("redlock").Redlocks("job:"),
+        ["records"] = new RedisAccessRules("records").Records("account"),
+        ["histories"] = new RedisAccessRules("histories").Histories("wallet").Publishes("events:wallet").ListsKeys(),
+        ["publisher"] = new RedisAccessRules("publisher").Publishes("events:numbered", "{own}:numbers"),
+        ["consumer"] = new RedisAccessRules("consumer").Records("account").Handles("g", "events:numbered", "{own}:numbers"),
+        ["channels"] = new RedisAccessRules("channels").Channels("said"),
+        ["requests"] = new RedisAccessRules("requests").Records("account").IdempotencyKeys("bank"),
     };
 
     // StackExchange.Redis tries these commands when it connects, but works without them.
@@ -315,7 +315,7 @@ public sealed class AclTests
     [InlineData("a +@all")]
     [InlineData("a)")]
     public void Name_cannot_inject_extra_ACL_rules(string name)
-        => Assert.Throws<ArgumentException>("names", () => new RedisAccessRules().Records(name));
+        => Assert.Throws<ArgumentException>("names", () => new RedisAccessRules("user").Records(name));
 
     [Fact]
     public async Task ACL_rules_allow_a_client_to_follow_the_primary()

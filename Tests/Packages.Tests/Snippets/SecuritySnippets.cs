@@ -8,7 +8,7 @@ internal static class SecuritySnippets
     public static void Print(string password)
     {
         #region access-rules
-        var rules = new RedisAccessRules()
+        var rules = new RedisAccessRules("orders")
             .Records("order")
             .Publishes("events:order-paid")
             .Handles("payments", "events:order-placed")

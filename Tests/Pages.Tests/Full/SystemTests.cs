@@ -78,7 +78,7 @@ public sealed class SystemTests
         {
             await using var connection = await ConnectionMultiplexer.ConnectAsync($"{servers.ConnectionString},allowAdmin=true");
             await connection.GetDatabase().ExecuteAsync("ACL", ["SETUSER", "page", "clearselectors", "on", ">secret",
-                .. $"{new RedisAccessRules().Publishes(names).InspectsLocks("mine:").ListsKeys()}".Split(' ')]);
+                .. $"{new RedisAccessRules("page").Publishes(names).InspectsLocks("mine:").ListsKeys()}".Split(' ')]);
         }
     }
 }

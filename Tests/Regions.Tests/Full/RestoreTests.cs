@@ -79,7 +79,7 @@ public sealed class RestoreTests
         using var service = CreateService(empty, done);
         await service.StartAsync();
         await Eventually.TrueAsync(
-            async () => await empty.Server.ExecuteAsync(default, "EXISTS", InstanceReports.Key) is 1L, "the service has reported");
+            async () => await empty.Server.ExecuteAsync(default, "EXISTS", UserKeys.Reporters) is 1L, "the service has reported");
         await using var region = Servers(empty);
         await using var other = Servers("b");
         var restore = new RegionRestore(region, other, NullLogger.Instance);
@@ -151,14 +151,14 @@ public sealed class RestoreTests
         var restore = new RegionRestore(region, other, NullLogger.Instance);
 
         // With this key, the first restore waits for consumers to stop. Without it, the second does not.
-        await empty.Server.ExecuteAsync(default, "HSET", InstanceReports.Key, "instance", "{}");
+        await empty.Server.ExecuteAsync(default, "SADD", UserKeys.Reporters, "default");
         using var cancelling = new CancellationTokenSource();
         var first = restore.RunAsync(new("a", 1), loaded, null, cancelling.Token);
         await Eventually.TrueAsync(
             async () => await empty.Server.ExecuteAsync(default, "CLIENT", "LIST") is string clients
                 && clients.Contains("cmd=exists", StringComparison.Ordinal),
             "the first restore has seen the key");
-        await empty.Server.ExecuteAsync(default, "DEL", InstanceReports.Key);
+        await empty.Server.ExecuteAsync(default, "DEL", UserKeys.Reporters);
         var failing = new AfterEachPage(() => throw new InvalidOperationException("The second restore fails."));
         await Assert.ThrowsAsync<InvalidOperationException>(() => restore.RunAsync(new("a", 1), loaded, failing, default));
 

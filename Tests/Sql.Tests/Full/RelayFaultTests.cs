@@ -129,7 +129,7 @@ public sealed class RelayFaultTests() : SqlTestBase(TestDatabase.Sqlite())
         var options = ConfigurationOptions.Parse(servers.ConnectionString);
         options.AllowAdmin = true;
         using var admin = await ConnectionMultiplexer.ConnectAsync(options);
-        var rules = new RedisAccessRules().Outbox("ledger").Handles("notes", App.Stream);
+        var rules = new RedisAccessRules("ledger").Outbox("ledger").Handles("notes", App.Stream);
         await admin.GetDatabase().ExecuteAsync("ACL", ["SETUSER", "ledger", "on", ">secret", .. rules.ToString().Split(' ')]);
         options.User = "ledger";
         options.Password = "secret";

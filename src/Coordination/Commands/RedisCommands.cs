@@ -42,7 +42,9 @@ internal sealed class RedisCommands(
 
         var first = keys.Length > 0 ? keys[0] : leaseKeys[0];
         var durability = await DurabilityOfAsync(script, options, first, cancellationToken).ConfigureAwait(false);
-        RedisKey commitKey = durability == Durability.Memory ? first : $"commit:{HashTag.Of(first!)}";
+        RedisKey commitKey = durability == Durability.Memory
+            ? first
+            : deployment.UserKeys.ReceiptPrefix + HashTag.Of(first!);
         RedisKey[] allKeys = [.. keys, .. leaseKeys, commitKey];
 
         var mustQueue = false;

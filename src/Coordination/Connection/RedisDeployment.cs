@@ -159,6 +159,9 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// </summary>
     internal string ChannelPrefix => (string?)_options().ChannelPrefix ?? "";
 
+    /// <summary>Gets the keys of the Redis user with which the deployment was first used.</summary>
+    internal UserKeys UserKeys => field ??= new(_options().User is { Length: > 0 } user ? user : "default");
+
     /// <summary>
     /// Gets all primaries. In a cluster, these are the primaries that serve slots, and the list is empty until the
     /// slots are known.

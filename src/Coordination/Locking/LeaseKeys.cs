@@ -70,6 +70,11 @@ internal readonly struct LeaseKeys
         return Array.Find(candidates, lease => new LeaseKeys(lease).Fence == key);
     }
 
+    /// <summary>Returns the prefix of the keys in which transactions store the highest fencing token of a lock.</summary>
+    /// <remarks>The name comes first, so that an ACL rule can match it. Its hash tag must not determine the slot.</remarks>
+    public static string FencePrefixOf(string name)
+        => "fence:" + name.Replace("%", "%25", StringComparison.Ordinal).Replace("{", "%7B", StringComparison.Ordinal);
+
     /// <exception cref="ArgumentException">
     /// The name is empty, too long or reserved, and is not the key of another library.
     /// </exception>

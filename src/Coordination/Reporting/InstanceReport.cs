@@ -18,6 +18,10 @@ internal sealed record InstanceReport(
 {
     /// <summary>Gets the time at which Redis stored the report, by the server's clock.</summary>
     public DateTimeOffset? At { get; init; }
+
+    /// <summary>Gets the key of the hash from which the report was read.</summary>
+    [JsonIgnore]
+    public string? Key { get; init; }
 }
 
 internal sealed record StreamReport(string Name, Partitions? Partitions);

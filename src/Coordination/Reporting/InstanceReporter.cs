@@ -92,8 +92,9 @@ internal sealed class InstanceReporter(
         }
 
         var json = JsonSerializer.Serialize(report, ReportJson.Default.InstanceReport);
-        RedisValue[] arguments = [report.Id, json, (long)InstanceReports.MaxAge.TotalMilliseconds];
-        await deployment.EvaluateAsync(s_reportScript, [InstanceReports.Key], arguments, cancellationToken)
+        var own = deployment.UserKeys;
+        RedisValue[] arguments = [report.Id, json, (long)InstanceReports.MaxAge.TotalMilliseconds, own.User];
+        await deployment.EvaluateAsync(s_reportScript, [own.Reports, UserKeys.Reporters], arguments, cancellationToken)
             .ConfigureAwait(false);
     }
 }

@@ -9,8 +9,6 @@ namespace AspireRedis.Coordination;
 /// <summary>Reads the reports of all instances, the only record of which ones are running. Safe for concurrent use.</summary>
 internal sealed class InstanceReports(RedisDeployment deployment)
 {
-    public const string Key = "redis:instances";
-
     public static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(20);
 
     private static readonly TimeSpan s_refreshInterval = TimeSpan.FromMilliseconds(500);
@@ -40,12 +38,8 @@ internal sealed class InstanceReports(RedisDeployment deployment)
 
     public async Task<List<InstanceReport>> ReadAllAsync(CancellationToken cancellationToken)
     {
-        var values = await deployment.RunAsync(
-            Key,
-            database => database.HashValuesAsync(Key, CommandFlags.DemandMaster),
-            repeatable: true,
-            cancellationToken).ConfigureAwait(false);
-        var reports = values.Select(Parse).OfType<InstanceReport>().ToList();
+        var reports = await deployment.RunAsync(UserKeys.Reporters, ReadAsync, repeatable: true, cancellationToken)
+            .ConfigureAwait(false);
 
         // Ages are measured from the newest report, not from the current time. Otherwise, all instances would seem to
         // have stopped while Redis refuses writes.
@@ -59,24 +53,45 @@ internal sealed class InstanceReports(RedisDeployment deployment)
     {
         var reports = await ReadAllAsync(cancellationToken).ConfigureAwait(false);
         var stopped = reports.Where(report => report.Service == service && !report.IsRunning);
-        RedisValue[] ids = [.. stopped.Select(report => report.Id)];
-        return await deployment.RunAsync(
-            Key,
-            database => database.HashDeleteAsync(Key, ids),
-            repeatable: true,
-            cancellationToken).ConfigureAwait(false);
+        long deleted = 0;
+        foreach (var report in stopped)
+        {
+            deleted += await deployment.RunAsync(
+                report.Key,
+                database => database.HashDeleteAsync(report.Key, [report.Id]),
+                repeatable: true,
+                cancellationToken).ConfigureAwait(false);
+        }
+
+        return deleted;
+    }
+
+    private static async Task<List<InstanceReport>> ReadAsync(IDatabase database)
+    {
+        var users = await database.SetMembersAsync(UserKeys.Reporters, CommandFlags.DemandMaster).ConfigureAwait(false);
+        List<InstanceReport> reports = [];
+        foreach (var key in users.Select(user => new UserKeys(user!).Reports))
+        {
+            var values = await database.HashValuesAsync(key, CommandFlags.DemandMaster).ConfigureAwait(false);
+            reports.AddRange(values.Select(value => Parse(key, value)).OfType<InstanceReport>());
+        }
+
+        // A report from the future would make the instances of all other services seem to have stopped.
+        var time = await database.ExecuteAsync("TIME", [], CommandFlags.DemandMaster).ConfigureAwait(false);
+        var now = DateTimeOffset.FromUnixTimeSeconds((long)time[0] + 1);
+        return reports.ConvertAll(report => report.At > now ? report with { At = now } : report);
     }
 
     /// <summary>Parses a stored report: the server's time in Unix milliseconds, a space, and the report as JSON.</summary>
     /// <returns>null for a report that this version cannot read, so that it does not hide the others.</returns>
-    private static InstanceReport? Parse(RedisValue value)
+    private static InstanceReport? Parse(string key, RedisValue value)
     {
         try
         {
             var parts = value.ToString().Split(' ', 2);
             var at = DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(parts[0], CultureInfo.InvariantCulture));
             var report = JsonSerializer.Deserialize(parts[^1], ReportJson.Default.InstanceReport);
-            return report is null ? null : report with { At = at };
+            return report is null ? null : report with { At = at, Key = key };
         }
         catch (Exception e) when (e is JsonException or FormatException or OverflowException or ArgumentException)
         {

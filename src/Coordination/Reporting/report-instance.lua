@@ -1,8 +1,10 @@
 #!lua flags=allow-oom
--- KEYS: the reports of all instances. ARGV: the instance's id (32 characters, then the name of its service), its report, and the ms after
--- which an instance without a new report counts as stopped. Returns nothing.
+-- KEYS: the reports of one Redis user's instances, and the set of all users with reports.
+-- ARGV: the instance's id (32 characters, then the name of its service), its report, the ms after which an instance
+-- without a new report counts as stopped, and the user. Returns nothing.
 --@include server-ms
 local now = server_ms()
+redis.call('SADD', KEYS[2], ARGV[4])
 if redis.call('HSET', KEYS[1], ARGV[1], string.format('%.0f ', now) .. ARGV[2]) == 0 then return end
 -- Only a new instance makes the hash grow, so only its first report deletes the service's outdated reports. A service
 -- that has stopped keeps its last reports.

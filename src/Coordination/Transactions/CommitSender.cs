@@ -123,7 +123,7 @@ internal sealed class CommitSender
             // A receipt must outlive the retries of its call, even if the process is paused between two of them.
             var lifetime = _writer.RetryTimeout + TimeSpan.FromHours(1);
             var sequence = needsReceipt ? ++receipt.Sequence : 0;
-            List<RedisKey> keys = [$"commit:{first.Partition}:{receipt.Id}"];
+            List<RedisKey> keys = [$"{_deployment.UserKeys.ReceiptPrefix}{first.Partition}:{receipt.Id}"];
             List<RedisValue> arguments = [sequence, (long)lifetime.TotalMilliseconds];
             foreach (var call in calls)
             {

@@ -226,7 +226,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         var family = ILeaseHandle.FamilyOf(lease);
         var key = string.Create(
             CultureInfo.InvariantCulture,
-            $"fence:{Partition}:{family}:{lease.Permit}:{lease.Resource}");
+            $"{LeaseKeys.FencePrefixOf(lease.Resource)}:{family}:{lease.Permit}:{Partition}");
         var stored = await ReadAsync(key).ConfigureAwait(false);
         var seen = stored is { } text ? long.Parse(text.Span, CultureInfo.InvariantCulture) : 0;
         if (seen > lease.FencingToken || !lease.IsHeld)

@@ -256,10 +256,8 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
     {
         // Otherwise, the page for operators would list the doctor as a service that has stopped.
         var instance = _services!.Deployment(null).Reporter.Describe().Id;
-        await deployment.RunAsync(
-            InstanceReports.Key,
-            database => database.HashDeleteAsync(InstanceReports.Key, instance),
-            repeatable: true);
+        var reports = deployment.UserKeys.Reports;
+        await deployment.RunAsync(reports, database => database.HashDeleteAsync(reports, instance), repeatable: true);
 
         foreach (var primary in deployment.Primaries)
         {

@@ -611,7 +611,8 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     {
         await using var connection = await ConnectionMultiplexer.ConnectAsync($"{redis.ConnectionString},allowAdmin=true");
         var keys = (string[])(await connection.GetDatabase().ExecuteAsync("KEYS", "*"))!;
-        return [.. keys.Where(key => !key.StartsWith("commit:", StringComparison.Ordinal) && key != InstanceReports.Key
+        return [.. keys.Where(key => !key.StartsWith("commit:", StringComparison.Ordinal)
+            && !key.StartsWith(UserKeys.Reporters, StringComparison.Ordinal)
             && !key.EndsWith(":partitions", StringComparison.Ordinal) && !key.EndsWith(":secret", StringComparison.Ordinal))];
     }
 

@@ -85,19 +85,20 @@ public sealed class OperatorPageTests
         await using var host = await StartAsync();
         var reporter = host.Get<DeploymentRoot>().Reporter;
         var database = host.Get<RedisDeployment>().Database;
+        var reports = host.Get<RedisDeployment>().UserKeys.Reports;
         await reporter.ReportAsync(default);
         foreach (var service in (string[])["Worker", "Other"])
         {
             var crashed = reporter.Describe() with { Id = $"{Guid.Empty:N}{service}", Service = service };
             var json = JsonSerializer.Serialize(crashed, ReportJson.Default.InstanceReport);
-            await database.HashSetAsync(InstanceReports.Key, crashed.Id, $"1000 {json}");
+            await database.HashSetAsync(reports, crashed.Id, $"1000 {json}");
         }
-        await database.HashSetAsync(InstanceReports.Key, "unreadable", "1000 {}");
+        await database.HashSetAsync(reports, "unreadable", "1000 {}");
         Assert.False(Assert.Single(await InstancesAsync(host, "Worker")).GetProperty("isRunning").GetBoolean());
 
         using var worker = await StartWorkerAsync(host);
 
-        Assert.False(await database.HashExistsAsync(InstanceReports.Key, $"{Guid.Empty:N}Worker"));
+        Assert.False(await database.HashExistsAsync(reports, $"{Guid.Empty:N}Worker"));
         Assert.Single(await InstancesAsync(host, "Other"));
         await worker.StopAsync();
     }

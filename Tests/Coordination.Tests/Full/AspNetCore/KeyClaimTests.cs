@@ -77,7 +77,7 @@ public sealed class KeyClaimTests
     private static IEnumerable<string> Describe(List<string> command)
     {
         var keys = command.FindAll(argument => argument.Contains("{default}", StringComparison.Ordinal));
-        if (command.Contains(InstanceReports.Key))
+        if (command.Contains(UserKeys.Reporters))
         {
             return [];
         }

@@ -104,7 +104,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     {
         await using var own = await OwnServers.StartAsync();
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
-        var rules = new RedisAccessRules().Records("fair").Handles("g", "events:fair", "events:fair-audited");
+        var rules = new RedisAccessRules("fair").Records("fair").Handles("g", "events:fair", "events:fair-audited");
         await admin.Database.ExecuteAsync("ACL", ["SETUSER", "fair", "on", ">secret", .. rules.ToString().Split(' ')]);
         var options = ConfigurationOptions.Parse(own.ConnectionString);
         options.User = "fair";

@@ -80,7 +80,7 @@ public sealed class FenceTests(RedisFixture redis, RedlockFixture nodes)
             () => host.Store.TransactAsync(tx => tx.CreditAsync("a"), Under(lease)));
         Assert.Equal(1, await host.Store.TransactAsync(tx => tx.BalanceAsync("a"), Under(lease)));
 
-        Assert.True(await host.Database.KeyExistsAsync($"fence:{{default}}:shared:0:{_name}"));
+        Assert.True(await host.Database.KeyExistsAsync($"fence:{_name}:shared:0:{{default}}"));
     }
 
     private static TransactionOptions Under(ILease lease)
