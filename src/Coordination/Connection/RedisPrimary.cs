@@ -204,7 +204,7 @@ internal sealed class RedisPrimary(
         RedisKey[] keys,
         RedisValue[] arguments,
         CancellationToken cancellationToken = default)
-        => TraceAsync(script.Name, _ => RunWithRetriesAsync(script, keys, arguments, cancellationToken));
+        => TraceAsync(script.Name, _ => RunWithRetriesAsync(script, keys, arguments, durable: null, cancellationToken));
 
     /// <summary>Runs a command that has no key, because it concerns the primary itself.</summary>
     /// <inheritdoc cref="RedisDeployment.RunAsync"/>
@@ -229,10 +229,11 @@ internal sealed class RedisPrimary(
             try
             {
                 return await RetryAsync(
-                    (database, _) => command(database),
+                    (target, _) => target.SendAsync(command, cancellationToken),
                     key,
                     repeatable,
                     isGuarded: false,
+                    RetryTimeout,
                     cancellationToken).ConfigureAwait(false);
             }
             finally
@@ -347,19 +348,24 @@ internal sealed class RedisPrimary(
     /// </summary>
     private RedisPrimary OwnerOf(RedisKey? key) => key is null || owner is null ? this : owner(key.Value);
 
-    /// <summary>Does the same as <see cref="EvaluateAsync"/>, but without a span.</summary>
+    /// <summary>Does the same as <see cref="EvaluateAsync"/>, but without a span, and optionally as a durable write.</summary>
     public async ValueTask<RedisResult> RunWithRetriesAsync(
         RedisScript script,
         RedisKey[] keys,
         RedisValue[] arguments,
+        IDurableCall? durable = null,
         CancellationToken cancellationToken = default)
     {
         var guarded = Guarded(script);
+
+        // The connection for durable writes leads to one node, which reports its role after each write.
+        var flags = durable is null ? CommandFlags.DemandMaster : CommandFlags.None;
         try
         {
             await ValueLimit.CheckAsync(this, arguments, cancellationToken).ConfigureAwait(false);
             var isGuarded = !script.IsForAnyRegion;
-            return await RetryAsync(SendAsync, keys[0], script.Repeatable, isGuarded, cancellationToken)
+            var timeout = durable?.RetryTimeout ?? RetryTimeout;
+            return await RetryAsync(AttemptAsync, keys[0], script.Repeatable, isGuarded, timeout, cancellationToken)
                 .ConfigureAwait(false);
         }
         catch (Exception e) when (PermissionDenied.Explain(e, script.Name, guarded.Text, keys[0]) is { } explained)
@@ -367,28 +373,32 @@ internal sealed class RedisPrimary(
             throw explained;
         }
 
-        Task<RedisResult> SendAsync(IDatabase database, bool byText) => byText
-            ? guarded.SendTextAsync(database, keys, arguments, CommandFlags.DemandMaster)
-            : guarded.SendHashAsync(database, keys, arguments, CommandFlags.DemandMaster);
+        ValueTask<RedisResult> AttemptAsync(RedisPrimary target, bool byText)
+        {
+            Func<IDatabase, Task<RedisResult>> sendAsync = byText
+                ? database => guarded.SendTextAsync(database, keys, arguments, flags)
+                : database => guarded.SendHashAsync(database, keys, arguments, flags);
+            return durable is null ? target.SendAsync(sendAsync, cancellationToken) : new(durable.AttemptAsync(target, sendAsync));
+        }
     }
 
-    /// <summary>
-    /// Sends a script or command until a primary accepts it, or until <see cref="RetryTimeout"/> has expired.
-    /// </summary>
-    /// <param name="sendAsync">
+    /// <summary>Sends a script or command until a primary accepts it, or until the timeout has expired.</summary>
+    /// <param name="attemptAsync">
     /// Sends exactly one command, so that nothing is sent after a cancellation. The second argument is true if the
     /// server needs the text of the script.
     /// </param>
     /// <param name="key">The key that determines the shard of a retry; null to stay on this shard.</param>
     /// <param name="repeatable">true to retry also after a lost reply.</param>
     /// <param name="isGuarded">true if the result counts only while this region is active.</param>
+    /// <param name="timeout">The time for which failed attempts are retried.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<T> RetryAsync<T>(
-        Func<IDatabase, bool, Task<T>> sendAsync,
+        Func<RedisPrimary, bool, ValueTask<T>> attemptAsync,
         RedisKey? key,
         bool repeatable,
         bool isGuarded,
+        TimeSpan timeout,
         CancellationToken cancellationToken)
     {
         var start = Clock.GetTimestamp();
@@ -410,11 +420,10 @@ internal sealed class RedisPrimary(
         {
             while (true)
             {
-                var database = await target.GetDatabaseAsync(target.Route, cancellationToken).ConfigureAwait(false);
+                cancellationToken.ThrowIfCancellationRequested();
                 try
                 {
-                    // A cancellation only ends the wait. The command has already been sent and may still be applied.
-                    var result = await sendAsync(database, byText).WaitAsync(cancellationToken).ConfigureAwait(false);
+                    var result = await attemptAsync(target, byText).ConfigureAwait(false);
                     target.Route?.Observer.OnCommandSucceeded(start);
                     if (guard is not null && isGuarded)
                     {
@@ -422,10 +431,6 @@ internal sealed class RedisPrimary(
                     }
 
                     return result;
-                }
-                catch (ObjectDisposedException e) when (e.ObjectName == database.Multiplexer.ToString())
-                {
-                    throw new ObjectDisposedException(nameof(RedisDeployment));
                 }
                 catch (Exception e) when (guard?.Translate(e) is { } refused)
                 {
@@ -435,11 +440,10 @@ internal sealed class RedisPrimary(
                 {
                     byText = true;
                 }
-                catch (Exception e)
-                    when (e is not RedisOutcomeUnknownException && RedisFailure.Of(e) != RedisFailureKind.Final)
+                catch (Exception e) when (e is not CoordinationException && RedisFailure.Of(e) != RedisFailureKind.Final)
                 {
                     mayBeApplied |= RedisFailure.Of(e) == RedisFailureKind.Unknown;
-                    await target.WaitForRetryAsync(e, repeatable, start, cancellationToken).ConfigureAwait(false);
+                    await target.WaitForRetryAsync(e, repeatable, start, timeout, cancellationToken).ConfigureAwait(false);
                     target = OwnerOf(key);
                     byText = false;
                     if (guard is not null && RedisFailure.Of(e) == RedisFailureKind.NotApplied)
@@ -490,24 +494,27 @@ internal sealed class RedisPrimary(
     }
 
     /// <summary>
-    /// Returns the database for the next attempt. If a planned switchover is in progress, waits until it has finished.
+    /// Sends a command on the shared connection. If a planned switchover is in progress, waits until it has finished.
     /// </summary>
     /// <exception cref="RedisUnavailableException">This process has not been able to connect to Redis yet.</exception>
-    private ValueTask<IDatabase> GetDatabaseAsync(PrimaryRoute? route, CancellationToken cancellationToken)
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<T> SendAsync<T>(Func<IDatabase, Task<T>> command, CancellationToken cancellationToken)
     {
-        cancellationToken.ThrowIfCancellationRequested();
-        if (route?.Gate is { } gate)
+        if (Route?.Gate is { } gate)
         {
-            return GetDatabaseAsync(gate, cancellationToken);
+            await gate.WaitAsync(cancellationToken).ConfigureAwait(false);
         }
 
-        return new ValueTask<IDatabase>(GetDatabase());
-    }
-
-    private async ValueTask<IDatabase> GetDatabaseAsync(Task gate, CancellationToken cancellationToken)
-    {
-        await gate.WaitAsync(cancellationToken).ConfigureAwait(false);
-        return GetDatabase();
+        var database = GetDatabase();
+        try
+        {
+            // A cancellation only ends the wait. The command has already been sent and may still be applied.
+            return await command(database).WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (ObjectDisposedException e) when (e.ObjectName == database.Multiplexer.ToString())
+        {
+            throw new ObjectDisposedException(nameof(RedisDeployment));
+        }
     }
 
     private IDatabase GetDatabase()
@@ -531,15 +538,16 @@ internal sealed class RedisPrimary(
 
     /// <summary>Waits before a failed command is retried.</summary>
     /// <exception cref="RedisUnavailableException">
-    /// The command was not applied, and <see cref="RetryTimeout"/> has expired.
+    /// The command was not applied, and the timeout has expired.
     /// </exception>
     /// <exception cref="RedisOutcomeUnknownException">
-    /// The command may have been applied. It is not repeatable, or <see cref="RetryTimeout"/> has expired.
+    /// The command may have been applied. It is not repeatable, or the timeout has expired.
     /// </exception>
     private async Task WaitForRetryAsync(
         Exception failed,
         bool repeatable,
         long start,
+        TimeSpan timeout,
         CancellationToken cancellationToken)
     {
         var unknown = RedisFailure.Of(failed) == RedisFailureKind.Unknown;
@@ -548,7 +556,7 @@ internal sealed class RedisPrimary(
 
         // The client's own timeout of 5 s can expire slightly early, because its clock is coarse. A retry would then
         // take 5 s more.
-        var isOutOfTime = Clock.GetElapsedTime(start) + s_retryInterval >= RetryTimeout;
+        var isOutOfTime = Clock.GetElapsedTime(start) + s_retryInterval >= timeout;
         if (unknown && (!repeatable || isOutOfTime))
         {
             throw new RedisOutcomeUnknownException(failed);

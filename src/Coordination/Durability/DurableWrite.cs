@@ -1,144 +1,100 @@
 using System.Diagnostics;
 using System.Net;
-using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>A write in a <see cref="CommitQueue"/>, and the result for its caller.</summary>
+/// <summary>Decides after each attempt of one script call whether the write has reached its level of durability.</summary>
 internal sealed class DurableWrite(
-    RedisScript script,
-    RedisKey[] keys,
-    RedisValue[] arguments,
+    DurableWriter writer,
     Durability durability,
     Activity? span,
-    TimeProvider clock,
-    CancellationToken cancellationToken)
+    CancellationToken cancellationToken) : IDurableCall
 {
-    private readonly long _start = clock.GetTimestamp();
+    private readonly long _requestedAt = writer.Deployment.Clock.GetTimestamp();
+    private IStandbyAcknowledger? _standby;
+    private bool _followsLostReply;
 
-    // Callers continue on the thread pool, so that they cannot delay the thread that sends the writes.
-    private readonly TaskCompletionSource<RedisResult> _completion
-        = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    public TimeSpan RetryTimeout => writer.RetryTimeout;
 
-    public Durability Durability => durability;
-
-    /// <summary>Gets a value indicating whether an attempt has failed after which the write may be applied.</summary>
-    public bool MayBeApplied { get; private set; }
-
-    /// <summary>Gets the key that determines the shard.</summary>
-    public RedisKey Key => keys[0];
-
-    /// <summary>
-    /// Gets a value indicating whether a server refused an earlier attempt. If so, the next attempt sends <c>WAIT</c>
-    /// only after the write has succeeded.
-    /// </summary>
-    public bool WasRefused { get; private set; }
-
-    /// <summary>
-    /// Gets or sets the address of the new primary and the result of the write. This is set if the old primary applied
-    /// the write just before a planned switchover. The new primary has the write too, but its replicas must still
-    /// acknowledge it.
-    /// </summary>
-    public (EndPoint Node, RedisResult Result)? Inherited { get; set; }
-
-    /// <summary>Gets the time since the caller requested the write.</summary>
-    public TimeSpan Age => clock.GetElapsedTime(_start);
-
-    /// <summary>
-    /// Gets a value indicating whether the caller has stopped waiting. Such a write must not be sent.
-    /// </summary>
-    public bool IsCancelled => cancellationToken.IsCancellationRequested;
-
-    /// <summary>Gets the result of the script, which is available when the write has been acknowledged.</summary>
-    public Task<RedisResult> Completion => _completion.Task;
-
-    public Task<RedisResult> SendHashAsync(DedicatedConnection connection)
+    public async Task<RedisResult> AttemptAsync(RedisPrimary primary, Func<IDatabase, Task<RedisResult>> sendAsync)
     {
-        span?.SetServer(connection.Node);
-        if (Inherited is { } inherited)
+        if (durability == Durability.Region)
         {
-            if (inherited.Node.Equals(connection.Node))
-            {
-                return Task.FromResult(inherited.Result);
-            }
-
-            // The new primary has been replaced too. It is not known whether the next one has the write.
-            Inherited = null;
-            var cause = new RedisConnectionException(
-                ConnectionFailureType.SocketClosed,
-                CommandFlags.None,
-                "The primary has changed twice.");
-            return Task.FromException<RedisResult>(new RedisOutcomeUnknownException(cause));
+            _standby ??= await writer.GetStandbyAcknowledgerAsync(primary, cancellationToken).ConfigureAwait(false);
         }
 
         try
         {
-            return script.SendHashAsync(connection.Database, keys, arguments);
+            var wait = writer.WaitOf(primary);
+            var attempt = new WriteAttempt(SendAsync, _requestedAt) { NeedsFsync = durability == Durability.Fsync };
+            var (reply, acknowledgement) = await wait.RunAsync(attempt, cancellationToken).ConfigureAwait(false);
+
+            // A new primary cannot report whether the writes of its predecessor are on disk.
+            while (acknowledgement.Successor is { } successor && !attempt.NeedsFsync)
+            {
+                acknowledgement = await WaitOnSuccessorAsync(wait, successor, reply).ConfigureAwait(false);
+            }
+
+            ThrowIfNotAcknowledged(acknowledgement, reply);
+            if (_standby is not null && !await _standby.WaitAsync(cancellationToken).ConfigureAwait(false))
+            {
+                throw new NotDurableException(1, 0, writer.AcknowledgeTimeout, reply) { FollowsLostReply = _followsLostReply };
+            }
+
+            return reply;
         }
-        catch (Exception e)
+        catch (Exception e) when (RedisFailure.Of(e) == RedisFailureKind.Unknown)
         {
-            // Without this, a null key or too many arguments would make the writes of other callers fail too.
-            return Task.FromException<RedisResult>(e);
+            _followsLostReply = true;
+            throw;
+        }
+
+        Task<RedisResult> SendAsync(DedicatedConnection connection)
+        {
+            span?.SetServer(connection.Node);
+            return sendAsync(connection.Database);
         }
     }
 
-    // This method is async so that an exception fails only this write.
-    public async Task<RedisResult> SendTextAsync(DedicatedConnection connection)
-        => await script.SendTextAsync(connection.Database, keys, arguments).ConfigureAwait(false);
-
-    /// <summary>Ends the caller's wait. The write may still be applied.</summary>
-    public void Cancel() => _completion.TrySetCanceled(cancellationToken);
-
-    /// <summary>Completes an acknowledged write.</summary>
-    public void Succeed(RedisResult result, PrimaryRoute? route)
+    /// <summary>Waits for the replicas of a new primary that already has the write, so the script is not sent again.</summary>
+    private async Task<Acknowledgement> WaitOnSuccessorAsync(SharedWait wait, EndPoint successor, RedisResult reply)
     {
-        route?.Observer.OnCommandSucceeded(_start);
-        _completion.TrySetResult(result);
+        try
+        {
+            var attempt = new WriteAttempt(CheckNodeAsync, writer.Deployment.Clock.GetTimestamp()) { IsInherited = true };
+            var outcome = await wait.RunAsync(attempt, cancellationToken).ConfigureAwait(false);
+            return outcome.Acknowledgement;
+        }
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested)
+        {
+            return new Acknowledgement(Verdict: null, Failure: e);
+        }
+
+        Task<RedisResult> CheckNodeAsync(DedicatedConnection connection)
+            => connection.Node.Equals(successor) ? Task.FromResult(reply) : throw new IOException("The primary has changed twice.");
     }
 
-    /// <summary>Completes the write with an exception.</summary>
-    public void Fail(Exception exception)
+    private void ThrowIfNotAcknowledged(Acknowledgement acknowledgement, RedisResult reply)
     {
-        exception = PermissionDenied.Explain(exception, script.Name, script.Text, keys[0]) ?? exception;
-        if (exception is NotDurableException notDurable)
+        var failure = acknowledgement.Failure;
+        if (failure is RedisServerException && RedisFailure.Of(failure) == RedisFailureKind.Final)
         {
-            notDurable.FollowsLostReply = MayBeApplied;
+            // The server rejected WAIT itself, for example because a permission is missing. A retry would not help.
+            throw new RedisOutcomeUnknownException(failure);
         }
 
-        // A write that a new primary has inherited was applied by the old one.
-        var isUnknown = (MayBeApplied || Inherited is not null) && RedisFailure.ImpliesNotApplied(exception);
-        _completion.TrySetException(isUnknown ? new RedisOutcomeUnknownException(exception) : exception);
-    }
-
-    /// <summary>
-    /// Completes the write with an exception after a failed attempt, unless the write can be retried.
-    /// </summary>
-    /// <returns>false if the write must be retried.</returns>
-    public bool TryFail(Exception exception, PrimaryRoute? route, TimeSpan retryFor)
-    {
-        var kind = RedisFailure.Of(exception);
-        if (kind == RedisFailureKind.Final)
+        if (failure is not null)
         {
-            Fail(exception);
-            return true;
+            // A failover may lose the write. This exception counts as a lost reply, so a repeatable script is sent again.
+            throw new IOException($"The wait for the replicas was interrupted: {failure.Message}", failure);
         }
 
-        route?.Observer.OnCommandFailed(_start);
-        MayBeApplied |= kind == RedisFailureKind.Unknown;
-        WasRefused |= exception is RedisServerException || RedisFailure.IsOnOtherNode(exception);
-        if ((kind == RedisFailureKind.NotApplied || script.Repeatable) && Age < retryFor)
+        var verdict = acknowledgement.Verdict!;
+        if (!verdict.IsDurable || (durability == Durability.Fsync && verdict.IsDiskBehind))
         {
-            return false;
+            throw new NotDurableException(verdict, writer.AcknowledgeTimeout, reply) { FollowsLostReply = _followsLostReply };
         }
-
-        Fail(exception switch
-        {
-            RedisOutcomeUnknownException or RedisUnavailableException => exception,
-            _ when kind == RedisFailureKind.Unknown => new RedisOutcomeUnknownException(exception),
-            _ => new RedisUnavailableException(exception),
-        });
-        return true;
     }
 }

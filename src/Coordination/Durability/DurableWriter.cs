@@ -15,7 +15,7 @@ namespace AspireRedis.Coordination;
 /// each write.
 /// </para>
 /// <para>
-/// If a failover interrupts a write, the writer retries it on the new primary for up to
+/// If a failover interrupts a write, <see cref="RedisPrimary"/> retries it on the new primary for up to
 /// <see cref="DurableWriterOptions.RetryTimeout"/>. A write that may already have been applied is retried only if its
 /// script is <see cref="RedisScript.Repeatable"/>.
 /// </para>
@@ -32,7 +32,7 @@ internal sealed class DurableWriter : IAsyncDisposable
 {
     private readonly RedisDeployment _deployment;
     private readonly DurableWriterOptions _options;
-    private readonly ConcurrentDictionary<RedisPrimary, CommitQueue> _queues = new();
+    private readonly ConcurrentDictionary<RedisPrimary, SharedWait> _waits = new();
     private readonly ConcurrentDictionary<RedisPrimary, IStandbyAcknowledger> _standbys = new();
     private readonly CancellationTokenSource _stopping = new();
     private readonly CancellationToken _stopped;
@@ -56,6 +56,8 @@ internal sealed class DurableWriter : IAsyncDisposable
     internal RedisDeployment Deployment => _deployment;
 
     internal TimeSpan RetryTimeout => _options.RetryTimeout;
+
+    internal TimeSpan AcknowledgeTimeout => _options.AcknowledgeTimeout;
 
     /// <summary>
     /// Runs a script, and returns its result when the write has reached the requested level of durability.
@@ -105,11 +107,11 @@ internal sealed class DurableWriter : IAsyncDisposable
         return await primary
             .TraceAsync(
                 script.Name,
-                span => CommitAsync(primary, script, keys, arguments, durability, span, cancellationToken))
+                span => WriteAsync(primary, script, keys, arguments, durability, span, cancellationToken))
             .ConfigureAwait(false);
     }
 
-    private async ValueTask<RedisResult> CommitAsync(
+    private async ValueTask<RedisResult> WriteAsync(
         RedisPrimary primary,
         RedisScript script,
         RedisKey[] keys,
@@ -137,72 +139,12 @@ internal sealed class DurableWriter : IAsyncDisposable
             }
         }
 
-        var queue = QueueOf(primary);
-        var guard = primary.Guard;
-        try
-        {
-            var epoch = guard is null ? -1 : await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
-            IStandbyAcknowledger? standby = null;
-            if (durability == Durability.Region)
-            {
-                standby = await GetStandbyAcknowledgerAsync(primary, cancellationToken).ConfigureAwait(false);
-            }
-
-            await ValueLimit.CheckAsync(primary, arguments, cancellationToken).ConfigureAwait(false);
-            var write = new DurableWrite(
-                primary.Guarded(script),
-                keys,
-                arguments,
-                durability,
-                span,
-                primary.Clock,
-                cancellationToken);
-            await queue.AddAsync(write, cancellationToken).ConfigureAwait(false);
-            RedisResult result;
-
-            // A write cannot be recalled after it was sent. Cancellation only ends the caller's wait.
-            using (cancellationToken.UnsafeRegister(static state => ((DurableWrite)state!).Cancel(), write))
-            {
-                result = await write.Completion.ConfigureAwait(false);
-            }
-
-            if (standby is not null && !await standby.WaitAsync(cancellationToken).ConfigureAwait(false))
-            {
-                throw new NotDurableException(1, 0, _options.AcknowledgeTimeout, result)
-                {
-                    FollowsLostReply = write.MayBeApplied,
-                };
-            }
-
-            if (guard is not null)
-            {
-                await guard.ConfirmAsync(epoch, cancellationToken).ConfigureAwait(false);
-            }
-
-            return result;
-        }
-        catch (Exception e) when (guard?.Translate(e) is { } refused)
-        {
-            throw refused;
-        }
-        catch (RedisOutcomeUnknownException e) when (guard?.Translate(e.InnerException!) is { } refused)
-        {
-            throw new RedisOutcomeUnknownException(refused);
-        }
+        var write = new DurableWrite(this, durability, span, cancellationToken);
+        return await primary.RunWithRetriesAsync(script, keys, arguments, write, cancellationToken).ConfigureAwait(false);
     }
 
-    private CommitQueue QueueOf(RedisPrimary primary)
-        => _queues.GetOrAdd(primary, static (key, writer) => writer.CreateQueue(key), this);
-
-    private CommitQueue CreateQueue(RedisPrimary primary)
-    {
-        if (!_deployment.IsCluster)
-        {
-            return new CommitQueue(primary, _options, _stopped);
-        }
-
-        return new CommitQueue(primary, _options, _stopped, key => QueueOf(_deployment.PrimaryOf(key)));
-    }
+    internal SharedWait WaitOf(RedisPrimary primary)
+        => _waits.GetOrAdd(primary, static (key, writer) => new SharedWait(key, writer._options, writer._stopped), this);
 
     private IStandbyAcknowledger CreateStandby(RedisPrimary primary)
         => primary.Guard?.CreateAcknowledger(primary, _options.AcknowledgeTimeout)
@@ -212,7 +154,7 @@ internal sealed class DurableWriter : IAsyncDisposable
     /// <exception cref="RedisUnavailableException">
     /// The standby region is unavailable. The write was not applied.
     /// </exception>
-    private async Task<IStandbyAcknowledger> GetStandbyAcknowledgerAsync(RedisPrimary primary, CancellationToken cancellationToken)
+    internal async Task<IStandbyAcknowledger> GetStandbyAcknowledgerAsync(RedisPrimary primary, CancellationToken cancellationToken)
     {
         var standby = _standbys.GetOrAdd(primary, CreateStandby);
         await standby.EnsureAttachedAsync(cancellationToken).ConfigureAwait(false);
@@ -228,9 +170,9 @@ internal sealed class DurableWriter : IAsyncDisposable
         }
 
         await _stopping.CancelAsync().ConfigureAwait(false);
-        foreach (var queue in _queues.Values)
+        foreach (var wait in _waits.Values)
         {
-            await queue.DisposeAsync().ConfigureAwait(false);
+            await wait.DisposeAsync().ConfigureAwait(false);
         }
 
         foreach (var standby in _standbys.Values)

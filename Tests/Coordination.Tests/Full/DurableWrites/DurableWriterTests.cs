@@ -130,7 +130,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
             Replicas = 1, Sentinels = 0, ServerSettings = ["min-replicas-to-write 1", "min-replicas-max-lag 1"],
         });
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
-        // This timeout is longer than the test. The test would therefore time out if the writer sent a WAIT after each rejected attempt.
+        // This timeout is longer than the test. The test would therefore time out if a rejected attempt waited for the replica.
         await using var impatient = client.CreateWriter(
             new() { AcknowledgeTimeout = s_patient.AcknowledgeTimeout, RetryTimeout = TimeSpan.FromMilliseconds(300) });
         await using var patient = client.CreateWriter(
@@ -148,7 +148,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
         await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
         var write = patient.EvaluateAsync(s_count, ["refused"], [], Durability.Replica, default);
         await Eventually.TrueAsync(async () => await client.CallsAsync("evalsha") > 10, "the write is retried");
-        // Retries must not open new connections. The first attempt uses one connection, and all later attempts share a second one.
+        // Retries must not open new connections.
         var info = (string)(await client.Database.ExecuteAsync("INFO", "stats"))!;
         Assert.InRange(int.Parse(Connections().Match(info).Groups[1].Value, System.Globalization.CultureInfo.InvariantCulture), 0, 3);
         replica.Thaw();
@@ -187,7 +187,6 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
         Replica.Freeze();
         var sent = writer.EvaluateAsync(s_count, ["disposed"], [], Durability.Replica, default);
         await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("disposed"), "the first write is applied");
-        // The queue has room for 16 writes, so the other writes wait until there is room.
         var queued = Enumerable.Range(0, 20).Select(_ => writer.EvaluateAsync(s_count, ["queued"], [], Durability.Replica, default))
             .ToArray();
 

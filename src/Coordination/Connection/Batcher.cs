@@ -8,12 +8,13 @@ namespace AspireRedis.Coordination;
 internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<List<TItem>, Task> sendAsync)
     where TKey : notnull
 {
-    // Redis runs no other command during a batch. A full batch blocks it for about 2 ms.
-    private const int MaxItems = 128;
     private const int MaxBytes = 256 * 1024;
 
     private readonly Lock _lock = new();
     private readonly Dictionary<TKey, Queue<TItem>> _queues = [];
+
+    /// <summary>Gets the maximum number of items in a batch. A script with the default number blocks Redis for about 2 ms.</summary>
+    public int MaxItems { get; init; } = 128;
 
     /// <summary>Gets the time after which a batch no longer delays the next one, for example during a failover.</summary>
     public TimeSpan MaxDelay { get; init; } = Timeout.InfiniteTimeSpan;

@@ -5,7 +5,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// A connection of a <see cref="CommitQueue"/>, which waits until the replicas have the writes that it has sent. Other
+/// A connection of a <see cref="SharedWait"/>, which waits until the replicas have the writes that it has sent. Other
 /// commands must not use it, because <c>WAIT</c> blocks it. Not safe for concurrent use.
 /// </summary>
 /// <param name="primary">The primary.</param>
@@ -13,7 +13,7 @@ namespace AspireRedis.Coordination;
 /// <param name="policy">The policy that decides which replicas must acknowledge the writes.</param>
 /// <param name="timeout">The maximum time to wait for the replicas.</param>
 /// <param name="hasRole">true if the server has <c>ROLE</c>; false if it only counts its replicas.</param>
-internal sealed class CommitConnection(
+internal sealed class WaitConnection(
     RedisPrimary primary,
     DedicatedConnection connection,
     ReplicaAckPolicy policy,
@@ -43,25 +43,38 @@ internal sealed class CommitConnection(
     /// <summary>Gets a value indicating whether <see cref="TryObserveAsync"/> must be called between writes.</summary>
     public bool IsMissingReplica => policy.HasSilentReplica || primary.FailedVerdict is not null;
 
-    /// <summary>Waits until the replicas have all earlier writes of this connection. Never throws.</summary>
-    /// <param name="fsync">true to wait also until the writes are on disk.</param>
-    /// <param name="includesOtherWrites">true to wait also for the writes of other connections.</param>
-    public async Task<Acknowledgement> WaitAsync(bool fsync, bool includesOtherWrites)
+    /// <summary>Waits until the replicas have a batch that was just sent on this connection. Never throws.</summary>
+    /// <param name="batch">The writes.</param>
+    /// <param name="sending">The task that completes when each write has its reply or has failed.</param>
+    public async Task<Acknowledgement> WaitAsync(List<WriteAttempt> batch, Task sending)
     {
+        Acknowledgement acknowledgement;
         try
         {
-            var verdict = await WaitForReplicasAsync(includesOtherWrites).ConfigureAwait(false);
-            if (fsync && verdict.IsDurable)
+            if (await WaitForReplicasAsync(batch, sending).ConfigureAwait(false) is not { } verdict)
+            {
+                return default;
+            }
+
+            if (verdict.IsDurable && batch.Exists(static attempt => attempt.NeedsFsync))
             {
                 _isDiskBehind = !await WaitForDisksAsync(timeout).ConfigureAwait(false);
             }
 
-            return new Acknowledgement(Report(verdict));
+            acknowledgement = new Acknowledgement(Report(verdict));
         }
         catch (Exception e)
         {
-            return new Acknowledgement(Verdict: null, Failure: e);
+            primary.ReportFailure(e);
+            acknowledgement = new Acknowledgement(Verdict: null, Failure: e);
         }
+
+        if (acknowledgement.Verdict is { IsDurable: true } || await HasFailedAsync(batch, sending).ConfigureAwait(false))
+        {
+            return acknowledgement;
+        }
+
+        return acknowledgement with { Successor = await FindSuccessorAsync(acknowledgement.Failure).ConfigureAwait(false) };
     }
 
     /// <summary>
@@ -112,13 +125,47 @@ internal sealed class CommitConnection(
         return verdict;
     }
 
-    private async Task<AckVerdict> WaitForReplicasAsync(bool includesOtherWrites)
+    /// <summary>Returns true if all writes of a batch have failed, so that no caller needs the replicas.</summary>
+    private static async ValueTask<bool> HasFailedAsync(List<WriteAttempt> batch, Task sending)
     {
+        await sending.ConfigureAwait(false);
+        return batch.TrueForAll(static attempt => attempt.Outcome.Task.IsFaulted);
+    }
+
+    /// <summary>After a switchover of a shard, returns the new primary if it has all writes of this one; otherwise, null.</summary>
+    /// <remarks>During a switchover, a primary requests no acknowledgements. The wait ends when it is demoted.</remarks>
+    private async Task<EndPoint?> FindSuccessorAsync(Exception? failure)
+    {
+        if (primary.Source is not ClusterShard shard)
+        {
+            return null;
+        }
+
+        var isDemoted = RedisFailure.IsUnblocked(failure) || (shard.Route.IsSwitchingOver && !Node.Equals(shard.Route.Primary));
+        try
+        {
+            return isDemoted ? await shard.FindSuccessorAsync(Node, timeout).ConfigureAwait(false) : null;
+        }
+        catch (Exception)
+        {
+            // Without proof, the writes count as unacknowledged.
+            return null;
+        }
+    }
+
+    /// <returns>null if all writes have failed.</returns>
+    private async Task<AckVerdict?> WaitForReplicasAsync(List<WriteAttempt> batch, Task sending)
+    {
+        var includesOtherWrites = batch.Exists(static attempt => attempt.IsInherited);
         var start = primary.Clock.GetTimestamp();
         var before = hasRole && (_needsOffset || includesOtherWrites) ? ReadRoleAsync() : null;
         var limit = timeout < s_maxFirstWait ? timeout : s_maxFirstWait;
         var waiting = WaitAndReadRoleAsync(policy.ReplicasToWaitFor, limit);
         await Task.WhenAll(before ?? Task.CompletedTask, waiting).ConfigureAwait(false);
+        if (await HasFailedAsync(batch, sending).ConfigureAwait(false))
+        {
+            return null;
+        }
 
         var (acknowledged, role) = await waiting.ConfigureAwait(false);
         _offset = before is null ? role.Offset : (await before.ConfigureAwait(false)).Offset;
@@ -243,8 +290,5 @@ internal sealed class CommitConnection(
 /// <summary>The result of waiting for the replicas.</summary>
 /// <param name="Verdict">The replicas that have the writes, and those that lack them; null after a failure.</param>
 /// <param name="Failure">The exception if there is no reply; otherwise, null.</param>
-internal readonly record struct Acknowledgement(AckVerdict? Verdict, Exception? Failure = null)
-{
-    /// <summary>Gets a value indicating whether enough replicas have the writes.</summary>
-    public bool IsEnough => Verdict?.IsDurable == true;
-}
+/// <param name="Successor">The new primary if a switchover ended the wait and lost no write; otherwise, null.</param>
+internal readonly record struct Acknowledgement(AckVerdict? Verdict, Exception? Failure = null, EndPoint? Successor = null);
