@@ -19,10 +19,10 @@ public sealed class RedisAccessRules
     private const string Messages = "+subscribe +unsubscribe +publish";
     private const string Streams
         = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers "
-        + "+xack";
+        + "+xack +xinfo|stream +rename";
     private const string Queues = "+hkeys +zlexcount +zmscore +zscan +zremrangebylex +zremrangebyscore";
     private const string Groups
-        = "+xreadgroup +xclaim +xinfo|stream +xgroup|create +xgroup|delconsumer +xgroup|destroy +unlink";
+        = "+xreadgroup +xclaim +xgroup|create +xgroup|delconsumer +xgroup|destroy +unlink";
 
     // Redis checks each command in a script, so permission to run scripts grants nothing else.
     private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +role +info "
@@ -72,12 +72,13 @@ public sealed class RedisAccessRules
         => Records(names).With("+type +hget +hset", names, name => [$"~{name}:history:*"]);
 
     /// <summary>
-    /// Allows publishing and scheduling events, inspecting their groups, and managing their dead letters.
+    /// Allows publishing, scheduling and erasing events, inspecting their groups, and managing their dead letters.
     /// </summary>
     /// <param name="streams">The names of the streams, such as <c>events:order-placed</c>.</param>
     public RedisAccessRules Publishes(params string[] streams)
     {
         return With($"{Strings} {Hashes} {SortedSets} {Streams} {Queues} {Messages}", streams, PatternsOf)
+            .With("+xsetid +xgroup|create +xclaim +persist", streams, stream => [$"~{stream}:*copy"])
             .With("+zrange +zscore", streams, _ => ["%R~group:*:holds"])
             .WithMarks(streams);
 

@@ -142,7 +142,7 @@ internal static class RecordSnippets
 
         // Inject IConsumerGroups.
         var erased = await groups.EraseAsync<Deposited>(deposited => deposited.WalletId == id);
-        var isComplete = erased.Remaining == 0;
+        var isComplete = erased.IsComplete;
         #endregion
     }
 

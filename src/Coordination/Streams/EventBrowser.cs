@@ -23,6 +23,9 @@ internal sealed record EventQuery(string Stream, string? Group, EventState State
 
     /// <summary>Gets the key of the only partition to read; null for all partitions.</summary>
     public string? PartitionKey { get; init; }
+
+    /// <summary>Gets the number of the only partition to read, as an alternative to <see cref="PartitionKey"/>.</summary>
+    public int? PartitionNumber { get; init; }
 }
 
 /// <summary>Reads the events of a stream for operators, in commands that are too small to delay other clients.</summary>
@@ -76,7 +79,8 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     {
         var parts = await events.PartsOfAsync(query.Stream, deployment, cancellationToken).ConfigureAwait(false);
         var (first, position) = Parse(query.Cursor, query.State);
-        var last = parts.Count - 1;
+        first = query.PartitionNumber ?? first;
+        var last = query.PartitionNumber ?? parts.Count - 1;
         if (query.PartitionKey is not null)
         {
             first = events.StreamOf(query.Stream).Layout.NumberOf(query.PartitionKey);

@@ -133,8 +133,9 @@ public interface IConsumerGroups
 
     /// <summary>Deletes the matching events that every group has handled, for example those with the data of a customer.</summary>
     /// <remarks>
-    /// The call reads the whole stream. Repeat it until <see cref="ErasedEvents.Remaining"/> is zero. It does not change the history of a
-    /// record. A stream without groups counts as handled.
+    /// The call reads the whole stream, and then copies it to remove the bytes of deleted events and dead letters. Repeat it until
+    /// <see cref="ErasedEvents.IsComplete"/> is true. It does not change the history of a record. A stream without groups counts
+    /// as handled.
     /// </remarks>
     /// <typeparam name="TEvent">The type of the events.</typeparam>
     /// <param name="predicate">Returns true for an event that should be deleted.</param>

@@ -63,6 +63,7 @@ public interface IDeadLetters
     Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken = default);
 
     /// <summary>Deletes a dead letter permanently.</summary>
+    /// <remarks>Its bytes can stay in snapshots until you call <see cref="IConsumerGroups.EraseAsync"/>.</remarks>
     /// <inheritdoc cref="FindAsync" path="/param"/>
     /// <returns>true if the dead letter existed; otherwise, false.</returns>
     Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default);

@@ -1,4 +1,3 @@
-using System.Globalization;
 using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
 
@@ -16,7 +15,6 @@ internal sealed partial class RedisConsumerGroups(
 
     private static readonly RedisScript s_change = Load("change-group");
     private static readonly RedisScript s_restart = Load("restart-group");
-    private static readonly RedisScript s_erase = Load("erase").EvenIfFull;
     private static readonly RedisScript s_describe = Load("describe-group").ForAnyRegion();
     private static readonly RedisScript s_changeTimer = RedisScript.Load<RedisConsumerGroups>("change-timer");
 
@@ -182,30 +180,8 @@ internal sealed partial class RedisConsumerGroups(
         where TEvent : class
     {
         ArgumentNullException.ThrowIfNull(predicate);
-        var type = events.Of(typeof(TEvent));
-        var search = new ErasureSearch<TEvent>(type, predicate);
-        var browser = new EventBrowser(deployment, events);
-        long erased = 0;
-
-        // Events pass through the states in this order, so the search cannot miss one that moves meanwhile. Without a
-        // group, all entries count as waiting.
-        foreach (var state in new[] { EventState.Scheduled, EventState.Waiting, EventState.Dead })
-        {
-            var query = new EventQuery(type.Stream.Name, Group: null, state, Cursor: null) { IsWhole = true };
-            var chunks = browser.ReadAsync(query, cancellationToken)
-                .Where(row => row.Event is not null && search.Matches(row.Event.Fields))
-                .Select(row => row.Cursor.Split('/'))
-                .Chunk(100);
-            await foreach (var chunk in chunks.ConfigureAwait(false))
-            {
-                if (state == EventState.Waiting)
-                {
-                    erased += await EraseEntriesAsync(type.Stream, chunk, cancellationToken).ConfigureAwait(false);
-                }
-            }
-        }
-
-        return new ErasedEvents(erased, search.Found - erased);
+        var eraser = new EventEraser(deployment, events, writer, defaults);
+        return await eraser.EraseAsync(predicate, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Returns the state of a group without the number of its consumers, or null if the group does not exist.</summary>
@@ -320,23 +296,6 @@ internal sealed partial class RedisConsumerGroups(
             SilentFor = parts.Max(part => part.SilentFor),
             IsPaused = parts.Exists(part => part.IsPaused),
         };
-    }
-
-    /// <summary>Deletes the handled entries at some cursors, each of which is a partition number and an entry id.</summary>
-    private async Task<long> EraseEntriesAsync(
-        EventStream stream,
-        string[][] cursors,
-        CancellationToken cancellationToken)
-    {
-        long erased = 0;
-        foreach (var ids in cursors.GroupBy(cursor => cursor[0], cursor => cursor[1]))
-        {
-            var part = stream.Parts[int.Parse(ids.Key, CultureInfo.InvariantCulture)];
-            RedisKey[] keys = [part.Key, StreamKeys.ErasedOf(part.Key)];
-            erased += await WriteAsync(s_erase, keys, [.. ids], cancellationToken).ConfigureAwait(false);
-        }
-
-        return erased;
     }
 
     private string ChannelOf(StreamPart part) => deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key);

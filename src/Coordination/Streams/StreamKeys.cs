@@ -14,6 +14,9 @@ internal static class StreamKeys
     /// <summary>The hash whose field <c>entries</c> counts the entries that the application has erased.</summary>
     public static string ErasedOf(string stream) => $"{stream}:erased";
 
+    /// <summary>The temporary stream that replaces a stream after an erasure; see <c>compact.lua</c>.</summary>
+    public static string CopyOf(string stream) => $"{stream}:copy";
+
     /// <summary>The sorted set whose member <c>bytes</c> has the size of the largest recent entry, if there was a large one.</summary>
     public static string LargestOf(string stream) => $"{stream}:largest";
 

@@ -87,6 +87,13 @@ internal sealed class StreamMaintenance(
 
     private async Task TrimAsync(EventStream stream, StreamPart part, CancellationToken stopping)
     {
+        // Trimming would make a running erasure start its copy of the stream again.
+        var copy = StreamKeys.CopyOf(part.Key);
+        if (await deployment.RunAsync(copy, database => database.KeyExistsAsync(copy), repeatable: true, stopping).ConfigureAwait(false))
+        {
+            return;
+        }
+
         var trimmer = new StreamTrimmer(deployment);
         var removed = await trimmer.TrimAsync(part.Key, stream.RetentionPeriod, stopping).ConfigureAwait(false);
         if (removed > 0)

@@ -7,7 +7,17 @@ namespace AspireRedis.Coordination;
 /// <param name="Remaining">
 /// The number of matching events that are still scheduled, unhandled or dead letters. Events that cannot be read also count.
 /// </param>
-public sealed record ErasedEvents(long Count, long Remaining);
+public sealed record ErasedEvents(long Count, long Remaining)
+{
+    /// <summary>Gets the reason why Redis may still store data of events that do not count as remaining; null if there is none.</summary>
+    public string? Obstacle { get; init; }
+
+    /// <summary>
+    /// Gets a value indicating whether the matching events are gone. Snapshots and rewrites of the append-only file
+    /// that start from now on do not contain them.
+    /// </summary>
+    public bool IsComplete => Remaining == 0 && Obstacle is null;
+}
 
 /// <summary>Selects the events that an application wants to erase, and counts them.</summary>
 internal sealed class ErasureSearch<TEvent>(EventType type, Func<TEvent, bool> predicate)
