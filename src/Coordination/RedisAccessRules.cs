@@ -79,8 +79,7 @@ public sealed class RedisAccessRules
     {
         return With($"{Strings} {Hashes} {SortedSets} {Streams} {Queues} {Messages}", streams, PatternsOf)
             .With("+xsetid +xgroup|create +xclaim +persist", streams, stream => [$"~{stream}:*copy"])
-            .With("+zrange +zscore", streams, _ => ["%R~group:*:holds"])
-            .WithMarks(streams);
+            .With("+zrange +zscore", streams, _ => ["%R~group:*:holds"]);
 
         static string[] PatternsOf(string stream)
             => [.. KeysOf(stream), $"&*stream-wake:{stream}", $"&*stream-wake:{stream}:*"];
@@ -94,6 +93,7 @@ public sealed class RedisAccessRules
     public RedisAccessRules Handles(string group, params string[] streams)
         => Publishes(streams)
             .With(Groups, streams, KeysOf)
+            .WithMarks([.. streams.Select(stream => $"{stream}:{StreamKeys.Escape(group)}")])
             .With($"+del +pexpire {Hashes} {SortedSets} {Queues}", [StreamKeys.PrefixOfGroup(group)], prefix => [$"~{prefix}*"]);
 
     /// <summary>Allows sending and receiving channel messages.</summary>
@@ -187,7 +187,7 @@ public sealed class RedisAccessRules
     private static string[] KeysOf(string stream) => [$"~{stream}", $"~{stream}:*"];
 
     private RedisAccessRules WithMarks(string[] families)
-        => With(Strings, families, family => [$"~handled:*:{family}:*"]);
+        => With(Strings, families, family => [$"~handled:{{*}}:{family}:*"]);
 
     private RedisAccessRules With(string commands, string[] names, Func<string, string[]> patternsOf)
     {

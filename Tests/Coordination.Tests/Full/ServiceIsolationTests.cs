@@ -38,6 +38,26 @@ public sealed class ServiceIsolationTests
     }
 
     [Fact]
+    public async Task Service_cannot_change_the_marks_of_another_group_of_its_stream()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        await using var admin = await TestClient.ConnectAsync(servers.ConnectionString);
+        await using var bank = await StartAsync(
+            servers,
+            new RedisAccessRules("bank").Records("account").Handles("bank", "events:credited"),
+            app => app.AddHandler<Credited, Handler>("bank"));
+        await using var other = await StartAsync(servers, new RedisAccessRules("other").Handles("audit", "events:credited"));
+        await other.Events.PublishAsync(new Credited("a"));
+        await Eventually.TrueAsync(async () => await bank.Store.BalanceAsync("a") == 1, "the event is handled");
+
+        var mark = Assert.Single((RedisKey[])(await admin.Database.ExecuteAsync("KEYS", "handled:*"))!);
+
+        await RefusedAsync(other.Database.StringSetAsync(mark, "forged"));
+        await RefusedAsync(other.Database.ExecuteAsync("DEL", mark));
+        await RefusedAsync(other.Database.ExecuteAsync("PEXPIRE", mark, 1));
+    }
+
+    [Fact]
     public async Task Report_with_a_future_time_does_not_make_other_services_seem_stopped()
     {
         await using var servers = await OwnServers.StartAsync();
@@ -75,11 +95,18 @@ public sealed class ServiceIsolationTests
         Assert.Equal(RedisErrorKind.NoPermission, thrown.Kind);
     }
 
-    private static async Task<TestHost> StartAsync(OwnServers servers, RedisAccessRules rules)
+    private static async Task<TestHost> StartAsync(
+        OwnServers servers, RedisAccessRules rules, Action<RedisCoordinationBuilder>? configure = null)
     {
         await servers.Server.ExecuteAsync(default, ["ACL", "SETUSER", rules.User, "on", ">secret", .. rules.ToString().Split(' ')]);
-        var host = await TestHost.StartAsync($"{servers.ConnectionString},user={rules.User},password=secret");
+        var host = await TestHost.StartAsync($"{servers.ConnectionString},user={rules.User},password=secret", configure);
         await host.Get<DeploymentRoot>().Reporter.ReportAsync(default);
         return host;
+    }
+
+    private sealed class Handler : IEventHandler<Credited>
+    {
+        public Task HandleAsync(Credited message, EventContext context, CancellationToken cancellationToken)
+            => context.CommitAsync(tx => tx.CreditAsync(message.AccountId), cancellationToken);
     }
 }
