@@ -111,7 +111,7 @@ internal sealed class DeploymentRoot
         => new(Redis.Deployment, Types.Options.Durability ?? Durability.Memory, Logger<ServerRequirements>());
 
     public StreamMaintenance CreateStreamMaintenance()
-        => new(Redis.Deployment, Types.Events, Clock, Logger<StreamMaintenance>());
+        => new(Redis.Deployment, Types.Events, Redis.CreateDeadLetters(Types.Events), Clock, Logger<StreamMaintenance>());
 
     public IndexSweeper CreateIndexSweeper() => new(Redis.Deployment, Store, Logger<IndexSweeper>());
 

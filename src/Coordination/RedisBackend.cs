@@ -73,7 +73,7 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
     public RedisConsumerGroups CreateConsumerGroups(EventTypes events)
         => new(Deployment, events, Writer, Durability, Instances.CountConsumersAsync);
 
-    public RedisDeadLetters CreateDeadLetters(EventTypes events) => new(Deployment, events);
+    public RedisDeadLetters CreateDeadLetters(EventTypes events) => new(Deployment, events, Commands);
 
     public IEventQueue CreateQueue(GroupContext group) => new RedisQueue(group, Deployment, Writer, Durability, _rateLimiters);
 

@@ -106,7 +106,7 @@ internal sealed class TestClient : IAsyncDisposable
         => new RedisConsumerGroups(
             Deployment, topic.Types, Writer, Defaults, new InstanceReports(Deployment).CountConsumersAsync);
 
-    public IDeadLetters DeadLettersOf(TestTopic<Numbered> topic) => new RedisDeadLetters(Deployment, topic.Types);
+    public IDeadLetters DeadLettersOf(TestTopic<Numbered> topic) => new RedisDeadLetters(Deployment, topic.Types, Commands);
 
     public IMarkStore MarksOf<T>(TestTopic<T> topic)
         where T : class

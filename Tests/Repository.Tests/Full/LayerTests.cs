@@ -16,7 +16,7 @@ public sealed partial class LayerTests
         [
             "Diagnostics < Connection < Durability < Locking < Partitioning < Once < Streams",
             "Streams < PubSub < Records < Transactions < Jobs < Reporting",
-            "Locking < Commands",
+            "Locking < Commands < Streams",
             "Locking < RateLimiting < Streams",
             "Durability < Monitoring",
             "Connection < Switchover",

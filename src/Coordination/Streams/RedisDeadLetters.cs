@@ -6,7 +6,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>Reads and changes the stream <c>KEY:dead</c> of each partition.</summary>
-internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes events) : IDeadLetters
+internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes events, IRedisCommands commands) : IDeadLetters
 {
     private const int MaxScanned = 100_000;
 
@@ -14,6 +14,8 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     private const int OwnFields = 7;
 
     private static readonly RedisScript s_requeue = RedisScript.Load<RedisDeadLetters>("requeue");
+    private static readonly RedisScript s_delete
+        = RedisScript.FromText("delete-dead-letter", "return redis.call('XDEL', KEYS[1], ARGV[1])").EvenIfFull;
 
     public async Task<Page<DeadLetter>> ListAsync(
         string stream,
@@ -121,18 +123,14 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
 
     public async Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default)
     {
-        if (await LoadAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } found)
+        if (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } location)
         {
             return false;
         }
 
-        var key = KeyOf(found.Part);
-        var deleted = await deployment.RunAsync(
-            key,
-            database => database.StreamDeleteAsync(key, [found.Entry.Id]),
-            repeatable: false,
-            cancellationToken).ConfigureAwait(false);
-        return deleted == 1;
+        // This waits for the replicas even if the dead letter is gone, because they may still lack an earlier deletion.
+        return (bool)await commands.EvaluateAsync(s_delete, [KeyOf(location.Part)], [location.EntryId], options: null, cancellationToken)
+            .ConfigureAwait(false);
     }
 
     /// <summary>Returns the entry id of the newest dead letter in each partition, for <see cref="DeadLetterFilter.Until"/>.</summary>

@@ -11,6 +11,7 @@ namespace AspireRedis.Coordination;
 internal sealed class StreamMaintenance(
     RedisDeployment deployment,
     EventTypes events,
+    RedisDeadLetters letters,
     TimeProvider clock,
     ILogger<StreamMaintenance> logger)
     : BackgroundService
@@ -112,7 +113,6 @@ internal sealed class StreamMaintenance(
     private async Task DeleteOldDeadLettersAsync(EventStream stream, TimeSpan period, CancellationToken stopping)
     {
         // This call covers all partitions.
-        var letters = new RedisDeadLetters(deployment, events);
         var filter = new DeadLetterFilter { OlderThan = period };
         var batch = await letters.DeleteAllAsync(stream.Name, filter, null, int.MaxValue, stopping)
             .ConfigureAwait(false);

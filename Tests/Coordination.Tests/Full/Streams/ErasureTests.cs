@@ -98,6 +98,7 @@ public sealed class ErasureTests : IAsyncLifetime
             .Configure<DurableWriterOptions>(options => options.AcknowledgeTimeout = TimeSpan.FromMilliseconds(100)));
         await _host.Store.TransactAsync(tx => tx.AppendAsync<Account>("a", new Credited(Secret)));
         await _host.Events.ScheduleAsync(new Credited(Secret), TimeSpan.FromDays(1), "timer");
+        var letter = await _host.Database.StreamAddAsync(StreamKeys.DeadLettersOf(Key), "field", Secret);
         Replica.Freeze();
 
         for (var call = 0; call < 3; call++)
@@ -105,6 +106,7 @@ public sealed class ErasureTests : IAsyncLifetime
             await Assert.ThrowsAsync<NotDurableException>(() => hasty.Store.WriteAsync(tx => tx.Delete<Account>("a")));
             await Assert.ThrowsAsync<NotDurableException>(() => hasty.Events.CancelScheduledAsync<Credited>("timer"));
             await Assert.ThrowsAsync<NotDurableException>(() => EraseAsync(hasty));
+            await Assert.ThrowsAsync<NotDurableException>(() => hasty.Get<IDeadLetters>().DeleteAsync(Stream, letter!));
         }
 
         Replica.Thaw();
