@@ -241,6 +241,7 @@ public sealed class AclTests
         Task<TestHost> ConsumerAsync(bool deletesHandled) => HostAsync(own, "consumer", app => app
             .ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Counter>("g", group =>
             {
+                group.CommitInDefaultPartition<Numbered>();
                 group.MinIdle = TimeSpan.FromSeconds(2);
                 (group.RetryDelay, group.MaxDeliveries, group.DeleteHandled) = (TimeSpan.FromMilliseconds(10), 4, deletesHandled);
             }));

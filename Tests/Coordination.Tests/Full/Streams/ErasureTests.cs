@@ -260,7 +260,8 @@ public sealed class ErasureTests : IAsyncLifetime
 
     private static Task UntilRewrittenAsync(RedisProcess server) => Eventually.HoldsAsync(async () =>
     {
-        var text = string.Concat(await Task.WhenAll(AppendOnlyFilesOf(server).Select(file => File.ReadAllTextAsync(file, Encoding.Latin1))));
+        var reading = AppendOnlyFilesOf(server).Select(file => File.ReadAllTextAsync(file, Encoding.Latin1));
+        var text = string.Concat(await Task.WhenAll(reading));
         Assert.Contains("KEPT", text, StringComparison.Ordinal);
         Assert.DoesNotContain(Secret, text, StringComparison.Ordinal);
     }, "the append-only files have only the data that was not erased");
