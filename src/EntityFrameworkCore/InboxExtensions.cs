@@ -1,3 +1,4 @@
+using System.Data.Common;
 using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore;
@@ -8,7 +9,7 @@ namespace AspireRedis.Coordination;
 public static class InboxExtensions
 {
     // Only used to detect misuse: publishing outside CommitAsync, or committing inside its function.
-    private static readonly AsyncLocal<DbContext?> s_committing = new();
+    private static readonly AsyncLocal<DbConnection?> s_committing = new();
 
     /// <summary>
     /// Makes the handler's final commit as one SQL transaction. It runs the function, calls <c>SaveChanges</c>, and
@@ -41,7 +42,7 @@ public static class InboxExtensions
         var delivery = context.Attempt;
         return delivery.RunFinalCommitAsync(() =>
         {
-            var outbox = OutboxInterceptor.Of(database).Outbox;
+            var outbox = PendingEvents.Of(database).Outbox;
             ThrowIfInUse(database);
             var mark = new InboxMark
             {
@@ -55,7 +56,7 @@ public static class InboxExtensions
     }
 
     internal static bool IsCommitting(DbContext database)
-        => s_committing.Value == database && database.Database.CurrentTransaction is not null;
+        => s_committing.Value == database.Database.GetDbConnection() && database.Database.CurrentTransaction is not null;
 
     private static void ThrowIfInUse(DbContext database)
     {
@@ -93,7 +94,7 @@ public static class InboxExtensions
         {
             // The event may be handled despite the exception. A duplicate conflicts with the inbox row or the data that
             // the first delivery wrote. Or this commit succeeded, and only its reply was lost.
-            database.ChangeTracker.Clear();
+            PendingEvents.Of(database).DiscardChanges();
             var winner = await FindCommitAsync(database, mark.Id, cancellationToken).ConfigureAwait(false);
             if (winner is null)
             {
@@ -110,7 +111,7 @@ public static class InboxExtensions
         var facade = database.Database;
         var transaction = await facade.BeginTransactionAsync(cancellationToken).ConfigureAwait(false);
         await using var disposal = transaction.ConfigureAwait(false);
-        s_committing.Value = database;
+        s_committing.Value = facade.GetDbConnection();
         await function().ConfigureAwait(false);
         if (facade.CurrentTransaction != transaction)
         {
@@ -137,7 +138,7 @@ public static class InboxExtensions
     }
 
     private static Task<Guid?> FindCommitAsync(DbContext database, Guid id, CancellationToken cancellationToken)
-        => database.Set<InboxMark>()
+        => database.AllRows<InboxMark>()
             .Where(mark => mark.Id == id)
             .Select(mark => (Guid?)mark.CommitId)
             .SingleOrDefaultAsync(cancellationToken);

@@ -1,8 +1,10 @@
+using System.Collections.Concurrent;
 using System.Threading.Channels;
 using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.EntityFrameworkCore;
 
@@ -13,11 +15,18 @@ namespace AspireRedis.EntityFrameworkCore;
 internal abstract class Outbox(string name, OutboxOptions options, string connectionName, IServiceProvider services)
     : IOutbox, IHealthCheck
 {
+    private const long LogIntervalMilliseconds = 60_000;
+
+    private readonly ConcurrentDictionary<(string Stream, Partitions? Partitions), PartitionLayout> _layouts = new();
+    private readonly ConcurrentDictionary<string, bool> _writtenTables = new();
+    private readonly Dictionary<string, long> _nextLogTimes = [];
     private volatile bool _hasRelay;
 
     public string Name => name;
 
     public OutboxOptions Options => options;
+
+    public ILogger Logger { get; } = services.GetRequiredService<ILogger<Outbox>>();
 
     public RedisStore Store => field ??= services.Deployment(connectionName).Store;
 
@@ -37,6 +46,10 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
         get => _hasRelay;
         set => _hasRelay = value;
     }
+
+    /// <summary>Gets the batches whose outcomes are not in the database yet. Only the relay uses this list.</summary>
+    /// <remarks>It outlives the relay's lease. Otherwise, each new relay would repeat rows that cannot be deleted.</remarks>
+    public List<RelayBatch> Batches { get; } = [];
 
     protected abstract Type ContextType { get; }
 
@@ -65,59 +78,90 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
             Stream = change.Key,
             KeyHash = key is null ? null : OutboxEvent.Hash(change.Key, key),
             Content = content.ToJson(),
-            CreatedAt = Now,
+            EnqueuedAt = Now,
         };
     }
 
-    /// <summary>Runs work with a new context.</summary>
-    public async Task<T> UseAsync<T>(Func<DbContext, Task<T>> work)
+    /// <summary>Notes the table in which a context saves events, so that the health check can compare it with the relay's.</summary>
+    public void NoteTableOf(DbContext writer) => _writtenTables.GetOrAdd(TableOf(writer), true);
+
+    public PartitionLayout LayoutOf(StoredChange content) => _layouts.GetOrAdd((content.Stream, content.Partitions), _ =>
     {
-        // Otherwise, a fake clock would run a SQLite query inside each timer tick, and skipping a week would take
-        // minutes.
-        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        var scope = services.CreateAsyncScope();
-        await using var disposal = scope.ConfigureAwait(false);
-        return await work((DbContext)scope.ServiceProvider.GetRequiredService(ContextType)).ConfigureAwait(false);
+        var known = Store.Events.StreamOf(content.Stream).Layout;
+        return known.Partitions == content.Partitions ? known : new PartitionLayout(content.Stream, content.Partitions);
+    });
+
+    /// <summary>Logs a problem of the relay. Repetitions within a minute have the level Debug.</summary>
+    public void LogFailure(LogLevel level, Exception failure, string problem)
+    {
+        lock (_nextLogTimes)
+        {
+            if (Now < _nextLogTimes.GetValueOrDefault(problem))
+            {
+                level = LogLevel.Debug;
+            }
+            else
+            {
+                _nextLogTimes[problem] = Now + LogIntervalMilliseconds;
+            }
+        }
+
+        Logger.Log(level, failure, "The relay of the outbox {Outbox} {Problem}. It retries.", name, problem);
     }
 
-    /// <summary>
-    /// Returns the rows to publish now. Skips a failed row, and all rows with its key, until its retry is due.
-    /// </summary>
-    public IQueryable<OutboxEvent> DueRows(DbContext database)
+    /// <summary>Runs work with a new context, for at most <see cref="OutboxOptions.DatabaseTimeout"/>.</summary>
+    public Task<T> UseAsync<T>(Func<DbContext, CancellationToken, Task<T>> work, CancellationToken cancellationToken)
     {
-        var now = Now;
-        var rows = database.Set<OutboxEvent>().AsNoTracking().Where(row => row.Outbox == Name);
-        return rows
-            .Where(row => row.RetryAt == null || row.RetryAt <= now)
-            .Where(row => !rows.Any(failed => failed.RetryAt > now && failed.KeyHash == (row.KeyHash ?? 0)));
+        // SQLite blocks the calling thread, and a driver that cannot reach its server is slow to honour a cancellation.
+        return Task.Run(RunAsync, cancellationToken).WaitAsync(options.DatabaseTimeout, CancellationToken.None);
+
+        async Task<T> RunAsync()
+        {
+            using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+            timeout.CancelAfter(options.DatabaseTimeout);
+            var scope = services.CreateAsyncScope();
+            await using var disposal = scope.ConfigureAwait(false);
+            var database = (DbContext)scope.ServiceProvider.GetRequiredService(ContextType);
+            return await work(database, timeout.Token).ConfigureAwait(false);
+        }
     }
 
-    public Task<bool> HasDueEventsAsync(CancellationToken cancellationToken)
-        => UseAsync(database => DueRows(database).AnyAsync(cancellationToken));
+    public Task<bool> HasDueEventsAsync(CancellationToken cancellationToken) => UseAsync(
+        (database, token) => database.NewRows(name).Concat(database.DueRetries(name, Now)).AnyAsync(token),
+        cancellationToken);
 
     public Task<bool> HasHandledAsync(string deliveryId, CancellationToken cancellationToken)
     {
         var id = InboxMark.IdOf(deliveryId);
-        return UseAsync(database => database.Set<InboxMark>().AnyAsync(mark => mark.Id == id, cancellationToken));
+        return UseAsync(
+            (database, token) => database.AllRows<InboxMark>().AnyAsync(mark => mark.Id == id, token), cancellationToken);
     }
 
     /// <summary>
     /// Examines the rows of all outboxes, so that rows left behind by a renamed outbox are reported too.
     /// </summary>
-    public Task<OutboxStatus> ReadStatusAsync(CancellationToken cancellationToken) => UseAsync(async database =>
+    public Task<OutboxStatus> ReadStatusAsync(CancellationToken cancellationToken) => UseAsync(async (database, token) =>
     {
-        var rows = database.Set<OutboxEvent>();
-        var failed = await rows.CountAsync(row => row.RetryAt != null, cancellationToken).ConfigureAwait(false);
-        var oldest = await rows.OrderBy(row => row.Id).Select(row => (long?)row.CreatedAt)
-            .FirstOrDefaultAsync(cancellationToken).ConfigureAwait(false);
+        var rows = database.AllRows<OutboxEvent>();
+        var failed = await rows.CountAsync(row => row.RetryAt != null, token).ConfigureAwait(false);
+        var oldest = await rows.OrderBy(row => row.Id).Select(row => (long?)row.EnqueuedAt)
+            .FirstOrDefaultAsync(token).ConfigureAwait(false);
         var lag = Now - oldest ?? 0;
-        return new OutboxStatus(TimeSpan.FromMilliseconds(Math.Max(0, lag)), failed);
-    });
+        var unreadTable = _writtenTables.Keys.FirstOrDefault(table => table != TableOf(database));
+        return new OutboxStatus(TimeSpan.FromMilliseconds(Math.Max(0, lag)), failed, unreadTable);
+    }, cancellationToken);
 
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         var status = await ReadStatusAsync(cancellationToken).ConfigureAwait(false);
+        if (status.UnreadTable is not null)
+        {
+            return HealthCheckResult.Degraded(
+                $"Events were saved in {status.UnreadTable}, which the relay of the outbox '{name}' does not read. "
+                + "A database or schema for each tenant is not supported.");
+        }
+
         if (status.Failed > 0)
         {
             return HealthCheckResult.Degraded(
@@ -127,6 +171,12 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
         return status.Lag > options.MaxLag
             ? HealthCheckResult.Degraded($"The oldest event of the outbox '{name}' has waited for {status.Lag}.")
             : HealthCheckResult.Healthy();
+    }
+
+    private static string TableOf(DbContext database)
+    {
+        var table = database.Set<OutboxEvent>().EntityType.GetSchemaQualifiedTableName();
+        return $"{database.Database.GetDbConnection().Database}.{table}";
     }
 
     private static Channel<bool> CreateSignal()
@@ -141,8 +191,8 @@ internal sealed class Outbox<TContext>(string name, OutboxOptions options, strin
     protected override Type ContextType => typeof(TContext);
 }
 
-/// <summary>The age of the oldest row, and the number of rows that have failed.</summary>
-internal sealed record OutboxStatus(TimeSpan Lag, int Failed);
+/// <summary>The age of the oldest row, the number of failed rows, and a table with events that the relay does not read.</summary>
+internal sealed record OutboxStatus(TimeSpan Lag, int Failed, string? UnreadTable);
 
 /// <summary>The channel message that announces a commit to the relay.</summary>
 internal sealed record OutboxWake(string Name);

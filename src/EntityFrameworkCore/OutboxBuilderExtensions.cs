@@ -1,6 +1,9 @@
 using AspireRedis.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore;
+using Microsoft.EntityFrameworkCore.Infrastructure;
+using Microsoft.EntityFrameworkCore.Metadata.Builders;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Coordination;
@@ -41,8 +44,13 @@ public static class OutboxBuilderExtensions
         services.AddSingleton(provider => new Outbox<TContext>(name, options, redis.ConnectionName, provider));
         services.AddSingleton<IOutbox>(OutboxOf);
         services.AddHostedService<OutboxMonitor<TContext>>();
-        services.ConfigureDbContext<TContext>(
-            (provider, database) => database.AddInterceptors(new OutboxInterceptor(OutboxOf(provider))));
+        services.ConfigureDbContext<TContext>((provider, database) =>
+        {
+            var extension = new OutboxOptionsExtension(OutboxOf(provider));
+            ((IDbContextOptionsBuilderInfrastructure)database).AddOrUpdateExtension(extension);
+        });
+        services.TryAddEnumerable(
+            ServiceDescriptor.Singleton(typeof(IDbContextOptionsConfiguration<>), typeof(TransactionInterceptor<>)));
         if (!options.DisableHealthChecks)
         {
             var check = new HealthCheckRegistration($"outbox:{name}", OutboxOf, HealthStatus.Degraded, ["ready"]);
@@ -61,18 +69,22 @@ public static class OutboxBuilderExtensions
     public static ModelBuilder AddOutboxAndInbox(this ModelBuilder model)
     {
         ArgumentNullException.ThrowIfNull(model);
-        // This overrides an application's convention for the length of all strings.
+        var events = AddTable<OutboxEvent>(model, "redis_outbox");
+        events.HasIndex(row => new { row.KeyHash, row.RetryAt });
+
+        // This overrides an application's conventions for the length of all strings.
         const int Unlimited = -1;
+        events.Property(row => row.Outbox).HasMaxLength(Unlimited).HasColumnType(null);
+        events.Property(row => row.Stream).HasMaxLength(Unlimited).HasColumnType(null);
+        events.Property(row => row.Content).HasMaxLength(Unlimited).HasColumnType(null);
+        events.Property(row => row.Error).HasMaxLength(Unlimited).HasColumnType(null);
 
-        var events = model.Entity<OutboxEvent>().ToTable("redis_outbox");
-        events.Property(row => row.Outbox).HasMaxLength(Unlimited);
-        events.Property(row => row.Stream).HasMaxLength(Unlimited);
-        events.Property(row => row.Content).HasMaxLength(Unlimited);
-        events.Property(row => row.Error).HasMaxLength(Unlimited);
-        events.HasIndex(row => row.RetryAt);
-
-        model.Entity<OutboxLock>().ToTable("redis_outbox_locks").Property(row => row.Id).ValueGeneratedNever();
-        model.Entity<InboxMark>().ToTable("redis_inbox").HasIndex(mark => mark.HandledAt);
+        AddTable<OutboxLock>(model, "redis_outbox_locks").Property(row => row.Id).ValueGeneratedNever();
+        AddTable<InboxMark>(model, "redis_inbox").HasIndex(mark => mark.HandledAt);
         return model;
     }
+
+    private static EntityTypeBuilder<T> AddTable<T>(ModelBuilder model, string name)
+        where T : class
+        => model.Entity<T>().ToTable(name).HasChangeTrackingStrategy(ChangeTrackingStrategy.Snapshot);
 }

@@ -87,7 +87,7 @@ public static class OutboxExtensions
     private static void Add(
         DbContext database, Action<IRedisTransaction> write, bool isRepeatable, object? published = null)
     {
-        var interceptor = OutboxInterceptor.Of(database);
+        var events = PendingEvents.Of(database);
         var isDeclared = isRepeatable || InboxExtensions.IsCommitting(database);
         if (UnitOfWork.Current is not null && !isDeclared)
         {
@@ -97,6 +97,6 @@ public static class OutboxExtensions
                 + "fixed eventId.");
         }
 
-        interceptor.EventsOf(database).Add(interceptor.Outbox.CreateRow(write, published));
+        events.Add(events.Outbox.CreateRow(write, published));
     }
 }

@@ -12,10 +12,16 @@ public sealed class OutboxOptions
     public TimeSpan PollInterval { get; set; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// Gets or sets the time after which another instance replaces a relay that has crashed. Default 10 s, in the
-    /// range of <see cref="LeaseOptions.Ttl"/>.
+    /// Gets or sets the time after which another instance replaces a relay that has crashed, or whose database
+    /// calls keep failing. Default 10 s, in the range of <see cref="LeaseOptions.Ttl"/>.
     /// </summary>
     public TimeSpan LeaseTtl { get; set; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>
+    /// Gets or sets how long the relay and the health check wait for a database call, including the retries of an
+    /// execution strategy. Default 30 s, from 10 ms to 30 days.
+    /// </summary>
+    public TimeSpan DatabaseTimeout { get; set; } = TimeSpan.FromSeconds(30);
 
     /// <summary>
     /// Gets or sets how long an event may wait in the outbox before the health check is degraded. Default 1 min, from
@@ -35,6 +41,7 @@ public sealed class OutboxOptions
     internal void Validate()
     {
         OptionRange.CheckTime(PollInterval, TimeSpan.FromMilliseconds(10));
+        OptionRange.CheckTime(DatabaseTimeout, TimeSpan.FromMilliseconds(10));
         OptionRange.CheckTime(MaxLag, TimeSpan.FromMilliseconds(1));
         OptionRange.CheckTime(InboxRetentionPeriod, TimeSpan.FromMinutes(1), TimeSpan.FromDays(3660));
     }

@@ -1,4 +1,4 @@
-using System.Collections.Concurrent;
+using System.Diagnostics;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Diagnostics;
 using Microsoft.EntityFrameworkCore;
@@ -12,18 +12,22 @@ namespace AspireRedis.EntityFrameworkCore;
 /// It does not remember the last id it read, because a row with a lower id can commit later. It deletes a row only
 /// after Redis has stored the event. After a crash, the next relay publishes the row again, with the same event id.
 /// </remarks>
-internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease lease, ILogger<Outbox> logger)
+internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease lease)
     : BackgroundService, IChannelHandler<OutboxWake>
     where TContext : DbContext
 {
     private const int MaxBatchRows = 500;
     private const int MaxBatchLength = 4_000_000;
-    private const int MaxDeletedMarks = 5000;
+    private const int MaxDeletedRows = 5000;
     private const long MinRetryMilliseconds = 1000;
     private const long MaxRetryMilliseconds = 300_000;
 
-    private readonly ConcurrentDictionary<(string Stream, Partitions? Partitions), PartitionLayout> _layouts = new();
-    private bool _hasLastBatchFailed;
+    // The relay waits in real time even in a test, because the database does not follow a fake clock.
+    private static readonly TimeSpan s_minFailurePause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_maxBatchWait = TimeSpan.FromMilliseconds(250);
+
+    // Retries are due at whole seconds, so the relay need not search for them again in the same second.
+    private long _secondWithoutRetries;
 
     public Task HandleAsync(OutboxWake message, CancellationToken cancellationToken)
         => message.Name == outbox.Name ? WakeAsync() : Task.CompletedTask;
@@ -34,191 +38,212 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
     {
         var subscription = await outbox.Channels.SubscribeAsync(this, stoppingToken).ConfigureAwait(false);
         await using var disposal = subscription.ConfigureAwait(false);
+        using var ending = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken);
         var clock = outbox.Store.Clock;
         outbox.HasRelay = true;
 
-        // The relay pauses in real time even in a test, because the database does not follow a fake clock.
-        var relaying = Loop.KeepRunningAsync(
-            TimeSpan.FromSeconds(1), TimeProvider.System, () => RelayAsync(stoppingToken), Log, stoppingToken);
-        var polling = Loop.EveryAsync(outbox.Options.PollInterval, clock, WakeAsync, Log, stoppingToken);
-        var cleaning = Loop.EveryAsync(
-            TimeSpan.FromMinutes(1), clock, () => DeleteOldMarksAsync(stoppingToken), Log, stoppingToken);
-        await Task.WhenAll(relaying, polling, cleaning).ConfigureAwait(false);
-        outbox.HasRelay = false;
+        var polling = Loop.EveryAsync(outbox.Options.PollInterval, clock, WakeAsync, Log, ending.Token);
+        var cleaning = Loop.EveryAsync(TimeSpan.FromMinutes(1), clock, () => CleanAsync(ending.Token), Log, ending.Token);
+        try
+        {
+            while (true)
+            {
+                var hasMore = await RelayOrGiveUpAsync(ending.Token).ConfigureAwait(false);
+                if (!hasMore)
+                {
+                    await WaitForWorkAsync(ending.Token).ConfigureAwait(false);
+                }
+            }
+        }
+        finally
+        {
+            outbox.HasRelay = false;
+            await ending.CancelAsync().ConfigureAwait(false);
+            await Task.WhenAll([polling, cleaning, .. outbox.Batches.Select(batch => batch.Completion)])
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
     }
 
-    private static bool IsFaultOfRow(Exception e)
-        => e is not (OperationCanceledException or LeaseLostException or CoordinationException { IsTransient: true })
-            && !RedisFailure.IsOutage(e);
-
-    private void Log(Exception e)
-        => logger.LogWarning(e, "The relay of the outbox {Outbox} failed. It retries.", outbox.Name);
+    private void Log(Exception e) => outbox.LogFailure(LogLevel.Warning, e, "cannot use the database");
 
     private Task WakeAsync() => outbox.LocalWakeUps.Writer.WriteAsync(true).AsTask();
 
-    private async Task RelayAsync(CancellationToken stopping)
+    private async Task WaitForWorkAsync(CancellationToken stopping)
     {
-        var hasMore = await outbox.UseAsync(database => RelayBatchAsync(database, stopping)).ConfigureAwait(false);
-        if (!hasMore)
-        {
-            // Under load, this pause makes the batches larger, which saves work in the database and in Redis.
-            await Task.Delay(TimeSpan.FromMilliseconds(20), TimeProvider.System, stopping).ConfigureAwait(false);
-            await outbox.LocalWakeUps.Reader.ReadAsync(stopping).ConfigureAwait(false);
-        }
+        // Under load, this pause makes the batches larger, which saves work in the database and in Redis.
+        await Task.Delay(TimeSpan.FromMilliseconds(20), TimeProvider.System, stopping).ConfigureAwait(false);
+        var woken = outbox.LocalWakeUps.Reader.WaitToReadAsync(stopping).AsTask();
+        await Task.WhenAny([woken, .. outbox.Batches.Select(batch => batch.Completion)]).ConfigureAwait(false);
+        stopping.ThrowIfCancellationRequested();
+        outbox.LocalWakeUps.Reader.TryRead(out _);
     }
 
-    /// <summary>Returns true if the batch was full.</summary>
-    private async Task<bool> RelayBatchAsync(DbContext database, CancellationToken stopping)
+    /// <summary>Retries a failing database for up to the lease's time to live. Then it throws, which releases the lease.</summary>
+    private async Task<bool> RelayOrGiveUpAsync(CancellationToken stopping)
     {
-        List<OutboxEvent> rows = [];
-        var length = 0L;
-        var due = outbox.DueRows(database).OrderBy(row => row.Id).Take(MaxBatchRows).AsAsyncEnumerable();
-        await foreach (var row in due.WithCancellation(stopping).ConfigureAwait(false))
+        var start = Stopwatch.GetTimestamp();
+        for (var pause = s_minFailurePause; ; pause *= 2)
         {
-            rows.Add(row);
-            length += row.Content.Length;
-            if (length >= MaxBatchLength)
+            try
             {
-                break;
+                return await RelayAsync(stopping).ConfigureAwait(false);
+            }
+            catch (Exception e)
+            {
+                stopping.ThrowIfCancellationRequested();
+                if (Stopwatch.GetElapsedTime(start) + pause > outbox.Options.LeaseTtl)
+                {
+                    throw new InvalidOperationException($"The relay cannot use the database: {e.Message}", e);
+                }
+
+                Log(e);
+                await Task.Delay(pause, TimeProvider.System, stopping).ConfigureAwait(false);
             }
         }
-
-        // If one shard is unavailable, the rows that were published to other shards are still deleted.
-        var outcomes = new ConcurrentDictionary<OutboxEvent, Exception?>();
-        var publishing = Task.WhenAll(
-            rows.GroupBy(row => row.Stream).Select(stream => PublishStreamAsync([.. stream], outcomes, stopping)));
-        await publishing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _hasLastBatchFailed = publishing.IsFaulted;
-        await StoreOutcomesAsync(database, outcomes, stopping).ConfigureAwait(false);
-        await publishing.ConfigureAwait(false);
-        return rows.Count == MaxBatchRows || length >= MaxBatchLength;
     }
 
-    /// <summary>Publishes the rows of one stream together or, if that fails, one by one.</summary>
-    private async Task PublishStreamAsync(
-        OutboxEvent[] rows, ConcurrentDictionary<OutboxEvent, Exception?> outcomes, CancellationToken stopping)
+    /// <summary>Publishes the next rows. Returns true if more rows may be due.</summary>
+    private async Task<bool> RelayAsync(CancellationToken stopping)
     {
-        if (_hasLastBatchFailed)
+        await StoreOutcomesAsync(outbox.Batches, stopping).ConfigureAwait(false);
+
+        // Retries have their own query, so that they cannot take the places of new rows.
+        var retries = await ReadRetriesAsync(stopping).ConfigureAwait(false);
+        var rows = await ReadAsync(database => database.NewRows(outbox.Name), stopping).ConfigureAwait(false);
+        List<RelayBatch> started = [];
+        foreach (var stream in retries.Concat(rows).OrderBy(row => row.Id).GroupBy(row => row.Stream))
         {
-            await ThrowIfUnavailableAsync(rows[0].Stream, stopping).ConfigureAwait(false);
+            var batch = new RelayBatch(outbox, lease, stream.Key, stopping);
+            batch.Start(stream);
+            outbox.Batches.Add(batch);
+            started.Add(batch);
         }
 
-        if (await TryPublishAsync(rows, stopping).ConfigureAwait(false) is null)
+        // A slow batch continues in the background, so that an unavailable shard does not delay the other shards.
+        await Task.WhenAll(started.Select(batch => batch.Completion)).WaitAsync(s_maxBatchWait, stopping)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await StoreOutcomesAsync(started, stopping).ConfigureAwait(false);
+        var isFull = rows.Count == MaxBatchRows || rows.Sum(row => (long)row.Content.Length) >= MaxBatchLength;
+        return isFull || retries.Count > 0;
+    }
+
+    private async Task<List<OutboxEvent>> ReadRetriesAsync(CancellationToken stopping)
+    {
+        var now = outbox.Now;
+        if (now / 1000 == _secondWithoutRetries)
         {
-            Array.ForEach(rows, row => outcomes[row] = null);
+            return [];
+        }
+
+        var rows = await ReadAsync(database => database.DueRetries(outbox.Name, now), stopping).ConfigureAwait(false);
+        if (rows.Count == 0 && outbox.Batches.Count == 0)
+        {
+            _secondWithoutRetries = now / 1000;
+        }
+
+        return rows;
+    }
+
+    /// <summary>Reads the first rows of a query, except for the streams that still have a batch.</summary>
+    private Task<List<OutboxEvent>> ReadAsync(Func<DbContext, IQueryable<OutboxEvent>> query, CancellationToken stopping)
+    {
+        var busyStreams = outbox.Batches.ConvertAll(batch => batch.Stream);
+        return outbox.UseAsync(ReadRowsAsync, stopping);
+
+        async Task<List<OutboxEvent>> ReadRowsAsync(DbContext database, CancellationToken token)
+        {
+            List<OutboxEvent> rows = [];
+            var length = 0L;
+            var due = query(database).Where(row => !busyStreams.Contains(row.Stream)).OrderBy(row => row.Id).Take(MaxBatchRows);
+            await foreach (var row in due.AsAsyncEnumerable().WithCancellation(token).ConfigureAwait(false))
+            {
+                rows.Add(row);
+                length += row.Content.Length;
+                if (length >= MaxBatchLength)
+                {
+                    break;
+                }
+            }
+
+            return rows;
+        }
+    }
+
+    /// <summary>Deletes or postpones the rows of the finished batches.</summary>
+    private async Task StoreOutcomesAsync(List<RelayBatch> batches, CancellationToken stopping)
+    {
+        var finished = batches.FindAll(batch => batch.Completion.IsCompleted);
+        var published = finished.SelectMany(batch => batch.Published).ToList();
+        if (published.Count > 0)
+        {
+            await DeleteAsync(published, stopping).ConfigureAwait(false);
+        }
+
+        foreach (var failures in finished.SelectMany(batch => batch.Failures).GroupBy(failure => failure.Value.Message))
+        {
+            outbox.LogFailure(LogLevel.Error, failures.First().Value, "cannot publish some rows (see their column Error)");
+            var rows = failures.Select(failure => failure.Key).ToList();
+            await outbox.UseAsync((database, token) => PostponeAsync(database, rows, failures.Key, token), stopping)
+                .ConfigureAwait(false);
+        }
+
+        outbox.Batches.RemoveAll(finished.Contains);
+    }
+
+    private async Task DeleteAsync(List<OutboxEvent> rows, CancellationToken stopping)
+    {
+        var deleted = await outbox.UseAsync((database, token) => database.StoredRows(rows).ExecuteDeleteAsync(token), stopping)
+            .ConfigureAwait(false);
+        if (deleted == rows.Count)
+        {
             return;
         }
 
-        HashSet<long?> blockedKeys = [];
-        foreach (var row in rows)
+        // An operator or another relay may have deleted some of the rows first.
+        if (await outbox.UseAsync((database, token) => database.StoredRows(rows).AnyAsync(token), stopping).ConfigureAwait(false))
         {
-            if (row.KeyHash is not null && blockedKeys.Contains(row.KeyHash))
-            {
-                continue;
-            }
-
-            outcomes[row] = await TryPublishAsync([row], stopping).ConfigureAwait(false);
-            if (outcomes[row] is not null)
-            {
-                blockedKeys.Add(row.KeyHash);
-            }
+            throw new InvalidOperationException(
+                "The outbox still has rows that the relay has deleted. Remove the trigger or policy that keeps them.");
         }
     }
 
-    /// <summary>Runs a transaction without changes in the partition of a stream, which also waits for the replicas.</summary>
-    /// <remarks>A primary without its replicas still stores the events, so each retry would add another copy of them.</remarks>
-    private async Task ThrowIfUnavailableAsync(string stream, CancellationToken stopping)
+    private Task<int> PostponeAsync(DbContext database, List<OutboxEvent> rows, string error, CancellationToken token)
     {
-        try
+        // Waiting as long as the rows have existed doubles the delay with each attempt.
+        var now = outbox.Now;
+        var delay = Math.Clamp(now - rows.Max(row => row.EnqueuedAt), MinRetryMilliseconds, MaxRetryMilliseconds);
+        var retryAt = (now + delay) / 1000 * 1000;
+
+        // The application may have limited the length of all text columns.
+        var maxLength = database.Set<OutboxEvent>().EntityType.GetProperty(nameof(OutboxEvent.Error)).GetMaxLength();
+        var text = error.Replace('\0', ' ');
+        if (maxLength > 0 && text.Length > maxLength)
         {
-            await outbox.Store.TransactAsync(tx => ReadFenceAsync((Transaction)tx), null, stopping).ConfigureAwait(false);
-        }
-        catch (Exception e) when (IsFaultOfRow(e))
-        {
-            // The attempt to publish the rows reports this.
+            text = text[..maxLength.Value];
         }
 
-        Task ReadFenceAsync(Transaction transaction)
-        {
-            transaction.Use(stream);
-            return transaction.FenceAsync(lease);
-        }
+        return database.StoredRows(rows).ExecuteUpdateAsync(
+            set => set.SetProperty(row => row.RetryAt, retryAt).SetProperty(row => row.Error, text), token);
     }
 
-    /// <summary>Returns null, or the exception that one of the rows has caused. Throws if Redis is unavailable.</summary>
-    private async Task<Exception?> TryPublishAsync(OutboxEvent[] rows, CancellationToken stopping)
-    {
-        try
-        {
-            await outbox.Store.TransactAsync(tx => WriteAsync((Transaction)tx, rows), null, stopping)
-                .ConfigureAwait(false);
-            return null;
-        }
-        catch (Exception e) when (IsFaultOfRow(e))
-        {
-            return e;
-        }
-    }
-
-    private Task WriteAsync(Transaction transaction, OutboxEvent[] rows)
-    {
-        foreach (var row in rows)
-        {
-            var content = StoredChange.Parse(row.Content);
-            transaction.Add(content.ToChange(row.Stream), LayoutOf(content));
-        }
-
-        // Otherwise, a relay that was suspended could restore a timer that its successor has cancelled.
-        return transaction.FenceAsync(lease);
-    }
-
-    private PartitionLayout LayoutOf(StoredChange content) => _layouts.GetOrAdd((content.Stream, content.Partitions), _ =>
-    {
-        var known = outbox.Store.Events.StreamOf(content.Stream).Layout;
-        return known.Partitions == content.Partitions ? known : new PartitionLayout(content.Stream, content.Partitions);
-    });
-
-    private async Task StoreOutcomesAsync(
-        DbContext database, ConcurrentDictionary<OutboxEvent, Exception?> outcomes, CancellationToken stopping)
-    {
-        var table = database.Set<OutboxEvent>();
-        var published = outcomes.Where(outcome => outcome.Value is null).Select(outcome => outcome.Key.Id).ToList();
-        if (published.Count > 0)
-        {
-            await table.Where(row => published.Contains(row.Id)).ExecuteDeleteAsync(stopping).ConfigureAwait(false);
-        }
-
-        foreach (var (failed, failure) in outcomes.Where(outcome => outcome.Value is not null))
-        {
-            logger.LogError(
-                failure,
-                "Row {Id} of the outbox {Outbox} cannot be published to {Stream}. "
-                    + "It is retried, and later rows with its key wait.",
-                failed.Id, outbox.Name, failed.Stream);
-
-            // Waiting as long as the row has existed doubles the delay with each attempt.
-            var now = outbox.Now;
-            var retryAt = now + Math.Clamp(now - failed.CreatedAt, MinRetryMilliseconds, MaxRetryMilliseconds);
-            var error = failure!.Message.Replace('\0', ' ');
-            await table.Where(row => row.Id == failed.Id)
-                .ExecuteUpdateAsync(
-                    set => set.SetProperty(row => row.RetryAt, retryAt).SetProperty(row => row.Error, error), stopping)
-                .ConfigureAwait(false);
-        }
-    }
-
-    private async Task DeleteOldMarksAsync(CancellationToken stopping)
+    private async Task CleanAsync(CancellationToken stopping)
     {
         var limit = outbox.Now - (long)outbox.Options.InboxRetentionPeriod.TotalMilliseconds;
-        int deleted;
-        do
+        await DeleteAllAsync<InboxMark>(marks => marks.Where(mark => mark.HandledAt < limit).OrderBy(mark => mark.HandledAt))
+            .ConfigureAwait(false);
+        await DeleteAllAsync<OutboxLock>(locks => locks.OrderBy(row => row.Id)).ConfigureAwait(false);
+
+        async Task DeleteAllAsync<T>(Func<IQueryable<T>, IQueryable<T>> select)
+            where T : class
         {
-            deleted = await outbox.UseAsync(database => database.Set<InboxMark>()
-                .Where(mark => mark.HandledAt < limit)
-                .OrderBy(mark => mark.HandledAt)
-                .Take(MaxDeletedMarks)
-                .ExecuteDeleteAsync(stopping)).ConfigureAwait(false);
+            int deleted;
+            do
+            {
+                deleted = await outbox.UseAsync(
+                    (database, token) => select(database.AllRows<T>()).Take(MaxDeletedRows).ExecuteDeleteAsync(token),
+                    stopping).ConfigureAwait(false);
+            }
+            while (deleted == MaxDeletedRows);
         }
-        while (deleted == MaxDeletedMarks);
     }
 }

@@ -1,188 +1,246 @@
-using System.Globalization;
+using System.Data.Common;
 using System.Transactions;
 using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore.Infrastructure;
 using Microsoft.EntityFrameworkCore.Storage;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.EntityFrameworkCore;
 
-/// <summary>The events that one context has not saved yet. Not safe for concurrent use.</summary>
-/// <remarks>
-/// EF Core saves only the rows in its change tracker. The list here can differ from those, because the application can
-/// clear the tracker, and a pool reuses the context.
-/// </remarks>
-internal sealed class PendingEvents(DbContext database, Outbox outbox)
+/// <summary>Follows each event of one context until it is saved, or logged as discarded. Not safe for concurrent use.</summary>
+/// <remarks>EF Core saves only the rows in its change tracker, which the application can clear without any notification.</remarks>
+internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions options) : IResettableService, IDisposable
 {
+    private readonly DbContext _database = current.Context;
     private readonly List<OutboxEvent> _rows = [];
 
-    // The transaction in which the current SaveChanges has locked its keys; empty for an ambient one.
-    private Guid? _lockedIn;
+    // The rows that are not part of a running or successful SaveChanges.
+    private readonly HashSet<OutboxEvent> _unsaved = [];
+
+    // The transaction in which the running SaveChanges has locked its keys.
+    private object? _lockedIn;
 
     // The transaction that was open when the last row was added; null if there was none.
     private object? _addedIn;
 
-    // A pooled context gets a new id for each use. Its next user must not mark the events of the previous one as saved.
-    private DbContextId _guardedUse;
+    // Each context has its own id for a shared transaction. This is the id in the context that started it.
+    private Guid? _sharedTransaction;
+    private ConnectionEvents? _connection;
     private UnsavedEventGuard? _guard;
-    private bool _needsSave;
     private bool _hasFailed;
-    private bool _awaitsCommit;
+
+    public Outbox Outbox { get; } = options.FindExtension<OutboxOptionsExtension>()!.Outbox;
+
+    public bool HasUnsaved => _unsaved.Any(IsAdded);
+
+    public DbTransaction? DbTransaction => _database.Database.CurrentTransaction?.GetDbTransaction();
 
     private System.Transactions.Transaction? AmbientTransaction
-        => database.Database.GetEnlistedTransaction() ?? System.Transactions.Transaction.Current;
+        => _database.Database.GetEnlistedTransaction() ?? System.Transactions.Transaction.Current;
 
-    private object? OpenTransaction => (object?)database.Database.CurrentTransaction?.TransactionId ?? AmbientTransaction;
+    private object? OpenTransaction => (object?)_database.Database.CurrentTransaction ?? AmbientTransaction;
 
     private bool HasTransactionEnded => _addedIn is not null && !_addedIn.Equals(OpenTransaction);
 
-    public static InvalidOperationException CreateUnsavedException()
-        => new("Nothing was committed, because the context has events that are not saved. Call SaveChanges first.");
+    public static PendingEvents? Find(DbContext? database) => database?.GetInfrastructure().GetService<PendingEvents>();
+
+    /// <exception cref="InvalidOperationException">The context has no outbox.</exception>
+    public static PendingEvents Of(DbContext database)
+    {
+        ArgumentNullException.ThrowIfNull(database);
+        var events = Find(database);
+        if (events is null || database.Model.FindEntityType(typeof(OutboxEvent)) is null)
+        {
+            var name = database.GetType().Name;
+            throw new InvalidOperationException(
+                $"{name} has no outbox and inbox. Call AddOutboxAndInbox<{name}>(name) after AddRedisCoordination, call "
+                + "AddOutboxAndInbox() in OnModelCreating, and get the context from dependency injection. "
+                + "Do not call UseInternalServiceProvider.");
+        }
+
+        return events;
+    }
+
+    public static InvalidOperationException CreateUnsavedException() => new(
+        "Nothing was committed, because the transaction has events that are not saved. "
+        + "Call SaveChanges first, on each context that has published an event.");
 
     public void Add(OutboxEvent row)
     {
         if (_hasFailed || HasTransactionEnded)
         {
-            ThrowIfAnyIsUnsaved();
+            ThrowIfAnyRowRemains();
         }
 
-        if (_rows.Count > 0 && !IsUnsaved(_rows[0]))
+        if (_rows.Count > 0 && !IsAdded(_rows[0]))
         {
-            _rows.RemoveAll(earlier => !IsUnsaved(earlier));
+            RemoveFinishedRows();
         }
 
-        var entry = database.Add(row);
+        var entry = _database.Add(row);
         if (!entry.Property(added => added.Id).IsTemporary)
         {
             entry.State = EntityState.Detached;
             throw new InvalidOperationException(
                 "The database must generate OutboxEvent.Id when it inserts the row, because the id decides the order. "
-                + "Make it an identity column instead of using HiLo.");
+                + "At the end of OnModelCreating, make it an identity column instead of using HiLo or ValueGeneratedNever.");
         }
 
         _rows.Add(row);
+        _unsaved.Add(row);
+        JoinConnection(hasTransaction: DbTransaction is not null);
         GuardAmbientTransaction();
         _addedIn = OpenTransaction;
-        _needsSave = true;
         _hasFailed = false;
         _lockedIn = null;
-        if (row.KeyHash is not null && database.Database.AutoTransactionBehavior == AutoTransactionBehavior.WhenNeeded)
+        if (_database.Database.AutoTransactionBehavior == AutoTransactionBehavior.WhenNeeded)
         {
-            // EF Core sends a single statement without a transaction, which would release the lock too early.
-            database.Database.AutoTransactionBehavior = AutoTransactionBehavior.Always;
+            // EF Core sends a single statement without a transaction, which would release the key's lock too early.
+            _database.Database.AutoTransactionBehavior = AutoTransactionBehavior.Always;
         }
 
         // A pool removes these handlers when it takes the context back.
-        database.SavedChanges -= OnSaved;
-        database.SavedChanges += OnSaved;
-        database.SaveChangesFailed -= OnFailed;
-        database.SaveChangesFailed += OnFailed;
+        _database.SavedChanges -= OnSaved;
+        _database.SavedChanges += OnSaved;
+        _database.SaveChangesFailed -= OnFailed;
+        _database.SaveChangesFailed += OnFailed;
     }
 
-    /// <summary>Returns the statements that lock the events' keys; null if no key needs a lock.</summary>
-    /// <remarks>
-    /// Inserting a key blocks other inserts of that key until the transaction ends, even if the row is deleted again.
-    /// Events with the same key therefore get their ids in the order of their commits.
-    /// </remarks>
-    public string? TakeLockSql()
+    /// <summary>Makes the events visible to all contexts that can commit on this context's connection.</summary>
+    public void JoinConnection(bool hasTransaction)
     {
-        var transaction = database.Database.CurrentTransaction?.TransactionId ?? Guid.Empty;
-        if (_lockedIn == transaction)
+        _connection?.Contexts.Remove(this);
+        _connection = ConnectionEvents.Of(_database);
+        _connection.Contexts.Add(this);
+        _sharedTransaction = hasTransaction ? _connection.LatestTransaction : null;
+    }
+
+    /// <summary>Notes that a command of <c>SaveChanges</c> is about to run.</summary>
+    /// <returns>The command that must lock the events' keys first; null if no key needs a lock.</returns>
+    public DbCommand? BeginSave(DbCommand save)
+    {
+        if (_lockedIn is not null && _lockedIn.Equals(OpenTransaction))
+        {
+            return null;
+        }
+
+        RemoveFinishedRows();
+        if (_rows.Count == 0)
         {
             return null;
         }
 
         if (HasTransactionEnded)
         {
-            ThrowIfAnyIsUnsaved();
+            ThrowIfAnyRowRemains();
         }
 
-        _rows.RemoveAll(row => !IsUnsaved(row));
-        var isAtomic = transaction != Guid.Empty || AmbientTransaction is not null;
-        if (_rows.Count > 0 && !isAtomic && database.Database.AutoTransactionBehavior == AutoTransactionBehavior.Never)
-        {
-            throw new InvalidOperationException(
-                "Events need a transaction, but AutoTransactionBehavior is Never. Begin a transaction first.");
-        }
+        _lockedIn = OpenTransaction ?? throw new InvalidOperationException(
+            "Events need a transaction, but AutoTransactionBehavior prevents it. Begin a transaction first.");
+        _unsaved.Clear();
+        Outbox.NoteTableOf(_database);
+        ConnectionEvents.Of(_database).WrittenOutboxes.Add(Outbox);
+        AmbientTransaction?.TransactionCompleted += (_, _) => Outbox.WakeRelay();
 
-        _lockedIn = transaction;
-        // All writers lock in the same order, which prevents deadlocks.
-        var keys = _rows.Select(row => row.KeyHash).OfType<long>().Distinct().Order()
-            .Select(key => key.ToString(CultureInfo.InvariantCulture))
-            .ToList();
-        if (keys.Count == 0)
-        {
-            return null;
-        }
-
-        var sql = database.GetService<ISqlGenerationHelper>();
-        var locks = database.Model.FindEntityType(typeof(OutboxLock))!;
-        var table = sql.DelimitIdentifier(locks.GetTableName()!, locks.GetSchema());
-        var column = sql.DelimitIdentifier(locks.GetProperty(nameof(OutboxLock.Id)).GetColumnName());
-        return $"INSERT INTO {table} ({column}) VALUES ({string.Join("), (", keys)}); "
-            + $"DELETE FROM {table} WHERE {column} IN ({string.Join(", ", keys)})";
-    }
-
-    public void OnCommitting(Guid transaction)
-    {
-        // SaveChanges commits a transaction of its own before it reports its success.
-        var isSaving = _lockedIn == transaction;
-        if (_needsSave && !isSaving && _rows.Exists(IsUnsaved))
-        {
-            throw CreateUnsavedException();
-        }
-    }
-
-    public void OnCommitted()
-    {
-        if (_awaitsCommit)
-        {
-            _awaitsCommit = false;
-            outbox.WakeRelay();
-        }
+        var isSerializable = DbTransaction?.IsolationLevel == System.Data.IsolationLevel.Serializable
+            || AmbientTransaction?.IsolationLevel == IsolationLevel.Serializable;
+        return KeyLocks.CreateCommand(_database, save, _rows, isSerializable);
     }
 
     /// <summary>Notes that <c>SaveChanges</c> has failed or was cancelled.</summary>
     public void OnSaveAborted()
     {
+        _unsaved.UnionWith(_rows.Where(IsAdded));
         _hasFailed = true;
         _lockedIn = null;
     }
 
     /// <summary>Treats the unsaved events like those of a transaction that has ended.</summary>
-    public void OnRolledBackToSavepoint(Guid transaction)
+    public void OnRolledBackToSavepoint()
     {
         // A failing SaveChanges returns to a savepoint of its own, and may be repeated.
-        var isSaving = _lockedIn == transaction;
-        if (!isSaving)
+        if (_lockedIn is null)
         {
             _addedIn = new object();
         }
     }
 
+    /// <summary>Clears the change tracker, without a warning about its unsaved events.</summary>
+    public void DiscardChanges()
+    {
+        _database.ChangeTracker.Clear();
+        _unsaved.Clear();
+    }
+
+    public void ResetState() => Dispose();
+
+    public Task ResetStateAsync(CancellationToken cancellationToken)
+    {
+        Dispose();
+        return Task.CompletedTask;
+    }
+
+    /// <summary>Ends one use of the context, which is disposed or returns to its pool.</summary>
+    public void Dispose()
+    {
+        if (_unsaved.Count > 0 && _sharedTransaction is not null)
+        {
+            _connection!.IncompleteTransaction = _sharedTransaction;
+        }
+
+        ReportDiscarded([.. _unsaved]);
+        _rows.Clear();
+        _connection?.Contexts.Remove(this);
+        _connection = null;
+        _guard = null;
+    }
+
     private void GuardAmbientTransaction()
     {
         var ambient = AmbientTransaction;
-        if (ambient is null)
+        if (_guard?.Transaction != ambient)
         {
-            _guard = null;
+            _guard = ambient is null ? null : UnsavedEventGuard.EnlistIn(ambient);
         }
-        else if (_guard?.Transaction == ambient && _guardedUse == database.ContextId)
-        {
-            _guard.IsSaved = false;
-        }
-        else
-        {
-            _guard = UnsavedEventGuard.EnlistIn(ambient);
-            _guardedUse = database.ContextId;
-        }
+
+        _guard?.IsSaved = false;
     }
 
-    private bool IsUnsaved(OutboxEvent row) => database.Entry(row).State == EntityState.Added;
+    private bool IsAdded(OutboxEvent row) => _database.Entry(row).State == EntityState.Added;
 
-    private void ThrowIfAnyIsUnsaved()
+    /// <summary>Forgets the rows that were saved, or that the application has removed from the change tracker.</summary>
+    private void RemoveFinishedRows()
     {
-        if (_rows.Exists(IsUnsaved))
+        var finished = _rows.Where(row => !IsAdded(row)).ToHashSet();
+        foreach (var row in finished)
+        {
+            // After a rollback, a database can generate the same id again, and the tracker would refuse the new row.
+            _database.Entry(row).State = EntityState.Detached;
+        }
+
+        _rows.RemoveAll(finished.Contains);
+        ReportDiscarded([.. finished.Where(_unsaved.Contains)]);
+    }
+
+    private void ReportDiscarded(OutboxEvent[] rows)
+    {
+        if (rows.Length == 0)
+        {
+            return;
+        }
+
+        _unsaved.ExceptWith(rows);
+        Outbox.Logger.LogWarning(
+            "{Context} was disposed or cleared with {Count} unsaved events, which are discarded. One was for {Stream}. "
+                + "To publish an event, call SaveChanges after Publish.",
+            _database.GetType().Name, rows.Length, rows[0].Stream);
+    }
+
+    private void ThrowIfAnyRowRemains()
+    {
+        if (_rows.Exists(IsAdded))
         {
             throw new InvalidOperationException(
                 "The context still has the events of a failed SaveChanges or of a transaction that has ended, so they "
@@ -190,42 +248,16 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
         }
     }
 
+    // EF Core does not call an interceptor's SaveChangesFailed after a concurrency conflict.
     private void OnFailed(object? sender, SaveChangesFailedEventArgs e) => OnSaveAborted();
 
     private void OnSaved(object? sender, SavedChangesEventArgs e)
     {
-        // An interceptor of the application may have added an event after the save.
-        _needsSave = e.AcceptAllChangesOnSuccess && _rows.Exists(IsUnsaved);
+        RemoveFinishedRows();
         _hasFailed = false;
         _lockedIn = null;
-        _guard?.IsSaved = !_needsSave;
-        if (_rows.Count == 0)
-        {
-            return;
-        }
 
-        if (e.AcceptAllChangesOnSuccess)
-        {
-            // After a rollback, a database can generate the same id again, and the tracker would refuse the new row.
-            foreach (var row in _rows.Where(row => !IsUnsaved(row)))
-            {
-                database.Entry(row).State = EntityState.Detached;
-            }
-
-            _rows.RemoveAll(row => !IsUnsaved(row));
-        }
-
-        if (database.Database.CurrentTransaction is not null)
-        {
-            _awaitsCommit = true;
-        }
-        else if (AmbientTransaction is { } ambient)
-        {
-            ambient.TransactionCompleted += (_, _) => outbox.WakeRelay();
-        }
-        else
-        {
-            outbox.WakeRelay();
-        }
+        // An interceptor of the application may have added an event after the save.
+        _guard?.IsSaved = !HasUnsaved;
     }
 }

@@ -5,7 +5,7 @@ using System.Text;
 namespace AspireRedis.Coordination;
 
 // EF Core's proxies need entity classes that are public and not sealed. Times are numbers, because databases and
-// applications disagree on how to map a date.
+// applications disagree on how to map a date. No column is named CreatedAt, because applications add that to all tables.
 
 /// <summary>A row of the outbox: an event or a timer that is not in Redis yet. Not safe for concurrent use.</summary>
 public class OutboxEvent
@@ -26,7 +26,7 @@ public class OutboxEvent
     public string Content { get; internal set; } = "";
 
     /// <summary>Gets the time when the event was added to its context, in Unix milliseconds.</summary>
-    public long CreatedAt { get; internal set; }
+    public long EnqueuedAt { get; internal set; }
 
     /// <summary>Gets the time of the next attempt, in Unix milliseconds; null unless an attempt has failed.</summary>
     public long? RetryAt { get; private set; }
@@ -39,7 +39,7 @@ public class OutboxEvent
 }
 
 /// <summary>
-/// A row that a transaction inserts and deletes again, so that other transactions with the same key must wait.
+/// A row that a transaction inserts, so that other transactions with the same key must wait until it ends.
 /// </summary>
 public class OutboxLock
 {

@@ -23,6 +23,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         await app.Redis.WaitUntilIdleAsync();
 
         Assert.Equal([true, false], results);
+        Assert.Empty(app.Problems);
         Assert.Equal([1], await app.NotesAsync());
         Assert.Single(app.Redis.Published<Said>());
     }
@@ -83,7 +84,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
             Handle = (_, context, ledger) => context.CommitAsync(ledger, async () =>
             {
                 runs++;
-                var counter = await ledger.Counters.SingleAsync();
+                var counter = await ledger.Counters.AsTracking().SingleAsync();
                 counter.Value++;
                 ledger.Publish(new Said($"{counter.Value}"));
             }),
@@ -250,6 +251,24 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         ledger.Add(new Note());
         return context.CommitAsync(ledger, () => Task.CompletedTask);
     });
+
+    [DatabaseFact]
+    public async Task Query_without_tracking_is_allowed_before_the_commit()
+    {
+        var app = await StartAsync(new App
+        {
+            Handle = async (_, context, ledger) =>
+            {
+                var counter = await ledger.Counters.AsNoTracking().SingleAsync();
+                await context.CommitAsync(ledger, () => App.AddNoteAsync(ledger, counter.Value));
+            },
+        });
+        await app.SaveAsync(ledger => ledger.Add(new Counter { Id = "a", Value = 5 }));
+
+        await HandleAsync(app);
+
+        Assert.Equal([5], await app.NotesAsync());
+    }
 
     [DatabaseFact]
     public Task Open_transaction_is_rejected() => AssertRejectedAsync("already open", async (context, ledger) =>

@@ -161,6 +161,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         await app.Redis.WaitUntilIdleAsync();
         Assert.Empty(app.Numbers);
 
+        Assert.Throws<InvalidOperationException>(() => ledger.Publish(new Numbered("a", 1)));
         clash.State = EntityState.Detached;
         await ledger.SaveChangesAsync();
 
@@ -308,7 +309,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
 
         ledger.Publish(new Said("traced"));
 
-        Assert.Contains(request.TraceId.ToString(), ledger.Outbox.Local.Single().Content, StringComparison.Ordinal);
+        Assert.Contains(request.TraceId.ToString(), ledger.UnsavedRow.Content, StringComparison.Ordinal);
     }
 
     [DatabaseFact]
@@ -349,12 +350,18 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         await using var ledger = app.Open();
         ledger.Database.AutoTransactionBehavior = AutoTransactionBehavior.Never;
         ledger.Add(new Note());
-        ledger.Publish(new Said("lost"));
+        ledger.Publish(new Said("kept"));
 
         var failure = await Assert.ThrowsAsync<DbUpdateException>(() => ledger.SaveChangesAsync());
 
         Assert.Contains("AutoTransactionBehavior", failure.InnerException!.Message, StringComparison.Ordinal);
         Assert.Empty(await app.NotesAsync());
+
+        await ledger.Database.BeginTransactionAsync();
+        await ledger.SaveChangesAsync();
+        await ledger.Database.CommitTransactionAsync();
+        await app.OutboxIsEmptyAsync();
+        Assert.Single(app.Redis.Published<Said>());
     }
 
     [DatabaseFact]
@@ -472,7 +479,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         await second.SaveAsync(ledger =>
         {
             ledger.Publish(new Numbered("a", 1));
-            ledger.Entry(ledger.Outbox.Local.Single()).Property(row => row.Outbox).CurrentValue = first.OutboxName;
+            ledger.Entry(ledger.UnsavedRow).Property(row => row.Outbox).CurrentValue = first.OutboxName;
             ledger.Publish(new Numbered("a", 2));
         });
         await second.Redis.WaitUntilIdleAsync();
@@ -483,12 +490,32 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([2], second.Numbers);
     }
 
+    [DatabaseFact]
+    public async Task Retried_function_with_a_fixed_event_id_takes_effect_once()
+    {
+        var app = await StartAsync(new App { Retries = true });
+        await using var ledger = app.Open();
+        app.Faults.LoseNextCommitReply();
+
+        await ledger.Database.CreateExecutionStrategy().ExecuteAsync(() =>
+        {
+            ledger.ChangeTracker.Clear();
+            ledger.Publish(new Numbered("a", 1), eventId: "fixed");
+            return ledger.SaveChangesAsync();
+        });
+        await StartAsync(new App { Redis = app.Redis, Handle = App.NoteAsync });
+        await app.Redis.WaitUntilIdleAsync();
+
+        Assert.Equal([1, 1], app.Numbers);
+        Assert.Equal([1], await app.NotesAsync());
+    }
+
     /// <summary>Saves a broken row and a valid one with the key a, and one with the key b. Returns the lost content.</summary>
     private static async Task<string> SaveBrokenRowAsync(App app)
     {
         await using var ledger = app.Open();
         ledger.Publish(new Numbered("a", 1));
-        var stored = ledger.Entry(ledger.Outbox.Local.Single()).Property(row => row.Content);
+        var stored = ledger.Entry(ledger.UnsavedRow).Property(row => row.Content);
         var content = stored.CurrentValue;
         stored.CurrentValue = "{broken";
         ledger.Publish(new Numbered("a", 2));

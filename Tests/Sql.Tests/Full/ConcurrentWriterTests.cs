@@ -1,12 +1,13 @@
 using System.Transactions;
 using AspireRedis.Testing;
 using Microsoft.Extensions.DependencyInjection;
+using Npgsql;
 
 namespace AspireRedis.Sql.Tests.Full;
 
 /// <summary>Tests transactions that overlap, which SQLite does not allow.</summary>
 public sealed class ConcurrentWriterTests(PostgresFixture postgres)
-    : SqlTestBase(TestDatabase.On(postgres)), IClassFixture<PostgresFixture>
+    : SqlTestBase(TestDatabase.On(postgres).WithCustomSettings()), IClassFixture<PostgresFixture>
 {
     [ProgramTheory(RequiredProgram.PostgreSql)]
     [InlineData(System.Data.IsolationLevel.ReadCommitted)]
@@ -26,7 +27,115 @@ public sealed class ConcurrentWriterTests(PostgresFixture postgres)
 
         await app.OutboxIsEmptyAsync();
         Assert.Equal([1, 2], app.Numbers);
-        Assert.Empty(await app.ReadAsync(ledger => ledger.Set<OutboxLock>()));
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                ((TestClock)app.Redis.Clock).Advance(TimeSpan.FromMinutes(1));
+                Assert.Empty(await app.ReadAsync(ledger => ledger.Set<OutboxLock>().IgnoreQueryFilters()));
+            },
+            "no lock row remains");
+    }
+
+    [ProgramTheory(RequiredProgram.PostgreSql)]
+    [InlineData(true, 200)]
+    [InlineData(false, 200)]
+    [InlineData(true, 2)]
+    public async Task Serializable_writers_do_not_abort_each_other(bool isAmbient, int keys)
+    {
+        var app = await StartAsync();
+
+        await Parallel.ForAsync(0, 200, new ParallelOptions { MaxDegreeOfParallelism = 8 }, async (number, token) =>
+        {
+            using var scope = isAmbient ? new TransactionScope(TransactionScopeAsyncFlowOption.Enabled) : null;
+            await using var ledger = app.Open();
+            await using var transaction = isAmbient
+                ? null
+                : await ledger.Database.BeginTransactionAsync(System.Data.IsolationLevel.Serializable, token);
+            ledger.Publish(new Numbered($"{number % keys}", number));
+            await ledger.SaveChangesAsync(token);
+            ledger.CancelScheduled<Numbered>($"{number % keys}");
+            await ledger.SaveChangesAsync(token);
+            await (transaction?.CommitAsync(token) ?? Task.CompletedTask);
+            scope?.Complete();
+        });
+
+        await app.OutboxIsEmptyAsync();
+        Assert.Equal(Enumerable.Sequence(0L, 199L, 1L), app.Numbers.Order());
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Transaction_that_is_aborted_by_a_deadlock_can_be_repeated()
+    {
+        var app = await StartAsync();
+        var locked = new TestSignal("a writer has locked its first key");
+        var deadlocks = 0;
+
+        await Task.WhenAll(WriteAsync(1, "a", "b"), WriteAsync(2, "b", "a"));
+
+        await app.OutboxIsEmptyAsync();
+        Assert.NotEqual(0, deadlocks);
+        Assert.Equal([1, 1, 2, 2], app.Numbers.Order());
+
+        async Task WriteAsync(long number, params string[] keys)
+        {
+            try
+            {
+                await using var ledger = app.Open();
+                await using var transaction = await ledger.Database.BeginTransactionAsync();
+                foreach (var key in keys)
+                {
+                    ledger.Publish(new Numbered(key, number));
+                    await ledger.SaveChangesAsync();
+                    locked.Raise();
+                    await locked.WaitAsync(2);
+                }
+
+                await transaction.CommitAsync();
+            }
+            catch (Exception e) when (e.GetBaseException() is PostgresException { SqlState: PostgresErrorCodes.DeadlockDetected })
+            {
+                deadlocks++;
+                await WriteAsync(number, keys);
+            }
+        }
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Idle_timeout_of_PostgreSQL_frees_the_keys_of_a_suspended_writer()
+    {
+        var app = await StartAsync();
+        await using var suspended = app.Open();
+        await suspended.Database.BeginTransactionAsync();
+        suspended.Publish(new Numbered("a", 1));
+        await suspended.SaveChangesAsync();
+        var second = app.PublishAsync(2);
+        await WriterIsBlockedAsync();
+
+        await suspended.Database.ExecuteSqlRawAsync("SET idle_in_transaction_session_timeout = 100");
+
+        await second;
+        await Assert.ThrowsAnyAsync<NpgsqlException>(() => suspended.Database.CommitTransactionAsync());
+        await app.OutboxIsEmptyAsync();
+        Assert.Equal([2], app.Numbers);
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Ambient_transaction_commits_if_a_save_follows_clearing_its_events()
+    {
+        var app = await StartAsync();
+        using (var scope = new TransactionScope(TransactionScopeAsyncFlowOption.Enabled))
+        {
+            await app.PublishAsync(1);
+            await app.SaveAsync(ledger =>
+            {
+                ledger.Publish(new Numbered("a", 2));
+                ledger.ChangeTracker.Clear();
+            });
+            scope.Complete();
+        }
+
+        await app.OutboxIsEmptyAsync();
+        Assert.Equal([1], app.Numbers);
     }
 
     [ProgramFact(RequiredProgram.PostgreSql)]
@@ -159,9 +268,38 @@ public sealed class ConcurrentWriterTests(PostgresFixture postgres)
         Assert.Contains("HiLo", rejection.Message, StringComparison.Ordinal);
     }
 
+    [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Identity_column_for_the_outbox_is_accepted_in_a_model_with_HiLo()
+    {
+        var connection = postgres.ConnectionString + ";Pooling=false;Database=identity";
+        var services = new ServiceCollection().AddDbContext<HiLoWithIdentity>(options => options.UseNpgsql(connection));
+        services.AddRedisCoordinationCore().AddOutboxAndInbox<HiLoWithIdentity>("hilo");
+        await using var provider = services.UseInMemoryRedis().BuildServiceProvider();
+        var database = provider.GetRequiredService<HiLoWithIdentity>();
+        await database.Database.EnsureCreatedAsync();
+
+        database.Publish(new Said("ordered"));
+
+        Assert.Equal(1, await database.SaveChangesAsync());
+    }
+
     private Task WriterIsBlockedAsync() => Eventually.TrueAsync(
         async () => await postgres.ExecuteAsync("postgres", "SELECT 1 FROM pg_locks WHERE NOT granted") is 1,
         "the second writer waits");
+
+    private sealed class HiLoWithIdentity(DbContextOptions<HiLoWithIdentity> options) : DbContext(options)
+    {
+        protected override void ConfigureConventions(ModelConfigurationBuilder configurationBuilder)
+            => configurationBuilder.Properties<string>().HaveColumnType("varchar(10)");
+
+        protected override void OnModelCreating(ModelBuilder modelBuilder)
+        {
+            modelBuilder.HasChangeTrackingStrategy(ChangeTrackingStrategy.ChangedNotifications).UseHiLo().AddOutboxAndInbox();
+            var id = modelBuilder.Entity<OutboxEvent>().Property(row => row.Id).ValueGeneratedNever();
+
+            id.ValueGeneratedOnAdd().UseIdentityColumn();
+        }
+    }
 
     private sealed class HiLo(DbContextOptions<HiLo> options) : DbContext(options)
     {

@@ -52,7 +52,7 @@ public sealed class RelayFaultTests() : SqlTestBase(TestDatabase.Sqlite())
         var hasRead = new TestSignal("the relay has read the timer");
         suspended.Faults.AfterQuery = sql =>
         {
-            if (sql.Contains("NOT EXISTS", StringComparison.Ordinal))
+            if (SqlFaults.ReadsNewRows(sql))
             {
                 hasRead.Raise();
                 resumed.Wait(Eventually.DefaultBound);
@@ -87,7 +87,7 @@ public sealed class RelayFaultTests() : SqlTestBase(TestDatabase.Sqlite())
         await app.PublishAsync(2);
         await using (var ledger = app.Open())
         {
-            await ledger.Outbox.ExecuteUpdateAsync(set => set.SetProperty(row => row.CreatedAt, row => row.CreatedAt - 61_000));
+            await ledger.Outbox.ExecuteUpdateAsync(set => set.SetProperty(row => row.EnqueuedAt, row => row.EnqueuedAt - 61_000));
         }
 
         Assert.Equal(HealthStatus.Degraded, (await app.HealthAsync()).Status);
@@ -113,8 +113,7 @@ public sealed class RelayFaultTests() : SqlTestBase(TestDatabase.Sqlite())
         replica.Freeze();
 
         await app.PublishAsync(2);
-        await Eventually.TrueAsync(
-            () => app.Log.Lines.Count(line => line.Text.Contains("It retries", StringComparison.Ordinal)) >= 3, "the relay fails three times");
+        await Eventually.TrueAsync(() => app.CountLogLines("cannot write to Redis") >= 3, "the relay fails three times");
 
         Assert.Equal(2, await admin.GetDatabase().StreamLengthAsync($"{App.Stream}:{{default}}"));
         replica.Thaw();
@@ -170,5 +169,40 @@ public sealed class ClusterRelayTests(ClusterFixture cluster) : SqlTestBase(Test
         await app.SaveAsync(ledger => numbers.ForEach(number => ledger.Publish(new Numbered($"key-{number}", number))));
 
         await Eventually.HoldsAsync(async () => Assert.Equal(numbers, (await app.NotesAsync()).Order()), "all events are handled");
+    }
+
+    [Fact]
+    public async Task Shard_that_accepts_no_writes_does_not_delay_the_other_shards()
+    {
+        var app = await StartAsync(new App
+        {
+            RedisConnection = cluster.ConnectionString,
+            OutboxName = "shards",
+            Configure = redis => redis.Partition("words", 16).Event<Said>(said => said.Text!),
+        });
+        await app.SaveAsync(ledger => ledger.Publish(new Said("stores the partitions")));
+        await app.OutboxIsEmptyAsync();
+        using var admin = await ConnectionMultiplexer.ConnectAsync(
+            await cluster.Cluster.DirectConnectionStringAsync(), options => options.AllowAdmin = true);
+        var full = admin.GetServers().First(server => !server.IsReplica
+            && !server.Keys(pattern: "leader:outbox:shards*").Any()
+            && !server.Keys(pattern: "events:said:partitions").Any());
+        var words = Enumerable.Range(0, 100).Select(number => $"{number}").ToLookup(IsOnFullShard);
+        await full.ConfigSetAsync("maxmemory", "1");
+
+        await app.SaveAsync(ledger =>
+        {
+            Array.ForEach(new int[600], _ => ledger.Publish(new Said(words[true].First())));
+            ledger.Publish(new Said(words[false].First()));
+        });
+
+        await Eventually.HoldsAsync(
+            async () => Assert.Equal(600, (await app.ReadAsync(ledger => ledger.Outbox)).Count(row => row.Error is null)),
+            "only the rows of the full shard remain");
+        await full.ConfigSetAsync("maxmemory", "0");
+        await app.OutboxIsEmptyAsync();
+
+        bool IsOnFullShard(string word)
+            => full.EndPoint.Equals(full.ClusterConfiguration!.GetBySlot(new Partitions("words", 16).TagOf(word))!.EndPoint);
     }
 }

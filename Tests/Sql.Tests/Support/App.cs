@@ -28,6 +28,8 @@ public sealed class App : IAsyncDisposable
 
     public Action<RedisCoordinationBuilder>? Configure { get; init; }
 
+    public Action<OutboxOptions>? ConfigureOutbox { get; init; }
+
     /// <summary>Gets the handler of <see cref="Numbered"/>; null for no consumer group.</summary>
     public Func<Numbered, EventContext, Ledger, Task>? Handle { get; init; }
 
@@ -38,6 +40,11 @@ public sealed class App : IAsyncDisposable
     public LogLines Log { get; } = new();
 
     public IEnumerable<long> Numbers => Redis.Published<Numbered>().Select(published => published.Number);
+
+    /// <summary>Gets the warnings and errors of the outbox.</summary>
+    public IEnumerable<string> Problems => Log.Lines
+        .Where(line => line is { Category: "AspireRedis.EntityFrameworkCore.Outbox", Level: >= LogLevel.Warning })
+        .Select(line => line.Text);
 
     /// <summary>A handler that notes each event in its final commit.</summary>
     public static Task<bool> NoteAsync(Numbered message, EventContext context, Ledger ledger)
@@ -50,16 +57,21 @@ public sealed class App : IAsyncDisposable
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.ConfigureContainer(new DefaultServiceProviderFactory(new() { ValidateScopes = true, ValidateOnBuild = true }));
         builder.Configuration["ConnectionStrings:redis"] = RedisConnection;
-        builder.Logging.AddProvider(Log);
+        builder.Logging.AddProvider(Log).AddFilter("AspireRedis.EntityFrameworkCore", LogLevel.Debug);
         var redis = builder.Services.AddRedisCoordinationCore()
             .ConfigureEvent<Numbered>(options => options.OrderingKey = numbered => numbered.Key)
-            .AddOutboxAndInbox<Ledger>(OutboxName, options => options.PollInterval = TimeSpan.FromDays(1));
+            .AddOutboxAndInbox<Ledger>(OutboxName, options =>
+            {
+                options.PollInterval = TimeSpan.FromDays(1);
+                ConfigureOutbox?.Invoke(options);
+            });
         if (Handle is not null)
         {
             redis.AddHandler<Numbered, Handler>("notes");
         }
 
         Configure?.Invoke(redis);
+        builder.Services.AddDbContextFactory<Billing>(database.Use);
         builder.Services.AddSingleton(_ => new Owner(this)).AddPooledDbContextFactory<Ledger>(options =>
         {
             database.Use(options);
@@ -80,7 +92,7 @@ public sealed class App : IAsyncDisposable
             await ledger.Database.EnsureCreatedAsync();
         }
 
-        Faults.AfterQuery = sql => _ = sql.Contains("NOT EXISTS", StringComparison.Ordinal) && _relayHasRead.TrySetResult();
+        Faults.AfterQuery = sql => _ = SqlFaults.ReadsNewRows(sql) && _relayHasRead.TrySetResult();
         await _host.StartAsync();
     }
 
@@ -108,13 +120,21 @@ public sealed class App : IAsyncDisposable
         return await query(ledger).ToListAsync();
     }
 
+    public async Task ExecuteAsync(string sql)
+    {
+        await using var ledger = Open();
+        await ledger.Database.ExecuteSqlRawAsync(sql);
+    }
+
+    public int CountLogLines(string text) => Log.Lines.Count(line => line.Text.Contains(text, StringComparison.Ordinal));
+
     public Task<List<long>> NotesAsync() => ReadAsync(ledger => ledger.Notes.OrderBy(note => note.Id).Select(note => note.Number));
 
     public Task OutboxIsEmptyAsync()
-        => Eventually.TrueAsync(async () => await ReadAsync(ledger => ledger.Outbox) is [], "the outbox is empty");
+        => Eventually.TrueAsync(async () => await ReadAsync(ledger => ledger.Outbox.Select(row => row.Id)) is [], "the outbox is empty");
 
     public async Task<HealthReportEntry> HealthAsync()
-        => (await Get<HealthCheckService>().CheckHealthAsync()).Entries["outbox:ledger"];
+        => (await Get<HealthCheckService>().CheckHealthAsync()).Entries[$"outbox:{OutboxName}"];
 
     public async ValueTask DisposeAsync()
     {

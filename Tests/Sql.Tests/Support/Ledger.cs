@@ -8,9 +8,11 @@ public sealed class Ledger(DbContextOptions<Ledger> options) : DbContext(options
 
     public DbSet<Note> Notes => Set<Note>();
 
-    public DbSet<OutboxEvent> Outbox => Set<OutboxEvent>();
+    public IQueryable<OutboxEvent> Outbox => Set<OutboxEvent>().IgnoreQueryFilters();
 
-    public DbSet<InboxMark> Inbox => Set<InboxMark>();
+    public IQueryable<InboxMark> Inbox => Set<InboxMark>().IgnoreQueryFilters();
+
+    public OutboxEvent UnsavedRow => Set<OutboxEvent>().Local.Single();
 
     // The outbox must not inherit this limit.
     protected override void ConfigureConventions(ModelConfigurationBuilder configurationBuilder)
@@ -19,7 +21,7 @@ public sealed class Ledger(DbContextOptions<Ledger> options) : DbContext(options
     protected override void OnModelCreating(ModelBuilder modelBuilder) => modelBuilder.AddOutboxAndInbox();
 }
 
-public sealed class Counter
+public class Counter
 {
     public required string Id { get; init; }
 
@@ -28,7 +30,7 @@ public sealed class Counter
 }
 
 /// <summary>A row that shows that a transaction has committed.</summary>
-public sealed class Note
+public class Note
 {
     public long Id { get; init; }
 

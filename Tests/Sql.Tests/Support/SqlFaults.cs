@@ -5,7 +5,7 @@ using Microsoft.EntityFrameworkCore.Storage;
 namespace AspireRedis.Sql.Tests.Support;
 
 /// <summary>Makes the database fail, or hold a statement back.</summary>
-public sealed class SqlFaults : DbCommandInterceptor, IDbTransactionInterceptor
+public sealed class SqlFaults : DbCommandInterceptor, IDbTransactionInterceptor, IDbConnectionInterceptor
 {
     private int _commitsToFail;
     private int _repliesToLose;
@@ -15,6 +15,20 @@ public sealed class SqlFaults : DbCommandInterceptor, IDbTransactionInterceptor
 
     /// <summary>Gets or sets a function that runs when a query has returned its rows.</summary>
     public Action<string> AfterQuery { get; set; } = _ => { };
+
+    /// <summary>Gets or sets a function that runs before each attempt to connect.</summary>
+    public Func<Task> BeforeConnect { get; set; } = () => Task.CompletedTask;
+
+    /// <summary>Returns true for the query with which the relay reads new rows.</summary>
+    public static bool ReadsNewRows(string sql)
+        => sql.Replace("\"", "", StringComparison.Ordinal).Contains("RetryAt IS NULL", StringComparison.OrdinalIgnoreCase);
+
+    public async ValueTask<InterceptionResult> ConnectionOpeningAsync(
+        DbConnection connection, ConnectionEventData eventData, InterceptionResult result, CancellationToken cancellationToken = default)
+    {
+        await BeforeConnect();
+        return result;
+    }
 
     public void FailNextCommit() => _commitsToFail = 1;
 

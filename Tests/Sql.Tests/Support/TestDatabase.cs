@@ -23,6 +23,9 @@ public sealed class TestDatabase(Action<DbContextOptionsBuilder> use, Action dis
         });
     }
 
+    /// <summary>Returns the same database, for an application with <see cref="CustomSettings"/>.</summary>
+    public TestDatabase WithCustomSettings() => new(use + CustomSettings.Apply, dispose);
+
     public void Use(DbContextOptionsBuilder options) => use(options);
 
     public void Dispose() => dispose();

@@ -1,0 +1,39 @@
+using System.Data.Common;
+using System.Runtime.CompilerServices;
+using Microsoft.EntityFrameworkCore;
+
+namespace AspireRedis.EntityFrameworkCore;
+
+/// <summary>The events of all contexts that share a database connection. Not safe for concurrent use.</summary>
+/// <remarks>A <see cref="DbTransaction"/> cannot hold this state, because Npgsql reuses it for unrelated callers.</remarks>
+internal sealed class ConnectionEvents
+{
+    private static readonly ConditionalWeakTable<DbConnection, ConnectionEvents> s_all = [];
+
+    public HashSet<PendingEvents> Contexts { get; } = [];
+
+    /// <summary>Gets the outboxes in which events were saved since the last commit.</summary>
+    public HashSet<Outbox> WrittenOutboxes { get; } = [];
+
+    /// <summary>Gets or sets the id of the last transaction that a context has started on this connection.</summary>
+    public Guid? LatestTransaction { get; set; }
+
+    /// <summary>Gets or sets the id of a transaction in which a context was disposed with unsaved events.</summary>
+    public Guid? IncompleteTransaction { get; set; }
+
+    public static ConnectionEvents Of(DbContext database)
+        => s_all.GetValue(database.Database.GetDbConnection(), _ => new ConnectionEvents());
+
+    public IEnumerable<PendingEvents> ContextsIn(DbTransaction transaction)
+        => Contexts.Where(events => events.DbTransaction == transaction);
+
+    public void WakeRelays()
+    {
+        foreach (var outbox in WrittenOutboxes)
+        {
+            outbox.WakeRelay();
+        }
+
+        WrittenOutboxes.Clear();
+    }
+}

@@ -1,0 +1,41 @@
+using AspireRedis.Coordination;
+using Microsoft.EntityFrameworkCore;
+
+namespace AspireRedis.EntityFrameworkCore;
+
+/// <summary>The queries for the tables of the outbox and the inbox.</summary>
+internal static class OutboxQueries
+{
+    /// <summary>Returns all rows of a table. Every query starts here, so that no query filter can hide a row.</summary>
+    public static IQueryable<T> AllRows<T>(this DbContext database)
+        where T : class
+        => database.Set<T>().IgnoreQueryFilters().IgnoreAutoIncludes().AsNoTracking();
+
+    /// <summary>Returns the rows that have never failed, unless an earlier row with their key has.</summary>
+    public static IQueryable<OutboxEvent> NewRows(this DbContext database, string outbox)
+    {
+        var rows = database.AllRows<OutboxEvent>().Where(row => row.Outbox == outbox);
+        return rows.Where(row => row.RetryAt == null).NotBehind(rows.Where(row => row.RetryAt >= 0));
+    }
+
+    /// <summary>Returns the failed rows whose retry is due, unless an earlier row has their key.</summary>
+    public static IQueryable<OutboxEvent> DueRetries(this DbContext database, string outbox, long now)
+    {
+        var rows = database.AllRows<OutboxEvent>().Where(row => row.Outbox == outbox);
+        return rows.Where(row => row.RetryAt <= now).NotBehind(rows);
+    }
+
+    /// <summary>Returns the given rows, if they still exist.</summary>
+    public static IQueryable<OutboxEvent> StoredRows(this DbContext database, IEnumerable<OutboxEvent> rows)
+    {
+        var ids = rows.Select(row => row.Id).ToList();
+
+        // After a restore or a failover, the database can give the same ids to newer events.
+        var latest = rows.Max(row => row.EnqueuedAt);
+        return database.AllRows<OutboxEvent>().Where(row => ids.Contains(row.Id) && row.EnqueuedAt <= latest);
+    }
+
+    private static IQueryable<OutboxEvent> NotBehind(this IQueryable<OutboxEvent> rows, IQueryable<OutboxEvent> others)
+        => rows.Where(row => row.KeyHash == null
+            || !others.Any(other => other.KeyHash == (row.KeyHash ?? 0) && other.Id < row.Id));
+}

@@ -1,0 +1,152 @@
+using AspireRedis.Coordination;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.EntityFrameworkCore;
+
+/// <summary>Publishes some rows of one stream, and keeps their outcomes. While Redis is unavailable, it waits.</summary>
+internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, CancellationToken stopping)
+{
+    private const int MaxPauseSeconds = 30;
+
+    // For each key, the id of its first row that has failed.
+    private readonly Dictionary<long, long> _firstFailures = [];
+
+    public string Stream => stream;
+
+    /// <summary>Gets a task that ends when the outcomes are final. A row without an outcome is read again later.</summary>
+    public Task Completion { get; private set; } = Task.CompletedTask;
+
+    public List<OutboxEvent> Published { get; } = [];
+
+    public Dictionary<OutboxEvent, Exception> Failures { get; } = [];
+
+    public void Start(IEnumerable<OutboxEvent> rows) => Completion = RunAsync(rows);
+
+    private static bool IsRefusal(Exception e)
+        => e is not (OperationCanceledException or LeaseLostException or CoordinationException { IsTransient: true })
+            && !RedisFailure.IsOutage(e);
+
+    /// <summary>Returns true if each of the rows would fail in the same way on its own.</summary>
+    private static bool AppliesToAll(Exception refusal, ParsedRow[] rows) => refusal.GetBaseException() switch
+    {
+        RedisServerException { Kind: RedisErrorKind.NoPermission or RedisErrorKind.WrongType } => true,
+        PartitionException => rows.All(row => row.Layout == rows[0].Layout),
+        _ => rows.Length == 1,
+    };
+
+    private async Task RunAsync(IEnumerable<OutboxEvent> rows)
+    {
+        List<ParsedRow> parsed = [];
+        foreach (var row in rows)
+        {
+            try
+            {
+                var content = StoredChange.Parse(row.Content);
+                parsed.Add(new ParsedRow(row, content.ToChange(stream), outbox.LayoutOf(content)));
+            }
+            catch (Exception e)
+            {
+                Fail(row, e);
+            }
+        }
+
+        // Events and timers use different Redis keys, so Redis may refuse only one of the two kinds.
+        foreach (var kind in parsed.GroupBy(row => row.Change is Change.Append))
+        {
+            await PublishAsync(kind).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Publishes rows together. If Redis refuses them, it halves them until it has found the cause.</summary>
+    private async Task PublishAsync(IEnumerable<ParsedRow> candidates)
+    {
+        var rows = candidates.Where(row => !IsBlocked(row.Stored)).ToArray();
+        if (rows.Length == 0)
+        {
+            return;
+        }
+
+        var refusal = await CommitWhenAvailableAsync(rows).ConfigureAwait(false);
+        if (refusal is null)
+        {
+            Published.AddRange(rows.Select(row => row.Stored));
+        }
+        else if (AppliesToAll(refusal, rows))
+        {
+            Array.ForEach(rows, row => Fail(row.Stored, refusal));
+        }
+        else
+        {
+            var half = rows.Length / 2;
+            await PublishAsync(rows[..half]).ConfigureAwait(false);
+            await PublishAsync(rows[half..]).ConfigureAwait(false);
+        }
+    }
+
+    private bool IsBlocked(OutboxEvent row)
+        => row.KeyHash is { } key && _firstFailures.TryGetValue(key, out var failed) && failed < row.Id;
+
+    private void Fail(OutboxEvent row, Exception failure)
+    {
+        if (IsBlocked(row))
+        {
+            return;
+        }
+
+        Failures[row] = failure;
+        if (row.KeyHash is { } key)
+        {
+            _firstFailures[key] = row.Id;
+        }
+    }
+
+    /// <summary>Returns null if Redis has stored the rows; otherwise, the reason why it refuses them.</summary>
+    private async Task<Exception?> CommitWhenAvailableAsync(ParsedRow[] rows)
+    {
+        var pauseSeconds = 0;
+        while (true)
+        {
+            try
+            {
+                if (pauseSeconds > 0)
+                {
+                    // A primary without its replicas still stores the events, so each retry would add a copy of them.
+                    // An empty commit fails in the same way, and adds nothing.
+                    await CommitAsync([]).ConfigureAwait(false);
+                }
+
+                pauseSeconds = Math.Clamp(pauseSeconds * 2, 1, MaxPauseSeconds);
+                await CommitAsync(rows).ConfigureAwait(false);
+                return null;
+            }
+            catch (Exception e) when (IsRefusal(e))
+            {
+                return e;
+            }
+            catch (Exception e)
+            {
+                stopping.ThrowIfCancellationRequested();
+                outbox.LogFailure(LogLevel.Warning, e, "cannot write to Redis");
+                await Task.Delay(TimeSpan.FromSeconds(pauseSeconds), TimeProvider.System, stopping).ConfigureAwait(false);
+            }
+        }
+    }
+
+    private Task CommitAsync(ParsedRow[] rows)
+        => outbox.Store.TransactAsync(tx => WriteAsync((Transaction)tx, rows), null, stopping);
+
+    private Task WriteAsync(Transaction transaction, ParsedRow[] rows)
+    {
+        transaction.Use(stream);
+        foreach (var row in rows)
+        {
+            transaction.Add(row.Change, row.Layout);
+        }
+
+        // Otherwise, a relay that was suspended could restore a timer that its successor has cancelled.
+        return transaction.FenceAsync(lease);
+    }
+
+    private sealed record ParsedRow(OutboxEvent Stored, Change Change, PartitionLayout Layout);
+}

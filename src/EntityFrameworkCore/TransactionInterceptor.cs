@@ -1,0 +1,83 @@
+using System.Data.Common;
+using AspireRedis.Coordination;
+using Microsoft.EntityFrameworkCore;
+using Microsoft.EntityFrameworkCore.Diagnostics;
+using Microsoft.EntityFrameworkCore.Infrastructure;
+
+namespace AspireRedis.EntityFrameworkCore;
+
+/// <summary>Rejects a commit while an event of its transaction is not saved, and wakes the relay after a commit.</summary>
+/// <remarks>Contexts without an outbox get it too, because they can commit a shared transaction.</remarks>
+internal sealed class TransactionInterceptor<TContext> : IDbTransactionInterceptor, IDbContextOptionsConfiguration<TContext>
+    where TContext : DbContext
+{
+    public void Configure(IServiceProvider serviceProvider, DbContextOptionsBuilder optionsBuilder)
+        => optionsBuilder.AddInterceptors(this);
+
+    public DbTransaction TransactionStarted(DbConnection connection, TransactionEndEventData eventData, DbTransaction result)
+    {
+        ConnectionEvents.Of(eventData.Context!).LatestTransaction = eventData.TransactionId;
+        return result;
+    }
+
+    public DbTransaction TransactionUsed(DbConnection connection, TransactionEventData eventData, DbTransaction result)
+    {
+        PendingEvents.Find(eventData.Context)?.JoinConnection(hasTransaction: true);
+        return result;
+    }
+
+    public InterceptionResult TransactionCommitting(
+        DbTransaction transaction, TransactionEventData eventData, InterceptionResult result)
+    {
+        if (InboxExtensions.IsCommitting(eventData.Context!))
+        {
+            throw new InvalidOperationException("The function passed to CommitAsync must not commit or roll back.");
+        }
+
+        var connection = ConnectionEvents.Of(eventData.Context!);
+        var hasLostEvents = connection.IncompleteTransaction == eventData.TransactionId;
+        if (hasLostEvents || connection.ContextsIn(transaction).Any(events => events.HasUnsaved))
+        {
+            throw PendingEvents.CreateUnsavedException();
+        }
+
+        return result;
+    }
+
+    public void TransactionCommitted(DbTransaction transaction, TransactionEndEventData eventData)
+        => ConnectionEvents.Of(eventData.Context!).WakeRelays();
+
+    public void RolledBackToSavepoint(DbTransaction transaction, TransactionEventData eventData)
+    {
+        foreach (var events in ConnectionEvents.Of(eventData.Context!).ContextsIn(transaction))
+        {
+            events.OnRolledBackToSavepoint();
+        }
+    }
+
+    public ValueTask<DbTransaction> TransactionStartedAsync(
+        DbConnection connection, TransactionEndEventData eventData, DbTransaction result, CancellationToken cancellationToken)
+        => new(TransactionStarted(connection, eventData, result));
+
+    public ValueTask<DbTransaction> TransactionUsedAsync(
+        DbConnection connection, TransactionEventData eventData, DbTransaction result, CancellationToken cancellationToken)
+        => new(TransactionUsed(connection, eventData, result));
+
+    public ValueTask<InterceptionResult> TransactionCommittingAsync(
+        DbTransaction transaction, TransactionEventData eventData, InterceptionResult result, CancellationToken cancellationToken)
+        => new(TransactionCommitting(transaction, eventData, result));
+
+    public Task TransactionCommittedAsync(
+        DbTransaction transaction, TransactionEndEventData eventData, CancellationToken cancellationToken)
+    {
+        TransactionCommitted(transaction, eventData);
+        return Task.CompletedTask;
+    }
+
+    public Task RolledBackToSavepointAsync(
+        DbTransaction transaction, TransactionEventData eventData, CancellationToken cancellationToken)
+    {
+        RolledBackToSavepoint(transaction, eventData);
+        return Task.CompletedTask;
+    }
+}
