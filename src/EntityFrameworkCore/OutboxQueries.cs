@@ -15,15 +15,14 @@ internal static class OutboxQueries
     public static IQueryable<OutboxEvent> NewRows(this DbContext database, string outbox)
     {
         var rows = database.AllRows<OutboxEvent>().Where(row => row.Outbox == outbox);
-        return rows.Where(row => row.RetryAt == null).NotBehind(rows.Where(row => row.RetryAt >= 0));
+        return rows
+            .Where(row => row.RetryAt == null)
+            .Where(row => row.KeyHash == null || !rows.Any(failed => failed.KeyHash == (row.KeyHash ?? 0) && failed.RetryAt >= 0));
     }
 
-    /// <summary>Returns the failed rows whose retry is due, unless an earlier row has their key.</summary>
+    /// <summary>Returns the failed rows whose retry is due. A failed row is always the first row with its key.</summary>
     public static IQueryable<OutboxEvent> DueRetries(this DbContext database, string outbox, long now)
-    {
-        var rows = database.AllRows<OutboxEvent>().Where(row => row.Outbox == outbox);
-        return rows.Where(row => row.RetryAt <= now).NotBehind(rows);
-    }
+        => database.AllRows<OutboxEvent>().Where(row => row.Outbox == outbox && row.RetryAt <= now);
 
     /// <summary>Returns the given rows, if they still exist.</summary>
     public static IQueryable<OutboxEvent> StoredRows(this DbContext database, IEnumerable<OutboxEvent> rows)
@@ -34,8 +33,4 @@ internal static class OutboxQueries
         var latest = rows.Max(row => row.EnqueuedAt);
         return database.AllRows<OutboxEvent>().Where(row => ids.Contains(row.Id) && row.EnqueuedAt <= latest);
     }
-
-    private static IQueryable<OutboxEvent> NotBehind(this IQueryable<OutboxEvent> rows, IQueryable<OutboxEvent> others)
-        => rows.Where(row => row.KeyHash == null
-            || !others.Any(other => other.KeyHash == (row.KeyHash ?? 0) && other.Id < row.Id));
 }

@@ -9,6 +9,8 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
 {
     private const int MaxPauseSeconds = 30;
 
+    private readonly Dictionary<OutboxEvent, Exception> _failures = [];
+
     // For each key, the id of its first row that has failed.
     private readonly Dictionary<long, long> _firstFailures = [];
 
@@ -19,7 +21,9 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
 
     public List<OutboxEvent> Published { get; } = [];
 
-    public Dictionary<OutboxEvent, Exception> Failures { get; } = [];
+    /// <summary>Gets the rows that have failed after all earlier rows with their key were published.</summary>
+    public IEnumerable<KeyValuePair<OutboxEvent, Exception>> Failures
+        => Completion.IsCompletedSuccessfully ? _failures.Where(failure => !IsBlocked(failure.Key)) : [];
 
     public void Start(IEnumerable<OutboxEvent> rows) => Completion = RunAsync(rows);
 
@@ -94,7 +98,7 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
             return;
         }
 
-        Failures[row] = failure;
+        _failures[row] = failure;
         if (row.KeyHash is { } key)
         {
             _firstFailures[key] = row.Id;

@@ -9,6 +9,7 @@ namespace AspireRedis.Sql.Tests.Full;
 public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(TestDatabase.On(postgres)), IClassFixture<PostgresFixture>
 {
     private const string SaidStream = "events:said:{default}";
+    private const string RepairContent = """UPDATE redis_outbox SET "Content" = ltrim("Content", '!')""";
 
     [ProgramTheory(RequiredProgram.PostgreSql)]
     [InlineData(true)]
@@ -138,6 +139,11 @@ public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(T
             ledger.Publish(new Numbered("b", 2));
             ledger.Publish(new Numbered("a", 3));
             ledger.Publish(new Numbered("b", 4));
+
+            // This row must not count as failed yet. Its retry could otherwise pass the event 3.
+            ledger.Publish(new Numbered("a", 5));
+            var last = ledger.ChangeTracker.Entries<OutboxEvent>().MaxBy(entry => entry.Property(row => row.Id).CurrentValue)!;
+            last.Property(row => row.Content).CurrentValue = "!" + last.Entity.Content;
         });
         await Eventually.HoldsAsync(
             async () =>
@@ -147,10 +153,11 @@ public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(T
             },
             "one row has failed, and the other key is handled");
 
+        await app.ExecuteAsync(RepairContent);
         await app.ExecuteAsync(Documented("DELETE"));
-        await app.PublishAsync(5);
+        await app.PublishAsync(6);
 
-        await Eventually.HoldsAsync(async () => Assert.Equal([2, 4, 3, 5], await app.NotesAsync()), "the blocked key continues");
+        await Eventually.HoldsAsync(async () => Assert.Equal([2, 4, 3, 5, 6], await app.NotesAsync()), "the blocked key continues");
         Assert.Equal(HealthStatus.Healthy, (await app.HealthAsync()).Status);
         await StopAppsAsync();
     }
@@ -178,7 +185,7 @@ public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(T
         // No relay may read these rows until both the retries and a new row are due.
         await StopAppsAsync();
         var writer = await StartAsync(new App { OutboxName = "other" });
-        await writer.ExecuteAsync("""UPDATE redis_outbox SET "Content" = ltrim("Content", '!')""");
+        await writer.ExecuteAsync(RepairContent);
         await writer.ExecuteAsync(Documented("UPDATE redis_outbox SET \"RetryAt\""));
         await writer.SaveAsync(ledger =>
         {
