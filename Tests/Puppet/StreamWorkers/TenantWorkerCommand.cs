@@ -20,6 +20,7 @@ public static class TenantWorkerCommand
         AddTypes(redis, bool.Parse(arguments[1]));
         redis.AddHandler<Booking, BookingHandler>("g", group =>
         {
+            group.CommitInDefaultPartition<Booking>();
             group.MaxConcurrency = 16;
             group.MaxKeyConcurrency = 4;
             group.MaxKeyRate = 200;
