@@ -94,7 +94,7 @@ public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(T
         var options = ConfigurationOptions.Parse(servers.ConnectionString);
         options.AllowAdmin = true;
         using var admin = await ConnectionMultiplexer.ConnectAsync(options);
-        await AllowAsync(new RedisAccessRules().Outbox("ledger").Handles("notes", App.Stream));
+        await AllowAsync(new RedisAccessRules("ledger").Outbox("ledger").Handles("notes", App.Stream));
         options.User = "ledger";
         options.Password = "secret";
         var app = await StartAsync(new App
@@ -113,7 +113,7 @@ public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(T
         var refusals = (RedisResult[])(await admin.GetDatabase().ExecuteAsync("ACL", "LOG"))!;
         Assert.InRange(refusals.Sum(entry => (int)entry.ToDictionary()["count"]), 1, 200);
 
-        await AllowAsync(new RedisAccessRules().Outbox("ledger").Handles("notes", App.Stream).Publishes("events:said"));
+        await AllowAsync(new RedisAccessRules("ledger").Outbox("ledger").Handles("notes", App.Stream).Publishes("events:said"));
         await app.ExecuteAsync(Documented("UPDATE redis_outbox SET \"RetryAt\""));
         await app.OutboxIsEmptyAsync();
         Assert.Equal(2000, await admin.GetDatabase().StreamLengthAsync(SaidStream));
