@@ -26,6 +26,11 @@ internal static class StreamWorkerCommand
         });
 
         void Configure(ConsumerGroupOptions group)
-            => (group.MinIdle, group.BatchSize, group.MaxDeliveries) = (TimeSpan.FromSeconds(1), 20, 1000);
+        {
+            group.MinIdle = TimeSpan.FromSeconds(1);
+            group.BatchSize = 20;
+            group.MaxDeliveries = 1000;
+            group.CommitInDefaultPartition<WorkItem>();
+        }
     }
 }

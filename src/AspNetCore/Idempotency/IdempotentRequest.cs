@@ -187,14 +187,15 @@ internal sealed class IdempotentRequest(
         var signature = await ids.SignAsync(keys.Application, hash + fingerprint, context.RequestAborted).ConfigureAwait(false);
         var id = RequestIds.InPartition(signature, keys.Partition, options);
 
-        _claim = new KeyClaim(store, keys, hash, new StoredKey(id, fingerprint), options, clock);
-        await using var release = _claim.ConfigureAwait(false);
-        if (await _claim.TakeAsync(context.RequestAborted).ConfigureAwait(false) is { } earlier)
+        var claim = new KeyClaim(store, keys, hash, new StoredKey(id, fingerprint), options, clock);
+        await using var release = claim.ConfigureAwait(false);
+        _claim = claim;
+        if (await claim.TakeAsync(context.RequestAborted).ConfigureAwait(false) is { } earlier)
         {
             return earlier;
         }
 
-        _attempt = new RequestAttempt(context, store, keys.Partition, _claim, logger);
+        _attempt = new RequestAttempt(context, store, keys.Partition, claim, logger);
         return await _attempt.RespondAsync(endpoint).ConfigureAwait(false);
     }
 }

@@ -46,7 +46,8 @@ internal class FaultyStorage : DispatchProxy
         int luck;
         lock (_random)
         {
-            luck = _random.Next(24);
+            // A planted fault must strike often enough that each run reveals it.
+            luck = _random.Next(_hasPlantedFault && commit.Records.Count > 0 ? 6 : 24);
         }
         // A host in memory does not start if it cannot declare its jobs.
         if (luck > 2 || commit.Records.Any(key => key.StartsWith("recurring-job-declaration:", StringComparison.Ordinal)))
