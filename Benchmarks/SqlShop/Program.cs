@@ -1,5 +1,5 @@
-// The shop without Redis. Usage: SqlShop inventory|orders|notifications|chain|outbox --urls URL
-// The role outbox-redis is our side of the suite outbox. It is here so that both sides share their host and their data.
+// The shop without Redis. Usage: SqlShop inventory|orders|notifications|chain|outbox|processes --urls URL
+// The roles outbox-redis and processes-redis are our sides. They are here so that both sides share their host and their data.
 // Settings: ConnectionStrings:shop, ServiceKey, InventoryUrl, OrdersUrl, PickupFolder.
 using Microsoft.EntityFrameworkCore;
 using Npgsql;
@@ -18,6 +18,8 @@ var role = args[0];
     "chain" => (Chain.Configure, Chain.Map),
     "outbox" => (Outbox.ConfigureWolverine, Outbox.MapWolverine),
     "outbox-redis" => ((_, _) => { }, Outbox.MapRedis),
+    "processes" => (Processes.ConfigureWolverine, Processes.MapWolverine),
+    "processes-redis" => ((_, _) => { }, Processes.MapRedis),
     _ => throw new ArgumentException($"Unknown role '{role}'."),
 };
 
@@ -32,6 +34,10 @@ builder.Services.AddSingleton(dataSource).AddDbContextPool<ShopDb>(
 if (role == "outbox-redis")
 {
     Outbox.ConfigureRedis(builder.Services, dataSource);
+}
+else if (role == "processes-redis")
+{
+    Processes.ConfigureRedis(builder.Services);
 }
 else
 {

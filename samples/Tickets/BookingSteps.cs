@@ -2,75 +2,52 @@ using AspireRedis.Coordination;
 
 namespace Tickets;
 
-/// <summary>Charges, issues and refunds. Each step calls the other system, and then appends an event.</summary>
-internal sealed class BookingSteps(IRedisStore store, PaymentGateway gateway, TicketPrinter printer) :
-    ITransactionalHandler<HoldExpired>,
-    IEventHandler<BookingConfirmed>,
-    IEventHandler<BookingPaid>,
-    IEventHandler<BookingFailed>,
-    IGiveUpHandler<BookingConfirmed>,
-    IGiveUpHandler<BookingPaid>
+/// <summary>Holds all seats or none. The seats are records, so the whole step is one transaction.</summary>
+internal sealed class HoldSeats : ITransactionalStep<Booking>, IUndo<Booking>
 {
-    public Task HandleAsync(HoldExpired message, IRedisTransaction tx, EventContext context)
+    public async Task<Next<Booking>> RunAsync(Booking booking, IRedisTransaction tx, StepContext context)
     {
-        return tx.TryAppendAsync(message.Id, Status.Held, new BookingExpired(message.Id));
-    }
-
-    public async Task HandleAsync(BookingConfirmed message, EventContext context, CancellationToken cancellationToken)
-    {
-        // Without this check, requeuing a dead letter would charge for a booking that was refunded.
-        var booking = await store.GetAsync<Booking>(message.Id, cancellationToken);
-        if (booking?.Status == Status.Confirmed)
+        var holds = await Task.WhenAll(booking.Seats.Select(tx.GetAsync<Seat>));
+        if (holds.Any(hold => hold is not null))
         {
-            await gateway.ChargeAsync(booking, cancellationToken);
+            return Next.Fail("One of the seats is taken.");
         }
 
-        var paid = new BookingPaid(message.Id);
-        await context.CommitAsync(tx => tx.TryAppendAsync(message.Id, Status.Confirmed, paid), cancellationToken);
-    }
-
-    public async Task HandleAsync(BookingPaid message, EventContext context, CancellationToken cancellationToken)
-    {
-        var booking = await store.GetAsync<Booking>(message.Id, cancellationToken);
-        if (booking?.Status == Status.Paid)
+        foreach (var seat in booking.Seats)
         {
-            await printer.IssueAsync(booking, cancellationToken);
+            tx.Set(seat, new Seat(context.ProcessId));
         }
 
-        var issued = new TicketsIssued(message.Id);
-        await context.CommitAsync(tx => tx.TryAppendAsync(message.Id, Status.Paid, issued), cancellationToken);
+        return Next.Continue(booking);
     }
 
-    public async Task HandleAsync(BookingFailed message, EventContext context, CancellationToken cancellationToken)
+    public Task UndoAsync(Booking booking, StepContext context, CancellationToken cancellationToken)
     {
-        var booking = await store.GetAsync<Booking>(message.Id, cancellationToken);
-        if (booking?.Status == Status.Failed)
-        {
-            await gateway.RefundAsync(booking, cancellationToken);
-        }
+        context.OnCommit(tx => Array.ForEach(booking.Seats, tx.Delete<Seat>));
+        return Task.CompletedTask;
+    }
+}
 
-        var refunded = new BookingRefunded(message.Id);
-        await context.CommitAsync(tx => tx.TryAppendAsync(message.Id, Status.Failed, refunded), cancellationToken);
+internal sealed class Charge(PaymentGateway gateway) : IStep<Booking>, IUndo<Booking>
+{
+    public async Task<Next<Booking>> RunAsync(Booking booking, StepContext context, CancellationToken cancellationToken)
+    {
+        var chargeId = await gateway.ChargeAsync(booking, context.IdempotencyKey, cancellationToken);
+        return Next.Continue(booking with { ChargeId = chargeId });
     }
 
-    public Task HandleGiveUpAsync(
-        BookingConfirmed message,
-        EventContext context,
-        string reason,
-        CancellationToken cancellationToken)
+    // The charge may have succeeded although its reply was lost. The key identifies it in that case too.
+    public Task UndoAsync(Booking booking, StepContext context, CancellationToken cancellationToken)
     {
-        // The charge may have succeeded although its reply was lost, so this case needs a refund too.
-        var failed = new BookingFailed(message.Id);
-        return context.CommitAsync(tx => tx.TryAppendAsync(message.Id, Status.Confirmed, failed), cancellationToken);
+        return gateway.RefundAsync(context.IdempotencyKey, cancellationToken);
     }
+}
 
-    public Task HandleGiveUpAsync(
-        BookingPaid message,
-        EventContext context,
-        string reason,
-        CancellationToken cancellationToken)
+internal sealed class IssueTickets(TicketPrinter printer) : IStep<Booking>
+{
+    public async Task<Next<Booking>> RunAsync(Booking booking, StepContext context, CancellationToken cancellationToken)
     {
-        var failed = new BookingFailed(message.Id);
-        return context.CommitAsync(tx => tx.TryAppendAsync(message.Id, Status.Paid, failed), cancellationToken);
+        await printer.IssueAsync(booking, context.IdempotencyKey, cancellationToken);
+        return Next.Continue(booking);
     }
 }

@@ -1,24 +1,24 @@
 namespace Tickets;
 
-// These classes simulate other systems. A call can be repeated, so use the booking's id as the idempotency key.
+// These classes simulate other systems. A call can be repeated, so each one takes an idempotency key.
 public class PaymentGateway(ILogger<PaymentGateway> logger)
 {
-    public virtual Task ChargeAsync(Booking booking, CancellationToken token)
+    public virtual Task<string> ChargeAsync(Booking booking, string key, CancellationToken token)
     {
-        logger.LogInformation("Charged {Id}.", booking.Id);
-        return Task.CompletedTask;
+        logger.LogInformation("Charged {Key}.", key);
+        return Task.FromResult($"charge-{key}");
     }
 
-    public virtual Task RefundAsync(Booking booking, CancellationToken token)
+    public virtual Task RefundAsync(string key, CancellationToken token)
     {
-        logger.LogInformation("Refunded {Id}.", booking.Id);
+        logger.LogInformation("Refunded {Key}.", key);
         return Task.CompletedTask;
     }
 }
 
 public class TicketPrinter
 {
-    public virtual Task IssueAsync(Booking booking, CancellationToken token)
+    public virtual Task IssueAsync(Booking booking, string key, CancellationToken token)
     {
         // Book the seat A13 to see a refund.
         if (booking.Seats.Contains("A13"))

@@ -147,6 +147,7 @@ public static class RedisClientBuilderExtensions
         Add("consumers", HealthStatus.Degraded, CreateConsumerCheck);
         Add("jobs", HealthStatus.Degraded, (root, _) => new JobHealthCheck(root.Backend.Region, root.JobService));
         Add("redis-server", HealthStatus.Degraded, CreateServerCheck);
+        Add("processes", HealthStatus.Degraded, (root, _) => new ProcessHealthCheck(root.Processes, root.Clock));
 
         void Add(string name, HealthStatus? failure, Func<DeploymentRoot, IServiceProvider, IHealthCheck> create)
             => health.Add(new HealthCheckRegistration(

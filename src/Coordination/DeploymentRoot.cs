@@ -54,6 +54,7 @@ internal sealed class DeploymentRoot
             types.Channels,
             Clock,
             Logger<RedisStore>());
+        Processes = new DeclaredProcesses(Store, application.GetKeyedServices<ProcessDefinition>(name));
         Publisher = new EventPublisher(Store);
         ConsumerGroups = backend.CreateConsumerGroups(types.Events);
         DeadLetters = backend.CreateDeadLetters(types.Events);
@@ -82,6 +83,8 @@ internal sealed class DeploymentRoot
     public TimeProvider Clock { get; }
 
     public RedisStore Store { get; }
+
+    public DeclaredProcesses Processes { get; }
 
     public IEventPublisher Publisher { get; }
 
@@ -144,6 +147,7 @@ internal sealed class DeploymentRoot
     private InstanceReporter CreateReporter() => new(
         Redis.Deployment,
         Types.Events,
+        Processes,
         Consumers,
         JobService,
         Clock,

@@ -122,6 +122,20 @@ public sealed class RedisCoordinationBuilder
         where THandler : class, IBatchHandler<TEvent>
         => Add<THandler>(new(typeof(TEvent), group, EventRoute.ToBatches<TEvent, THandler>), group, configure);
 
+    /// <summary>Adds a process: steps that run in order, and are undone in reverse if one fails. See docs/processes.md.</summary>
+    /// <typeparam name="T">The state of the process. It is a record, and its partitions are those of the process.</typeparam>
+    /// <param name="configure">Adds the steps. Without steps, this service can only use the processes of another one.</param>
+    /// <exception cref="ArgumentException">The process was already added, or a step is invalid.</exception>
+    public RedisCoordinationBuilder AddProcess<T>(Action<ProcessBuilder<T>>? configure = null)
+        where T : class
+    {
+        var process = new ProcessBuilder<T>(Services);
+        configure?.Invoke(process);
+        Reserve(ProcessType.StreamOf(process.Definition.Name));
+        new ProcessRegistration<T>(this, process).Register();
+        return this;
+    }
+
     /// <summary>
     /// Subscribes a handler for the lifetime of the host. The handler is a scoped service, unless you have registered
     /// it.

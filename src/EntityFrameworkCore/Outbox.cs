@@ -60,8 +60,9 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     /// sent, so it is validated and serialized as usual.
     /// </summary>
     /// <param name="write">The function that makes the call.</param>
-    /// <param name="published">The event that the function publishes; null for a timer.</param>
-    public OutboxEvent CreateRow(Action<IRedisTransaction> write, object? published)
+    /// <param name="published">The event that the function publishes; otherwise, null.</param>
+    /// <param name="processId">The process that the function addresses; otherwise, null.</param>
+    public OutboxEvent CreateRow(Action<IRedisTransaction> write, object? published, string? processId)
     {
         var transaction = new Transaction(Store, new Commit(), new ReadCache(_ => throw new NotSupportedException()));
         write(transaction);
@@ -70,7 +71,7 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
         var change = transaction.Commit.Changes[0];
         var content = StoredChange.From(change, transaction.Layouts[0]);
         var key = published is null
-            ? content.Timer
+            ? content.Timer ?? processId
             : Store.Events.Of(published.GetType()).OrderingKeyOf?.Invoke(published);
         return new OutboxEvent
         {

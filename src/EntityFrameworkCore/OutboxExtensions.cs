@@ -84,8 +84,35 @@ public static class OutboxExtensions
         where T : class
         => Add(database, tx => tx.CancelScheduled<T>(key), isRepeatable);
 
+    /// <summary>Starts a process if the SQL transaction commits; see <see cref="ProcessExtensions.Start"/>.</summary>
+    /// <inheritdoc cref="Publish" path="/exception"/>
+    public static void Start<T>(this DbContext database, string id, T state, bool isRepeatable = false)
+        where T : class
+        => Add(database, tx => tx.SendStart(id, state), isRepeatable, processId: id);
+
+    /// <summary>Signals a process if the SQL transaction commits; see <see cref="ProcessExtensions.Signal"/>.</summary>
+    /// <inheritdoc cref="Publish" path="/exception"/>
+    public static void Signal<T>(
+        this DbContext database,
+        string id,
+        object signal,
+        string? signalId = null,
+        bool isRepeatable = false)
+        where T : class
+        => Add(database, tx => tx.Signal<T>(id, signal, signalId), isRepeatable, processId: id);
+
+    /// <summary>Cancels a process if the SQL transaction commits; see <see cref="ProcessExtensions.Cancel"/>.</summary>
+    /// <inheritdoc cref="Publish" path="/exception"/>
+    public static void Cancel<T>(this DbContext database, string id, string reason, bool isRepeatable = false)
+        where T : class
+        => Add(database, tx => tx.Cancel<T>(id, reason), isRepeatable, processId: id);
+
     private static void Add(
-        DbContext database, Action<IRedisTransaction> write, bool isRepeatable, object? published = null)
+        DbContext database,
+        Action<IRedisTransaction> write,
+        bool isRepeatable,
+        object? published = null,
+        string? processId = null)
     {
         var events = PendingEvents.Of(database);
         var isDeclared = isRepeatable || InboxExtensions.IsCommitting(database);
@@ -97,6 +124,6 @@ public static class OutboxExtensions
                 + "fixed eventId.");
         }
 
-        events.Add(events.Outbox.CreateRow(write, published));
+        events.Add(events.Outbox.CreateRow(write, published, processId));
     }
 }

@@ -255,6 +255,7 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
         };
         entries.ForEach(open => open.Run = run);
         state.Set(run.Fence, new StoredValue(EventRun.FenceVersion, ReadOnlyMemory<byte>.Empty));
+        work.Run = run;
         _runs.Add(run.Id, new Assignment(run, entries, work));
         return run;
     }

@@ -54,6 +54,13 @@ internal sealed class MemoryStorage(
         return outcome;
     }
 
+    public Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken)
+    {
+        return state.CallAsync(Count, cancellationToken);
+
+        long Count() => state.Indexes.GetValueOrDefault(key)?.Values.Count(score => score <= maxScore) ?? 0;
+    }
+
     public Task<IndexEntry[]> ListAsync(
         string key,
         IndexEntry? after,

@@ -1,3 +1,5 @@
+using AspireRedis.Coordination.Streams.Consuming;
+
 namespace AspireRedis.Testing;
 
 /// <summary>One call of a handler, which may be sleeping on a <see cref="TestClock"/>.</summary>
@@ -14,6 +16,8 @@ internal sealed class RunningWork(MemoryState state, TimeSpan? timeout = null)
         get => s_current.Value;
         set => s_current.Value = value;
     }
+
+    public EventRun? Run { get; set; }
 
     /// <summary>
     /// Gets a value indicating whether the handler is waiting for the clock, so that a test must not wait for it.
@@ -33,6 +37,7 @@ internal sealed class RunningWork(MemoryState state, TimeSpan? timeout = null)
             return _delays
                 .Select(sleep => sleep.End)
                 .Append(_timeoutAt)
+                .Append(Run?.LimitedUntil ?? _timeoutAt)
                 .Where(deadline => deadline > state.Now);
         }
     }

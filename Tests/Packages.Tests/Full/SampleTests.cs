@@ -52,6 +52,14 @@ public sealed class SampleTests(RedisFixture redis) : IClassFixture<RedisFixture
     }
 
     [Fact]
+    public async Task History_sample_prints_each_version()
+    {
+        var output = await RunAsync("History", redis.ConnectionString);
+
+        Assert.Equal(["1: WalletOpened, balance 0", "2: Deposited, balance 10", "3: Deposited, balance 15"], output);
+    }
+
+    [Fact]
     public async Task Semaphore()
     {
         // The connection string may also come from the environment.

@@ -1,4 +1,3 @@
-using System.Net;
 using AspireRedis.Harness;
 
 namespace AspireRedis.Packages.Tests.Full;
@@ -15,8 +14,8 @@ public sealed class TicketsTests(RedisFixture redis) : TicketsTestBase(redis), I
 
         var jammed = await ReadAsync(await HoldAsync(service.Http, "jammed", "A13"));
         await service.Http.PostAsync($"/bookings/{jammed.Id}/confirm", null);
-        await UntilAsync(service.Http, jammed, "Refunded");
-        Assert.Equal(HttpStatusCode.Created, (await HoldAsync(service.Http, "again", "A13")).StatusCode);
+        await UntilAsync(service.Http, jammed, "Undone");
+        await UntilAsync(service.Http, await ReadAsync(await HoldAsync(service.Http, "again", "A13")), "Waiting");
     }
 
     [Fact]
@@ -26,13 +25,14 @@ public sealed class TicketsTests(RedisFixture redis) : TicketsTestBase(redis), I
         await using (var killed = await StartAsync("00:00:01"))
         {
             booking = await ReadAsync(await HoldAsync(killed.Http, "expiring", "C1", "C2"));
+            await Eventually.HoldsAsync(
+                async () => Assert.DoesNotContain("Running", await killed.Http.GetStringAsync($"/bookings/{booking.Id}")), "the wait has begun");
             killed.Process.Kill();
         }
         await using var service = await StartAsync("00:10:00");
 
-        await UntilAsync(service.Http, booking, "Expired");
+        await UntilAsync(service.Http, booking, "Undone");
 
-        Assert.Equal(HttpStatusCode.Conflict, (await service.Http.PostAsync($"/bookings/{booking.Id}/confirm", null)).StatusCode);
-        Assert.Equal(HttpStatusCode.Created, (await HoldAsync(service.Http, "next", "C1", "C2")).StatusCode);
+        await UntilAsync(service.Http, await ReadAsync(await HoldAsync(service.Http, "next", "C1", "C2")), "Waiting");
     }
 }

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Harness;
 
@@ -11,13 +10,21 @@ public abstract class TicketsTestBase(RedisFixture redis)
     {
         // All buyers want the seat B0, so only one of them may get any seat.
         var answers = await Task.WhenAll(Enumerable.Range(1, 10).Select(n => HoldAsync(http, $"buyer-{n}", $"B{n}", "B0")));
-        var booking = await ReadAsync(Assert.Single(answers, answer => answer.StatusCode != HttpStatusCode.Conflict));
+        Booking booking = null!;
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                var all = await Task.WhenAll(answers.Select(answer => http.GetFromJsonAsync<Booking>(answer.Headers.Location)));
+                booking = Assert.Single(all, one => one!.Status != "Undone")!;
+            },
+            "one booking remains");
         var winner = booking.Seats[0][1..];
         Assert.Equal(booking.Id, (await ReadAsync(await HoldAsync(http, $"buyer-{winner}", booking.Seats))).Id);
-        await ReadAsync(await HoldAsync(http, "others", [.. Enumerable.Range(1, 10).Select(n => $"B{n}").Except(booking.Seats)]));
+        var others = await ReadAsync(await HoldAsync(http, "others", [.. Enumerable.Range(1, 10).Select(n => $"B{n}").Except(booking.Seats)]));
+        await UntilAsync(http, others, "Waiting");
 
         await http.PostAsync($"/bookings/{booking.Id}/confirm", null);
-        await UntilAsync(http, booking, "Issued");
+        await UntilAsync(http, booking, "Completed");
     }
 
     private protected static Task<HttpResponseMessage> HoldAsync(HttpClient http, string key, params string[] seats)

@@ -38,6 +38,9 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
 
     public Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken) => real.ReadAsync(key, cancellationToken);
 
+    public Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken)
+        => real.CountAsync(key, maxScore, cancellationToken);
+
     public Task<TimeSpan?> TimeToLiveAsync(string key) => real.TimeToLiveAsync(key);
 
     public Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken)

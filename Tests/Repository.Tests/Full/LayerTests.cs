@@ -17,6 +17,7 @@ public sealed partial class LayerTests
             "Diagnostics < Connection < Durability < Locking < Partitioning < Once < Streams",
             "Streams < PubSub < Records < Transactions < Jobs < Reporting",
             "Locking < Commands < Streams",
+            "Transactions < Processes < Reporting",
             "Locking < RateLimiting < Streams",
             "Durability < Monitoring",
             "Connection < Switchover",
@@ -45,6 +46,8 @@ public sealed partial class LayerTests
             var folderOf = package.Files.SelectMany(file => file.Types.Select(type => (Type: type, file.Folder))).Distinct()
                 .GroupBy(declared => declared.Type, declared => declared.Folder)
                 .Where(folders => folders.Count() == 1).ToDictionary(folders => folders.Key, folders => folders.Single());
+            // Many members have the name of this type.
+            folderOf.Remove("Next");
             return package.Files.SelectMany(file => file.Words
                 .Select(word => (Word: word, Folder: folderOf.GetValueOrDefault(word, file.Folder)))
                 // Using directives reveal the use of extension methods, too. The compiler rejects unnecessary directives.

@@ -28,6 +28,29 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1], app.Numbers);
     }
 
+    [DatabaseFact]
+    public async Task Process_is_started_signalled_and_cancelled_through_the_outbox()
+    {
+        var app = await StartAsync(new App
+        {
+            Configure = redis => redis.AddProcess<Numbered>(process => process
+                .WaitFor<Numbered>("answer", TimeSpan.FromDays(1), (state, answer) => state with { Number = state.Number + answer.Number })),
+        });
+
+        await app.SaveAsync(ledger =>
+        {
+            ledger.Start("answered", new Numbered("a", 1));
+            ledger.Start("answered", new Numbered("a", 100));
+            ledger.Signal<Numbered>("answered", new Numbered("a", 2));
+            ledger.Start("cancelled", new Numbered("a", 1));
+            ledger.Cancel<Numbered>("cancelled", "No longer needed.");
+        });
+        await app.Redis.WaitUntilIdleAsync();
+
+        Assert.True(await app.Get<IProcesses>().GetAsync<Numbered>("answered") is { Status: ProcessStatus.Completed, State.Number: 3 });
+        Assert.True(await app.Get<IProcesses>().GetAsync<Numbered>("cancelled") is { Status: ProcessStatus.Undone });
+    }
+
     // https://github.com/dotnetcore/CAP/issues/1378
     [DatabaseFact]
     public async Task Event_of_a_rolled_back_transaction_is_not_published()

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Http.Json;
+using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.AspNetCore.Mvc.Testing;
 using Microsoft.AspNetCore.TestHost;
@@ -42,24 +43,26 @@ public sealed class TicketTests : IAsyncLifetime
         #region Expiry
         var booking = await HoldAsync("A1");
         await _redis.AdvanceAsync(TimeSpan.FromMinutes(9));
-        Assert.Equal(Status.Held, await StatusAsync(booking));
+        Assert.Equal(ProcessStatus.Waiting, await StatusAsync(booking));
 
         await _redis.AdvanceAsync(TimeSpan.FromMinutes(2));
 
-        Assert.Equal(Status.Expired, await StatusAsync(booking));
-        Assert.Equal([new HoldExpired(booking.Id)], _redis.Published<HoldExpired>());
+        Assert.Equal(ProcessStatus.Undone, await StatusAsync(booking));
         #endregion
-        Assert.Equal(HttpStatusCode.Conflict, await ConfirmAsync(booking));
+        await ConfirmAsync(booking);
         await HoldAsync("A1");
+        Assert.Empty(_gateway.Calls);
     }
 
     [Fact]
     public async Task One_of_many_buyers_gets_a_seat_and_the_others_hold_nothing()
     {
         var answers = await Task.WhenAll(Enumerable.Range(1, 10).Select(n => PostAsync($"buyer-{n}", $"B{n}", "B0")));
+        await _redis.WaitUntilIdleAsync();
 
-        var winner = await ReadAsync(Assert.Single(answers, answer => answer.StatusCode != HttpStatusCode.Conflict));
-        await HoldAsync([.. Enumerable.Range(1, 10).Select(n => $"B{n}").Except(winner.Seats)]);
+        var bookings = await Task.WhenAll(answers.Select(answer => _http.GetFromJsonAsync<View>(answer.Headers.Location)));
+        var winner = Assert.Single(bookings, booking => booking!.Status != ProcessStatus.Undone);
+        await HoldAsync([.. Enumerable.Range(1, 10).Select(n => $"B{n}").Except(winner!.Seats)]);
         Assert.Equal(HttpStatusCode.BadRequest, (await PostAsync("no seat")).StatusCode);
     }
 
@@ -71,12 +74,12 @@ public sealed class TicketTests : IAsyncLifetime
         _redis.DeliverEventsTwice = _redis.RunTransactionsTwice = isEverythingRepeated;
         var booking = await HoldAsync("A1");
 
-        Assert.Equal((HttpStatusCode.OK, HttpStatusCode.OK), (await ConfirmAsync(booking), await ConfirmAsync(booking)));
+        await ConfirmAsync(booking);
+        await ConfirmAsync(booking);
         await _redis.AdvanceAsync(TimeSpan.FromHours(1));
 
-        Assert.Equal(Status.Issued, await StatusAsync(booking));
+        Assert.Equal(ProcessStatus.Completed, await StatusAsync(booking));
         Assert.Equal(["charge"], _gateway.Calls);
-        Assert.Empty(_redis.Published<HoldExpired>());
     }
 
     [Fact]
@@ -87,12 +90,9 @@ public sealed class TicketTests : IAsyncLifetime
         await ConfirmAsync(booking);
         await _redis.AdvanceAsync(TimeSpan.FromMinutes(1));
 
-        Assert.Equal(Status.Refunded, await StatusAsync(booking));
+        Assert.Equal(ProcessStatus.Undone, await StatusAsync(booking));
         Assert.Equal(["charge", "refund"], _gateway.Calls);
-        Assert.True(_redis.DeadLetters() is [{ Group: "issue", Deliveries: 3 }]);
-        Assert.Matches(
-            "SeatsHeld.*BookingConfirmed.*BookingPaid.*BookingFailed.*BookingRefunded",
-            await _http.GetStringAsync($"/bookings/{booking.Id}/history"));
+        Assert.Empty(_redis.DeadLetters());
         await HoldAsync("A13");
     }
 
@@ -100,15 +100,15 @@ public sealed class TicketTests : IAsyncLifetime
     public async Task Booking_is_refunded_and_never_charged_again_if_its_charge_keeps_failing()
     {
         _gateway.LosesReplies = true;
+        _redis.DeliverEventsTwice = true;
+        _redis.DuplicateDelay = TimeSpan.FromHours(2);
         var booking = await HoldAsync("A1");
 
         await ConfirmAsync(booking);
         await _redis.AdvanceAsync(TimeSpan.FromHours(3));
-        _redis.Redeliver<BookingConfirmed>();
-        await _redis.WaitUntilIdleAsync();
 
-        Assert.Equal(Status.Refunded, await StatusAsync(booking));
-        Assert.Equal([.. Enumerable.Repeat("charge", 40), "refund"], _gateway.Calls);
+        Assert.Equal(ProcessStatus.Undone, await StatusAsync(booking));
+        Assert.Equal([.. Enumerable.Repeat("charge", 10), "refund"], _gateway.Calls);
     }
 
     [Fact]
@@ -116,25 +116,29 @@ public sealed class TicketTests : IAsyncLifetime
     {
         _redis.LoseNextReply<Booking>();
         Assert.Equal(HttpStatusCode.InternalServerError, (await PostAsync("key", "A1")).StatusCode);
-        Assert.Equal(HttpStatusCode.Conflict, (await PostAsync("other key", "A1")).StatusCode);
+        await _redis.WaitUntilIdleAsync();
 
-        var booking = await ReadAsync(await PostAsync("key", "A1"));
+        var repeated = await PostAsync("key", "A1");
 
-        Assert.Equal(Status.Held, await StatusAsync(booking));
+        Assert.Equal(ProcessStatus.Waiting, await StatusAsync(repeated.Headers.Location!));
     }
 
     private Task<HttpResponseMessage> PostAsync(string key, params string[] seats) => _http.SendAsync(
         new(HttpMethod.Post, "/bookings") { Content = JsonContent.Create(seats), Headers = { { "Idempotency-Key", IdempotencyKey.Of(key) } } });
 
-    private async Task<Booking> HoldAsync(params string[] seats) => await ReadAsync(await PostAsync($"{Guid.NewGuid()}", seats));
+    private async Task<Uri> HoldAsync(params string[] seats)
+    {
+        var booking = (await PostAsync($"{Guid.NewGuid()}", seats)).Headers.Location!;
+        await _redis.WaitUntilIdleAsync();
+        Assert.Equal(ProcessStatus.Waiting, await StatusAsync(booking));
+        return booking;
+    }
 
-    private async Task<HttpStatusCode> ConfirmAsync(Booking booking)
-        => (await _http.PostAsync($"/bookings/{booking.Id}/confirm", null)).StatusCode;
+    private async Task ConfirmAsync(Uri booking) => (await _http.PostAsync($"{booking}/confirm", null)).EnsureSuccessStatusCode();
 
-    private async Task<Status> StatusAsync(Booking booking) => (await ReadAsync(await _http.GetAsync($"/bookings/{booking.Id}"))).Status;
+    private async Task<ProcessStatus> StatusAsync(Uri booking) => (await _http.GetFromJsonAsync<View>(booking))!.Status;
 
-    private static async Task<Booking> ReadAsync(HttpResponseMessage response)
-        => (await response.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<Booking>())!;
+    private sealed record View(string[] Seats, ProcessStatus Status);
 
     private sealed class Gateway() : PaymentGateway(NullLogger<PaymentGateway>.Instance)
     {
@@ -142,13 +146,13 @@ public sealed class TicketTests : IAsyncLifetime
 
         public bool LosesReplies { get; set; }
 
-        public override Task ChargeAsync(Booking booking, CancellationToken token)
+        public override Task<string> ChargeAsync(Booking booking, string key, CancellationToken token)
         {
             Calls.Enqueue("charge");
-            return LosesReplies ? throw new HttpRequestException("The reply was lost.") : Task.CompletedTask;
+            return LosesReplies ? throw new HttpRequestException("The reply was lost.") : Task.FromResult(key);
         }
 
-        public override Task RefundAsync(Booking booking, CancellationToken token)
+        public override Task RefundAsync(string key, CancellationToken token)
         {
             Calls.Enqueue("refund");
             return Task.CompletedTask;

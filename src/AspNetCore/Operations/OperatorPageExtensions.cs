@@ -47,6 +47,7 @@ public static class OperatorPageExtensions
         MapFiles(page, gate, options);
         MapQueries(page, gate, new PageQueries(deployment, options), options.ViewPolicy);
         MapActions(page, gate, new PageActions(deployment, options), options.ActionPolicy ?? options.ViewPolicy);
+        MapProcesses(page, gate, new ProcessPage(deployment, options), options);
         return page;
     }
 
@@ -151,6 +152,23 @@ public static class OperatorPageExtensions
             var endpoint = page.MapPost($"/api/{name}/{{action}}", context => gate.DispatchAsync(context, handlers));
             endpoint.ApplyPolicy(policy);
         }
+    }
+
+    private static void MapProcesses(RouteGroupBuilder page, PageGate gate, ProcessPage processes, OperatorPageOptions options)
+    {
+        var handlers = new Dictionary<string, RequestDelegate>
+        {
+            ["retry"] = Send(ProcessCommand.Retry),
+            ["skip"] = Send(ProcessCommand.Skip),
+            ["cancel"] = Send(ProcessCommand.Cancel),
+        };
+        page.MapGet("/api/processes", context => gate.QueryAsync(context, processes.GetAsync))
+            .ApplyPolicy(options.ViewPolicy);
+        page.MapPost("/api/processes/{action}", context => gate.DispatchAsync(context, handlers))
+            .ApplyPolicy(options.ActionPolicy ?? options.ViewPolicy);
+
+        RequestDelegate Send(ProcessCommand command)
+            => gate.CreateHandler((ProcessRequest request, CancellationToken token) => processes.SendAsync(command, request, token));
     }
 
     // The middleware signs the user in and sends challenges. PageGate checks the policies again.

@@ -34,7 +34,7 @@ internal sealed class RecordTypes
     /// <summary>Returns the description of a type; null if this process has not used it as a record.</summary>
     public RecordType? Find(Type type) => _types.GetValueOrDefault(type);
 
-    private RecordType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);
+    public RecordType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);
 
     private RecordType Create(Type type)
     {

@@ -12,6 +12,7 @@ internal sealed record InstanceReport(
     string Process,
     bool IsRunning,
     StreamReport[] Streams,
+    ProcessType[] Processes,
     IReadOnlyList<ConsumerGroupRegistration> Groups,
     JobReport[] Jobs,
     IReadOnlyList<FailedCheck> FailedChecks)

@@ -11,6 +11,7 @@ namespace AspireRedis.Coordination;
 internal sealed class InstanceReporter(
     RedisDeployment deployment,
     EventTypes events,
+    DeclaredProcesses processes,
     ConsumerGroupService consumers,
     JobService jobs,
     TimeProvider clock,
@@ -42,6 +43,7 @@ internal sealed class InstanceReporter(
             Process: $"{Environment.MachineName}-{Environment.ProcessId}",
             IsRunning: true,
             Streams: [.. streamReports],
+            Processes: [.. processes.All.Select(process => process.Store.Type)],
             Groups: consumers.Registrations,
             Jobs: [.. jobReports],
             FailedChecks: _failedChecks);

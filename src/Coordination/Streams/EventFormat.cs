@@ -8,6 +8,9 @@ namespace AspireRedis.Coordination;
 /// <param name="Subtype">The JSON discriminator of a derived class in the event; empty if none is in question.</param>
 internal sealed record EventFormat(string Type, int Version, string Subtype = "")
 {
+    /// <summary>The version of a format whose <see cref="Subtype"/> names code that the handler lacks.</summary>
+    public const int MissingCode = 0;
+
     /// <summary>Gets the text under which Redis stores the format.</summary>
     public string Key => FormattableString.Invariant(
         $"{Uri.EscapeDataString(Type)} {Version} {Uri.EscapeDataString(Subtype)}");
@@ -21,6 +24,11 @@ internal sealed record EventFormat(string Type, int Version, string Subtype = ""
 
     public override string ToString()
     {
+        if (Version == MissingCode)
+        {
+            return $"for {Subtype}";
+        }
+
         var subtype = Subtype.Length == 0 ? "" : $" with the subtype '{Subtype}'";
         return $"'{Type}' of version {Version}{subtype}";
     }

@@ -35,6 +35,9 @@ public class EventOptions
     /// <summary>Gets or sets how long dead letters are kept. The default is null, which keeps them until they are deleted.</summary>
     public TimeSpan? DeadLetterRetentionPeriod { get; set; }
 
+    /// <summary>Gets the JSON contract of an event that the library itself defines; otherwise, null.</summary>
+    internal Schema? Schema { get; init; }
+
     internal Partitions? Partitions { get; set; }
 
     internal virtual Func<object, string?>? PartitionKeyOf => null;

@@ -31,7 +31,7 @@ internal sealed class EventType
                 $"The Version of the event {type} must be at least 1, and above each version in Upcast.");
         }
 
-        _schema = new Schema(type, json);
+        _schema = options.Schema ?? new Schema(type, json);
         _encoding = new EventEncoding(Name, Version, _schema.Json);
         foreach (var (version, earlier) in options.Upcasts)
         {

@@ -9,6 +9,9 @@ internal interface IStorage
     /// <summary>Returns the time until a key expires; null if it never does, or does not exist.</summary>
     Task<TimeSpan?> TimeToLiveAsync(string key);
 
+    /// <summary>Counts the entries of one partition's index up to a score.</summary>
+    Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken);
+
     /// <summary>Applies all changes of a commit if its checks succeed. Otherwise, applies none.</summary>
     /// <remarks>Commits under one lease should be applied in the order of these calls. Otherwise, they have needless conflicts.</remarks>
     Task<CommitOutcome> CommitAsync(Commit commit);

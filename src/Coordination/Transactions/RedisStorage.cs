@@ -36,6 +36,16 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         return new StoredValue(version, text.AsMemory(HeaderLength));
     }
 
+    public async Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken)
+    {
+        var counting = deployment.RunAsync(
+            key,
+            database => database.SortedSetLengthAsync(key, max: maxScore, flags: CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken);
+        return await counting.AsReadAsync().ConfigureAwait(false);
+    }
+
     public async Task<TimeSpan?> TimeToLiveAsync(string key)
     {
         var reading = deployment.RunAsync(

@@ -33,6 +33,9 @@ internal sealed partial class RedisStore(
 
     public ChannelTypes Channels => channels;
 
+    /// <summary>Gets the process of each record type that has one. A higher layer defines and adds the values.</summary>
+    public Dictionary<RecordType, object> Processes { get; } = [];
+
     public TimeProvider Clock => clock;
 
     public TransactionQueue Queue { get; } = new(storage);

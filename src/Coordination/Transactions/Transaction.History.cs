@@ -34,7 +34,7 @@ internal sealed partial class Transaction
 
             var state = own is null ? type.Read<object>(key, earlier) : type.Schema.Deserialize(own.Json);
             var json = type.Serialize(fold.Apply(state, message));
-            var fields = PublishEntry(message, headers: null, eventId: null);
+            var fields = PublishEntry(EventTypeOf(message), message, headers: null, eventId: null);
 
             version++;
             Write(RecordFold.AddressOf(type, id, version), RecordFold.Encode(fields), timeToLive: null);

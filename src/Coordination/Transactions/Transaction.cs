@@ -14,6 +14,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
 {
     private readonly Lock _lock = new();
     private readonly FunctionScope _scope = new();
+    private List<Func<Task>>? _deferred;
     private List<Activity>? _spans;
     private string? _firstKey;
     private string _partitionRemedy
@@ -21,6 +22,8 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
 
     // The keys of the records that the function has read without their unknown properties.
     private HashSet<string>? _partlyRead;
+
+    public RedisStore Store => store;
 
     public Commit Commit => commit;
 
@@ -32,7 +35,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
     /// <summary>Gets the last <c>Set</c> or <c>Delete</c> of each record, by key.</summary>
     public Dictionary<string, RecordWrite> RecordWrites { get; } = new(StringComparer.Ordinal);
 
-    public bool HasChanges => commit.HasChanges;
+    public bool HasChanges => commit.HasChanges || _deferred is not null;
 
     /// <summary>Makes this the transaction of the calling method and of everything that it calls.</summary>
     public void Begin() => _scope.Enter();
@@ -99,7 +102,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
             ArgumentException.ThrowIfNullOrWhiteSpace(eventId);
         }
 
-        PublishEntry(message, headers, eventId);
+        PublishEntry(EventTypeOf(message), message, headers, eventId);
     }
 
     public void Schedule<T>(
@@ -117,7 +120,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
             delay = TimeSpan.Zero;
         }
 
-        Schedule(message, now + delay, delay, key, headers);
+        Schedule(EventTypeOf(message), message, now + delay, delay, key, headers);
     }
 
     public void Schedule<T>(
@@ -126,15 +129,17 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         string? key = null,
         IReadOnlyDictionary<string, string>? headers = null)
         where T : class
-        => Schedule(message, dueAt, null, key, headers);
+        => Schedule(EventTypeOf(message), message, dueAt, null, key, headers);
 
     public void CancelScheduled<T>(string key)
         where T : class
     {
         ArgumentException.ThrowIfNullOrEmpty(key);
-        var type = store.Events.Of(typeof(T));
-        Add(new Change.Unschedule(type.PartOf(key).Key, $"{type.Name}:{key}"), type.Stream.Layout);
+        CancelScheduled(store.Events.Of(typeof(T)), key);
     }
+
+    public void CancelScheduled(EventType type, string key)
+        => Add(new Change.Unschedule(type.PartOf(key).Key, $"{type.Name}:{key}"), type.Stream.Layout);
 
     public void Send<T>(T message)
         where T : class
@@ -165,6 +170,29 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         if (commit.IsFirstRun)
         {
             cache.Set(key, StoredValue.Missing);
+        }
+    }
+
+    /// <summary>Makes a change after the function has returned. A synchronous method can thus depend on a stored value.</summary>
+    public void Defer(string key, Func<Task> changeAsync)
+    {
+        lock (_lock)
+        {
+            Enter(key);
+            _deferred ??= [];
+            _deferred.Add(changeAsync);
+        }
+
+        Prefetch(key);
+    }
+
+    /// <summary>Lets the first run use a value that was read earlier. This is safe, because the commit checks its version.</summary>
+    public void Assume(string key, StoredValue value)
+    {
+        if (commit.IsFirstRun && cache.Find(key) is null)
+        {
+            commit.MayHaveUncommittedReads = true;
+            cache.Set(key, value);
         }
     }
 
@@ -252,6 +280,11 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
     /// <exception cref="InvalidDataException">A write would lose a part of the stored record.</exception>
     public async ValueTask CompleteRecordsAsync()
     {
+        foreach (var changeAsync in _deferred ?? [])
+        {
+            await changeAsync().ConfigureAwait(false);
+        }
+
         KeyValuePair<string, RecordWrite>[] writes;
         lock (_lock)
         {
@@ -287,7 +320,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
             var hasOtherShape = earlier is not null && earlier.Shape != write.Type.Shape;
             if (hasOtherShape || memberships.Length > 0)
             {
-                Store(key, write, earlier, memberships);
+                StoreRecord(key, write, earlier, memberships);
             }
         }
 
@@ -300,6 +333,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         {
             RecordWrites.Clear();
             _claims = null;
+            _deferred = null;
             commit.Shapes.Clear();
             commit.AbsentWithLock.Clear();
             commit.Writes.Clear();
@@ -351,24 +385,26 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
     }
 
     /// <summary>Publishes an event, and returns the fields of its entry.</summary>
-    private RedisValue[] PublishEntry(object message, IReadOnlyDictionary<string, string>? headers, string? eventId)
+    public RedisValue[] PublishEntry(
+        EventType type,
+        object message,
+        IReadOnlyDictionary<string, string>? headers = null,
+        string? eventId = null)
     {
-        var type = store.Events.Of(message.GetType());
         var part = type.PartOf(type.PartitionKeyOf(message));
         var fields = Encode(type, part, message, eventId ?? NewId(), store.Clock.GetUtcNow(), headers);
         Add(new Change.Append(part.Key, fields), type.Stream.Layout);
         return fields;
     }
 
-    private void Schedule(
+    public void Schedule(
+        EventType type,
         object message,
         DateTimeOffset dueAt,
         TimeSpan? delay,
         string? key,
-        IReadOnlyDictionary<string, string>? headers)
+        IReadOnlyDictionary<string, string>? headers = null)
     {
-        ArgumentNullException.ThrowIfNull(message);
-        var type = store.Events.Of(message.GetType());
         var partitionKey = type.PartitionKeyOf(message);
         if (key is not null && !IsValidTimerKey(key, partitionKey))
         {
@@ -383,6 +419,12 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         var eventId = NewId();
         var fields = Encode(type, part, message, eventId, dueAt, headers);
         Add(new Change.Schedule(part.Key, $"{type.Name}:{key ?? eventId}", fields, dueAt, delay), type.Stream.Layout);
+    }
+
+    private EventType EventTypeOf(object message)
+    {
+        ArgumentNullException.ThrowIfNull(message);
+        return store.Events.Of(message.GetType());
     }
 
     private RedisValue[] Encode(
@@ -429,7 +471,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
                 };
             }
 
-            Store(key, write, earlier: null, memberships: "");
+            StoreRecord(key, write, earlier: null, memberships: "");
             RecordWrites[key] = write;
             commit.Records.Add(key);
             Layouts.Add(write.Type.Layout);
@@ -462,7 +504,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         return StoredRecord.Parse(key, value);
     }
 
-    private void Store(string key, RecordWrite write, StoredRecord? earlier, string memberships)
+    private void StoreRecord(string key, RecordWrite write, StoredRecord? earlier, string memberships)
     {
         var value = write.Type.Encode(write, earlier, memberships);
         lock (_lock)

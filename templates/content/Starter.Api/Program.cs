@@ -4,7 +4,10 @@ using OpenTelemetry.Trace;
 
 var builder = WebApplication.CreateBuilder(args);
 builder.AddRedisCoordination()
-    .AddHandler<HoldExpired, FreeSeat>("expiry");
+    .AddHandler<HoldExpired, FreeSeat>("expiry")
+    .AddProcess<Rental>(process => process
+        .Step<ChargeDeposit>("deposit")
+        .WaitFor<RentalApproved>("approval", TimeSpan.FromDays(2), (rental, approved) => rental with { Approver = approved.By }));
 
 // Sends traces, metrics and logs to the Aspire dashboard.
 builder.Services.AddOpenTelemetry()
@@ -34,6 +37,16 @@ app.MapPost("/seats/{id}/hold", (string id, string buyer, IRedisStore store) =>
         tx.Schedule(new HoldExpired(id), TimeSpan.FromMinutes(5), key: id);
         return Results.Ok();
     }));
+
+// A rental is a process. The page for operators shows its timeline, and can cancel it.
+app.MapPost("/rentals/{id}", (string id, string customer, IRedisStore store) =>
+    store.WriteAsync(tx => tx.Start(id, new Rental(customer))));
+
+app.MapPost("/rentals/{id}/approve", (string id, string by, IRedisStore store) =>
+    store.WriteAsync(tx => tx.Signal<Rental>(id, new RentalApproved(by))));
+
+app.MapGet("/rentals/{id}", async (string id, IProcesses processes) =>
+    await processes.GetAsync<Rental>(id) is { } rental ? Results.Ok(rental) : Results.NotFound());
 
 app.Run();
 

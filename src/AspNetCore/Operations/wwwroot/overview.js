@@ -3,6 +3,7 @@ import { confirmed } from "./dialogs.js";
 import { badge, button, h, linkTo, render, table } from "./dom.js";
 import { count, duration, number, seconds, sum } from "./format.js";
 import { jobProblem, readJobs } from "./jobs.js";
+import { processFindings } from "./processes.js";
 import { instancesOf, serviceFindings } from "./services.js";
 
 const maxSamples = 90;
@@ -141,6 +142,7 @@ async function otherFindings(state, signal) {
   const troubled = jobs.items.filter(jobProblem);
   return [
     ...shards.length === 0 || shards.some(shard => !shard.status) ? [["bad", "A Redis primary does not answer", "#servers"]] : [],
+    ...await processFindings(state, signal).catch(error => [["bad", `Processes cannot be read: ${error.message}`, "#processes"]]),
     ...troubled.length > 0 ? [["warn", `The job ${troubled[0].name} ${jobProblem(troubled[0])}`
       + (troubled.length > 1 ? `, and there are problems with ${count(troubled.length - 1, "other job")}` : ""), "#jobs"]] : [],
   ];

@@ -4,6 +4,7 @@ import { events } from "./events.js";
 import { jobs } from "./jobs.js";
 import { locks } from "./locks.js";
 import { overview, recordSample } from "./overview.js";
+import { processes } from "./processes.js";
 import { servers } from "./servers.js";
 import { services } from "./services.js";
 import { story } from "./story.js";
@@ -11,7 +12,7 @@ import { story } from "./story.js";
 const refreshMilliseconds = 2_000;
 // Each view is a function that takes its element, its parameters and an abort signal. It returns a function that
 // refreshes the view.
-const views = new Map(Object.entries({ overview, events, story, jobs, locks, services, servers }));
+const views = new Map(Object.entries({ overview, events, story, processes, jobs, locks, services, servers }));
 const [problem, search] = [document.getElementById("problem"), document.querySelector("#search input")];
 let leaving, refreshView, timer, latest;
 let refreshes = 0;

@@ -3,6 +3,7 @@ import { badge, button, h, linkTo, render, table } from "./dom.js";
 import { badgeOf, facts, payloadOf, showEvent, typeOf } from "./event.js";
 import { sourcesOf } from "./events.js";
 import { count, preciseTime, time } from "./format.js";
+import { processLinks } from "./processes.js";
 
 // Nothing in Redis indexes events by id, so the search stops after this time, and the operator can continue it.
 const searchMilliseconds = 5_000;
@@ -20,7 +21,7 @@ const reopen = () => dispatchEvent(new Event("reopen"));
 export function story(root, { id = "" }, leaving) {
   const rows = new Map();
   const failures = new Set();
-  let overview, records, sources;
+  let overview, records, processes, sources;
   let examined = 0;
   let isRunning = false;
 
@@ -55,6 +56,9 @@ export function story(root, { id = "" }, leaving) {
       failures.add(`The records cannot be read: ${error.message}`);
       return { items: [] };
     })).items;
+    processes ??= await processLinks(overview, id, leaving).catch(error => {
+      failures.add(`The processes cannot be read: ${error.message}`);
+    });
     const end = Date.now() + searchMilliseconds;
     const limit = rows.size + maxRows;
     await Promise.all(Array.from({ length: parallelRequests }, async () => {
@@ -105,6 +109,7 @@ export function story(root, { id = "" }, leaving) {
     if (leaving.aborted) return;
     render(root, h("h1", `The story of ${id}`),
       h("div", [...failures].map(text => h("p.banner.bad", text))),
+      h("div", processes),
       h("div", records?.map(recordOf), records?.length === 0 && h("p.muted", "The page can show no record with this id.")),
       h("h2", "Events and timers"),
       h("div.toolbar", status(), h("a", { href: linkTo("events", { search: id }) }, "Search all events for this text")),

@@ -274,9 +274,11 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
             return;
         }
 
+        var remedy = waiting.Format.Version == EventFormat.MissingCode
+            ? "Deploy an instance that has it."
+            : "Deploy an instance that can read them, or add their type to SkippedEvents.";
         var reason = new StreamDecodeException(
-            $"{waiting.Count} events {waiting.Format} wait for up to {group.Options.UnreadableTimeout}. "
-            + "Deploy an instance that can read them, or add their type to SkippedEvents.");
+            $"{waiting.Count} events {waiting.Format} wait for up to {group.Options.UnreadableTimeout}. {remedy}");
         group.Failures.Report(part, Decoding, reason, LogLevel.Warning);
     }
 

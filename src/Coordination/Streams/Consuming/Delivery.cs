@@ -22,6 +22,7 @@ internal sealed class Delivery : UnitOfWork
     private Delivery(GroupContext group, EventRun run, QueuedEvent queued, EventContext context)
         : base(RemedyForWrite)
     {
+        Run = run;
         _group = group;
         _queued = queued;
         MayExceedMemory = group.Options.MayExceedMemory;
@@ -29,6 +30,8 @@ internal sealed class Delivery : UnitOfWork
         FaultAfterWrite = queued.FaultAfterWrite;
         Context = context with { Work = this };
     }
+
+    public EventRun Run { get; }
 
     public EventContext Context { get; }
 

@@ -14,6 +14,9 @@ internal sealed record EventRoute(
     /// <summary>Gets the function that calls an <see cref="IBatchHandler{T}"/>; null if the handler takes single events.</summary>
     public Func<BatchDelivery, CancellationToken, Task>? HandleBatchAsync { get; private init; }
 
+    /// <summary>Gets a function that returns true if this instance has the <see cref="EventFormat.MissingCode"/>.</summary>
+    public Func<EventFormat, bool> HasCode { get; init; } = _ => false;
+
     public bool IsBatched => HandleBatchAsync is not null;
 
     /// <summary>Creates a route that resolves the handler from a new service scope for each delivery.</summary>
@@ -93,7 +96,7 @@ internal sealed record EventRoute(
         return false;
     }
 
-    private static async Task RunAsync<THandler>(
+    public static async Task RunAsync<THandler>(
         IServiceScopeFactory scopes,
         Delivery delivery,
         Func<THandler, Task> callAsync)

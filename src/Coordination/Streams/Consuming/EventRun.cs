@@ -57,6 +57,9 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
     /// <summary>Gets a value indicating whether the consumer has cancelled the run, which is no fault of its events.</summary>
     public bool IsCancelled { get; private set; }
 
+    /// <summary>Gets the deadline of the last <see cref="LimitTime"/>, at which a test's fake clock must stop.</summary>
+    public DateTimeOffset LimitedUntil { get; private set; }
+
     public bool HasEnded { get; private set; }
 
     /// <summary>Gets a value indicating whether the queue has stored the outcomes of all events.</summary>
@@ -101,6 +104,13 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
             _cancellation.CancelAfter(group.Options.HandlerTimeout ?? Timeout.InfiniteTimeSpan);
             return new ArraySegment<QueuedEvent>(events, first, _next - first);
         }
+    }
+
+    /// <summary>Replaces the time limit of the running handler.</summary>
+    public void LimitTime(TimeSpan timeout)
+    {
+        LimitedUntil = group.Clock.GetUtcNow() + timeout;
+        _cancellation.CancelAfter(timeout);
     }
 
     /// <summary>Records the outcome of an event. Unless it was a success, the rest of its lane returns to the queue.</summary>

@@ -69,6 +69,11 @@ internal sealed class Worker(GroupContext group, Action wake)
 
             group.Failures.Clear(run.Part, Work);
         }
+        catch (StreamDecodeException e)
+            when (e.UnknownFormat is { Version: EventFormat.MissingCode } format && !IsExpired(format, unreadable))
+        {
+            decision = new DeliveryDecision(EntryOutcome.Unreadable, Failure: e);
+        }
         catch (Exception e)
         {
             var isTimeout = e is OperationCanceledException && run.Token.IsCancellationRequested;

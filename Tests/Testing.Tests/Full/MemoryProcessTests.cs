@@ -1,0 +1,10 @@
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Testing.Tests.Full;
+
+public sealed class MemoryProcessTests : ProcessCases
+{
+    private readonly InMemoryRedis _redis = new(TimeProvider.System);
+
+    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
+}

@@ -1,0 +1,49 @@
+using AspireRedis.Coordination;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace AspireRedis.AspNetCore;
+
+/// <summary>Reports Degraded while a process whose steps this service runs is stuck or overdue.</summary>
+internal sealed class ProcessHealthCheck(DeclaredProcesses processes, TimeProvider clock) : IHealthCheck
+{
+    private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_overdueAfter = TimeSpan.FromMinutes(15);
+    private static readonly ProcessStatus[] s_active = [ProcessStatus.Running, ProcessStatus.Waiting, ProcessStatus.Undoing];
+
+    public async Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context,
+        CancellationToken cancellationToken = default)
+    {
+        try
+        {
+            var queries = processes.All
+                .Where(process => process.Definition.Steps.Count > 0)
+                .Select(process => FindProblemAsync(process, cancellationToken));
+            var found = await Task.WhenAll(queries).WaitAsync(s_timeout, clock, cancellationToken).ConfigureAwait(false);
+            var problems = string.Join(' ', found.OfType<string>());
+            return problems.Length == 0 ? HealthCheckResult.Healthy() : HealthCheckResult.Degraded(problems);
+        }
+        catch (Exception e) when (e.IsRedisError() || e is TimeoutException)
+        {
+            // The 'redis' health check reports the cause.
+            return HealthCheckResult.Degraded("The state of the processes is unavailable.");
+        }
+    }
+
+    private async Task<string?> FindProblemAsync(DeclaredProcess process, CancellationToken cancellationToken)
+    {
+        var store = process.Store;
+        var stuck = await store.CountAsync(ProcessStatus.Stuck, cancellationToken: cancellationToken).ConfigureAwait(false);
+
+        // A process is overdue if, for example, an operator has deleted its timer or its event.
+        var deadline = clock.GetUtcNow() - s_overdueAfter - process.Definition.Steps.Max(step => step.Options.Timeout);
+        var queries = s_active.Select(status => store.CountAsync(status, step: null, deadline, cancellationToken));
+        var overdue = await Task.WhenAll(queries).ConfigureAwait(false);
+        if (stuck + overdue.Sum() == 0)
+        {
+            return null;
+        }
+
+        return $"Processes of the type '{store.Type.Name}' need an operator: {stuck} stuck, {overdue.Sum()} overdue.";
+    }
+}

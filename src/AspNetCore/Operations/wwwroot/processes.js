@@ -1,0 +1,102 @@
+import { act, get } from "./api.js";
+import { confirmed } from "./dialogs.js";
+import { badge, button, h, linkTo, render, table } from "./dom.js";
+import { facts } from "./event.js";
+import { exactTime, number, preciseTime, time } from "./format.js";
+
+// The list opens at the first of these statuses that any process has.
+const tones = { Stuck: "bad", Running: "info", Undoing: "warn", Waiting: "info", Completed: "good", Undone: "neutral" };
+
+const namesIn = state => [...new Set(state.instances.flatMap(instance => instance.processes.map(type => type.name)))].sort();
+const totalOf = (page, status) => page.counts.find(count => count.status === status).count;
+
+/** Returns a finding for the overview for each type that has stuck processes. */
+export async function processFindings(state, signal) {
+  const findings = [];
+  for (const name of namesIn(state)) {
+    const selection = { name, status: "Stuck" };
+    const stuck = totalOf(await get("processes", selection, signal), "Stuck");
+    if (stuck > 0) findings.push(["bad", `Stuck processes of the type ${name}: ${number(stuck)}`, linkTo("processes", selection)]);
+  }
+  return findings;
+}
+
+/** Returns a link to each process with an id. */
+export async function processLinks(state, id, signal) {
+  const links = [];
+  for (const name of namesIn(state)) {
+    const { process } = await get("processes", { name, id }, signal);
+    if (process) links.push(h("p", h("a", { href: linkTo("processes", { name, id }) }, `Process ${name}`), " ", positionOf(process)));
+  }
+  return links;
+}
+
+export function processes(root, selection, signal) {
+  return async state => {
+    selection.name ??= namesIn(state)[0];
+    if (!selection.name) return render(root, h("h1", "Processes"), h("p.card.empty", "No service has processes."));
+    const content = await (selection.id ? details : list)(selection, state, signal);
+    if (!signal.aborted) render(root, content);
+  };
+}
+
+async function list(selection, state, signal) {
+  const { name, step } = selection;
+  if (!selection.status) {
+    const all = await get("processes", { name, status: "Stuck" }, signal);
+    selection.status = Object.keys(tones).find(status => totalOf(all, status) > 0) ?? "Running";
+  }
+  const page = await get("processes", selection, signal);
+  const tab = (text, target, isCurrent, size) => h("a", { href: linkTo("processes", target), "aria-current": isCurrent && "true" },
+    text, size !== undefined && h("span.muted", number(size)));
+  const tabs = (label, links) => links.length > 0 && h("nav.tabs", { "aria-label": label }, links);
+  const statuses = page.counts.filter(count => !count.step);
+  const steps = page.counts.filter(count => count.step && (count.count > 0 || count.step === step));
+  const rowOf = process => [process.id, h("a", { href: linkTo("processes", { name, id: process.id }) }, process.id),
+    positionOf(process), time(process.changedAt)];
+  return [h("h1", "Processes"),
+    h("div.selectors",
+      tabs("Type", namesIn(state).map(other => tab(other, { name: other }, other === name))),
+      tabs("Status", statuses.map(({ status, count }) => tab(status, { name, status }, status === selection.status, count))),
+      tabs("Step", steps.map(at => tab(at.step, { name, status: at.status, step: at.step }, at.step === step, at.count)))),
+    table(["Id", "Position", "Last change"], page.items.map(rowOf), "No process has this status."),
+    page.next && h("p", h("a", { href: linkTo("processes", { ...selection, cursor: page.next }) }, "Next page"))];
+}
+
+async function details({ name, id }, overview, signal) {
+  const { process, error, undoReason, timeline, state } = await get("processes", { name, id }, signal);
+  const title = h("h1", `Process ${name} ${id}`);
+  if (!process) return [title, h("p.card.empty", "This process has not started, or was deleted after its retention period.")];
+  const traceOf = ({ traceId }) => traceId && overview.traceUrl
+    && [" ", h("a", { href: overview.traceUrl + traceId, target: "_blank", rel: "noreferrer" }, "Trace")];
+  return [title, h("p", positionOf(process)),
+    h("div", undoReason && h("p", `Reason for the undo: ${undoReason}`), error && h("p.banner.bad", error)),
+    h("div.actions", overview.mayAct && !process.hasEnded && actionsOf(name, process)),
+    h("h2", "Timeline"),
+    table(["Time", "Step", "What happened"],
+      timeline.map((entry, index) => [index, preciseTime(entry.at), entry.step, [entry.text, traceOf(entry)]])),
+    state && [h("h2", "State"), h("div.fields.record", facts(Object.entries(state)))]];
+}
+
+/** Describes a process as in "hotel, attempt 4 of 6, next at 12:03". */
+function positionOf({ status, hasEnded, step, isUndoing, attempt, maxAttempts, awaitedSignal, dueAt }) {
+  const due = hasEnded ? "kept until" : status === "Waiting" && awaitedSignal ? "timeout at" : "next at";
+  const parts = [
+    step && (isUndoing ? `undo of ${step}` : step),
+    awaitedSignal && `needs the signal ${awaitedSignal}`,
+    maxAttempts && `attempt ${attempt} of ${maxAttempts}`,
+    dueAt && `${due} ${exactTime(dueAt)}`];
+  return [badge(tones[status], status), " ", parts.filter(Boolean).join(", ")];
+}
+
+function actionsOf(name, { id, visit, status, step, isUndoing, awaitedSignal }) {
+  const send = action => act(`processes/${action}`, { name, id, visit }, "The request is queued. A running attempt ends first.");
+  const subject = isUndoing ? `the undo of ${step}` : step;
+  const skip = async () => await confirmed(`Skip ${subject}?`,
+    "The process continues without it. If its work is needed, do it by hand.", "Skip it") && send("skip");
+  const cancel = async () => await confirmed(`Cancel ${id}?`, "Its steps are undone in reverse.", "Undo it") && send("cancel");
+  return [
+    !(status === "Waiting" && awaitedSignal) && button("Retry now", () => send("retry"), { tone: "primary" }),
+    step && button(`Skip ${subject}`, skip),
+    !isUndoing && button("Cancel the process", cancel, { tone: "danger" })];
+}

@@ -1,0 +1,78 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>Connects the declaration of a process type with its data. Safe for concurrent use.</summary>
+internal sealed class DeclaredProcess
+{
+    /// <exception cref="InvalidOperationException">The state or a signal cannot be stored.</exception>
+    public DeclaredProcess(RedisStore records, ProcessDefinition definition)
+    {
+        Records = records;
+        Definition = definition;
+        State = records.Records.Of(definition.State);
+        Store = new ProcessStore(records, definition.Describe(State.Options.Partitions));
+        if (State.Name != definition.Name || State.Options.Fold is not null)
+        {
+            throw new InvalidOperationException(
+                $"{definition.State} is the state of a process. Set its Name only in AddProcess, and declare no history.");
+        }
+
+        foreach (var signal in definition.Steps.Select(step => step.Signal).OfType<Type>())
+        {
+            TypeName.ThrowIfNotRoot(signal, records.Records.Of(signal).Schema.Json.Type);
+        }
+    }
+
+    public RedisStore Records { get; }
+
+    public ProcessDefinition Definition { get; }
+
+    public RecordType State { get; }
+
+    public ProcessStore Store { get; }
+
+    /// <exception cref="InvalidOperationException">The application has not added the process.</exception>
+    public static DeclaredProcess Of<T>(RedisStore records)
+    {
+        return records.Processes.GetValueOrDefault(records.Records.Of<T>()) as DeclaredProcess
+            ?? throw new InvalidOperationException($"{typeof(T)} is not the state of a process. Call AddProcess for it.");
+    }
+
+    /// <exception cref="ArgumentException">The id is not valid for a record.</exception>
+    public ProcessMessage CreateMessage(string id, ProcessCommand command)
+    {
+        _ = State.TagOf(id);
+        return new ProcessMessage(id, command);
+    }
+
+    public ProcessMessage CreateStart(string id, object state)
+    {
+        ArgumentNullException.ThrowIfNull(state);
+        var payload = ProcessPayload.Of(State, state);
+        return CreateMessage(id, ProcessCommand.Start) with { Tag = ProcessRecord.NewTag(), Payload = payload };
+    }
+
+    /// <summary>Stores the first state and requests the first step, unless the process exists.</summary>
+    public async Task StartAsync<T>(Transaction tx, ProcessMessage start)
+        where T : class
+    {
+        var id = start.ProcessId;
+        var process = await Store.ReadAsync(tx, id).ConfigureAwait(false);
+        if (process.Status is not null)
+        {
+            return;
+        }
+
+        var stored = start.Payload!.ToRecord();
+        var state = (T)State.Read(id, stored);
+        if (State.HasUnknownProperties(stored))
+        {
+            throw new InvalidDataException($"The first state of '{id}' has unknown properties. Upgrade this instance.");
+        }
+
+        tx.Set(id, state, Timeout.InfiniteTimeSpan);
+        Change(tx, id, process, rules => rules.Start(start.Tag!));
+    }
+
+    public void Change(Transaction tx, string id, ProcessRecord process, Action<ProcessRules> change)
+        => Store.Change(tx, id, process, now => change(new ProcessRules(Definition, process, now)));
+}

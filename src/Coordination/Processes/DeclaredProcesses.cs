@@ -1,0 +1,99 @@
+using System.Runtime.CompilerServices;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The process types that this instance has added to one deployment.</summary>
+internal sealed class DeclaredProcesses : IProcesses
+{
+    private const int MinPollMilliseconds = 10;
+    private const int MaxPollMilliseconds = 500;
+
+    private readonly RedisStore _records;
+
+    /// <exception cref="InvalidOperationException">A declaration is invalid.</exception>
+    public DeclaredProcesses(RedisStore records, IEnumerable<ProcessDefinition> definitions)
+    {
+        _records = records;
+        All = [.. definitions.Select(definition => new DeclaredProcess(records, definition))];
+        foreach (var process in All)
+        {
+            records.Processes.Add(process.State, process);
+        }
+    }
+
+    public IReadOnlyList<DeclaredProcess> All { get; }
+
+    public async Task<ProcessInfo<T>?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
+        where T : class
+    {
+        ArgumentException.ThrowIfNullOrEmpty(id);
+        var process = await DeclaredProcess.Of<T>(_records).Store.GetAsync(id, cancellationToken).ConfigureAwait(false);
+        var state = await _records.GetAsync<T>(id, cancellationToken).ConfigureAwait(false);
+        return process is null || state is null ? null : new ProcessInfo<T>(process, state);
+    }
+
+    public async IAsyncEnumerable<ProcessInfo<T>> WatchAsync<T>(
+        string id,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        where T : class
+    {
+        ProcessInfo<T>? last = null;
+        var pause = 0;
+        while (last is not { HasEnded: true })
+        {
+            // This uses the real clock, so that a test with a fake one can watch too.
+            await Task.Delay(pause, cancellationToken).ConfigureAwait(false);
+            pause = Math.Clamp(2 * pause, MinPollMilliseconds, MaxPollMilliseconds);
+
+            var current = await ReadAsync().ConfigureAwait(false);
+            if (VersionOf(current) == VersionOf(last))
+            {
+                continue;
+            }
+
+            if (current is null)
+            {
+                yield break;
+            }
+
+            yield return current;
+            last = current;
+            pause = MinPollMilliseconds;
+        }
+
+        static (string?, ProcessEntry?) VersionOf(ProcessInfo? process) => (process?.Record.Tag, process?.Timeline[^1]);
+
+        async Task<ProcessInfo<T>?> ReadAsync()
+        {
+            try
+            {
+                return await GetAsync<T>(id, cancellationToken).ConfigureAwait(false);
+            }
+            catch (Exception e) when (RedisFailure.IsOutage(e))
+            {
+                return last;
+            }
+        }
+    }
+
+    public Task<Page<ProcessInfo>> ListAsync<T>(
+        ProcessStatus status,
+        string? stepName = null,
+        string? cursor = null,
+        CancellationToken cancellationToken = default)
+        where T : class
+        => DeclaredProcess.Of<T>(_records).Store.ListAsync(status, stepName, cursor, cancellationToken);
+
+    public Task RetryAsync(ProcessInfo process, CancellationToken cancellationToken = default)
+        => RepairAsync(process, ProcessCommand.Retry, cancellationToken);
+
+    public Task SkipAsync(ProcessInfo process, CancellationToken cancellationToken = default)
+        => RepairAsync(process, ProcessCommand.Skip, cancellationToken);
+
+    private Task RepairAsync(ProcessInfo process, ProcessCommand command, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(process);
+        var store = All.First(declared => declared.Definition.Name == process.Name).Store;
+        return store.SendAsync(new ProcessMessage(process.Id, command) { Visit = process.Record.Visit }, cancellationToken);
+    }
+}

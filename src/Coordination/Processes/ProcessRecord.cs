@@ -1,0 +1,90 @@
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>A step that has begun and can be undone.</summary>
+internal sealed record PendingUndo(string Step, int Visit, bool HasSucceeded);
+
+/// <summary>The stored progress of one process. The application's state is a separate record with the same id.</summary>
+/// <remarks><see cref="ProcessInfo"/> describes the properties that have no comment here.</remarks>
+internal sealed class ProcessRecord
+{
+    /// <summary>Gets or sets the status; null if a signal or a cancellation has arrived before the start.</summary>
+    public ProcessStatus? Status { get; set; }
+
+    public string? Step { get; set; }
+
+    /// <summary>Gets or sets a number that increases each time that the process reaches a step or an undo.</summary>
+    public int Visit { get; set; }
+
+    /// <summary>Gets or sets a random text. Only the message with this text may continue the process.</summary>
+    public string? Tag { get; set; }
+
+    /// <summary>Gets or sets the random text from which the idempotency keys are derived.</summary>
+    public string? Seed { get; set; }
+
+    public int Failures { get; set; }
+
+    public int MaxAttempts { get; set; }
+
+    public DateTimeOffset ChangedAt { get; set; }
+
+    public DateTimeOffset? DueAt { get; set; }
+
+    public string? Error { get; set; }
+
+    public string? UndoReason { get; set; }
+
+    public string? AwaitedSignal { get; set; }
+
+    /// <summary>Gets or sets the names of the steps in the order that applies to this process.</summary>
+    public List<string> Plan { get; set; } = [];
+
+    /// <summary>Gets or sets the steps to undo, oldest first.</summary>
+    public List<PendingUndo> Undos { get; set; } = [];
+
+    /// <summary>Gets or sets the signals that no wait has taken yet, oldest first.</summary>
+    public List<ProcessPayload> Signals { get; set; } = [];
+
+    public List<string> SignalIds { get; set; } = [];
+
+    public List<ProcessEntry> Timeline { get; set; } = [];
+
+    [JsonIgnore]
+    public bool HasEnded => Status is ProcessStatus.Completed or ProcessStatus.Undone;
+
+    [JsonIgnore]
+    public bool IsUndoing => UndoReason is not null;
+
+    public static string NewTag() => RandomNumberGenerator.GetHexString(24, lowercase: true);
+
+    public static string HashOf(string text)
+    {
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(text));
+        return new Guid(hash.AsSpan(0, 16)).ToString();
+    }
+
+    /// <summary>Reads a stored value. For a missing one, returns a process that has not started.</summary>
+    public static ProcessRecord Parse(ReadOnlyMemory<byte>? value)
+        => value is { } json ? JsonSerializer.Deserialize(json.Span, ProcessJson.Default.ProcessRecord)! : new();
+
+    public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this, ProcessJson.Default.ProcessRecord);
+
+    public StepContext CreateContext(string id, object? signal)
+    {
+        var undo = IsUndoing ? Undos[^1] : null;
+        return new StepContext
+        {
+            ProcessId = id,
+            IdempotencyKey = HashOf($"{Seed} {undo?.Visit ?? Visit} {Step}"),
+            Step = Step!,
+            Attempt = Failures + 1,
+            UndoReason = UndoReason,
+            HasStepSucceeded = undo is { HasSucceeded: true },
+            Signal = signal,
+        };
+    }
+}

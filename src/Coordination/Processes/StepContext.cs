@@ -1,0 +1,47 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>Describes one attempt of a step or of its undo. Not safe for concurrent use.</summary>
+public sealed class StepContext
+{
+    /// <summary>Gets the id of the process.</summary>
+    public required string ProcessId { get; init; }
+
+    /// <summary>
+    /// Gets a UUID that is the same in all attempts of the step, and in its undo. If the process returns to the step,
+    /// the key is new.
+    /// </summary>
+    public required string IdempotencyKey { get; init; }
+
+    /// <summary>Gets the name of the step.</summary>
+    public string Step { get; init; } = "";
+
+    /// <inheritdoc cref="ProcessInfo.Attempt"/>
+    public int Attempt { get; init; } = 1;
+
+    /// <inheritdoc cref="ProcessInfo.UndoReason"/>
+    public string? UndoReason { get; init; }
+
+    /// <summary>Gets a value indicating whether the step that is being undone had succeeded and stored its state.</summary>
+    public bool HasStepSucceeded { get; init; }
+
+    internal object? Signal { get; init; }
+
+    internal List<Func<IRedisTransaction, Task>> Changes { get; } = [];
+
+    /// <summary>Adds changes to the commit that follows when the step or the undo returns. They take effect once.</summary>
+    /// <param name="changes">A function without side effects. If it throws, the attempt has failed.</param>
+    /// <exception cref="InvalidOperationException">The caller is already inside a transaction.</exception>
+    public void OnCommit(Func<IRedisTransaction, Task> changes)
+    {
+        ArgumentNullException.ThrowIfNull(changes);
+        if (FunctionScope.IsInside)
+        {
+            throw new InvalidOperationException("This code is already in a transaction. Use that instead of OnCommit.");
+        }
+
+        Changes.Add(changes);
+    }
+
+    /// <inheritdoc cref="OnCommit(Func{IRedisTransaction, Task})"/>
+    public void OnCommit(Action<IRedisTransaction> changes) => OnCommit(TransactionFunction.From(changes));
+}
