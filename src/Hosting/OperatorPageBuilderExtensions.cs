@@ -1,4 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Hosting.Rows;
 
 namespace Aspire.Hosting;
 
@@ -22,10 +23,12 @@ public static class OperatorPageBuilderExtensions
     {
         ArgumentNullException.ThrowIfNull(builder);
         ArgumentException.ThrowIfNullOrWhiteSpace(path);
+        var link = new OperatorPageLink(builder.GetEndpoint(endpointName), $"/{path.Trim('/')}/");
         return builder
+            .WithAnnotation(link)
             .WithUrlForEndpoint(endpointName, (EndpointReference _) => new ResourceUrlAnnotation
             {
-                Url = $"/{path.Trim('/')}/",
+                Url = link.Path,
                 DisplayText = "Operations",
             })
             .WithEnvironment(context =>

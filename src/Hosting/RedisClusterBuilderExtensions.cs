@@ -35,7 +35,7 @@ public static class RedisClusterBuilderExtensions
         var resource = new RedisClusterResource(name, NodeRuntimes.Create(builder, name));
         var cluster = RedisDeployments.Add(builder, resource, new ClusterHealth(resource));
         RedisClusterCommands.AddTo(cluster);
-        return cluster;
+        return cluster.WithStatusRows();
     }
 
     /// <summary>Sets the number of primaries that share the slots. Default 3.</summary>

@@ -85,6 +85,6 @@ public static class RedisSentinelBuilderExtensions
         var resource = new RedisSentinelResource(name, NodeRuntimes.Create(builder, name)) { Options = options };
         var deployment = RedisDeployments.Add(builder, resource, new SentinelDeploymentHealth(resource));
         RedisSentinelCommands.AddTo(deployment);
-        return deployment;
+        return deployment.WithStatusRows();
     }
 }

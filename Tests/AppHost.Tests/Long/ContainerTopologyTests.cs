@@ -1,3 +1,4 @@
+using Aspire.Hosting;
 using Xunit;
 
 namespace AspireRedis.AppHost.Tests.Long;
@@ -6,6 +7,11 @@ namespace AspireRedis.AppHost.Tests.Long;
 [Collection(nameof(ContainerCollection))]
 public sealed class ContainerTopologyTests
 {
+    [ContainerFact]
+    public Task Container_of_AddRedis_has_status_rows() => Full.StatusRowTests.AssertRowsAsync(
+        builder => builder.AddRedis("redis").WithArgs("--appendonly", "yes").WithStatusRows(),
+        app => app.ShowsAsync("redis-failovers", "failovers 0"));
+
     [ContainerFact]
     public Task Container_cluster_supports_failover_switchover_and_slot_migration()
         => ClusterTests.AssertOperableAsync("container");

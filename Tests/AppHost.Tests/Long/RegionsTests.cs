@@ -40,6 +40,7 @@ public sealed class RegionsTests
         Assert.Equal("us", named);
         Assert.StartsWith("us is active, epoch ", (await CommandAsync("redis-regions", "status")).Message, StringComparison.Ordinal);
         Assert.False((await CommandAsync("redis-regions", "promote")).Success);
+        await RowsShowAsync("ORDERS_URL", failovers: 0);
 
         // Simulates the loss of the active region: all its Redis servers crash at the same time, and its agent stops.
         await Task.WhenAll(new[] { "redis-1", "redis-2" }.Select(async server => Assert.True((await CommandAsync(server, "crash")).Success)));
@@ -53,6 +54,7 @@ public sealed class RegionsTests
             "the standby accepts orders", StartedAppHost.Bound);
         await app.ResourceNotifications.WaitForResourceAsync("redis-eu",
             e => e.Snapshot.Properties.Any(p => p.Name == "redis.primary" && p.Value is "redis-eu-1"), bound.Token);
+        await RowsShowAsync("ORDERS_URL_STANDBY", failovers: 1);
 
         // The lost servers return with their old data, which may contain writes that the other region never received.
         foreach (var resource in new[] { "redis-1", "redis-2", "region-agent-us" })
@@ -84,6 +86,13 @@ public sealed class RegionsTests
             "region us accepts orders again", StartedAppHost.Bound);
         Assert.Equal(HttpStatusCode.ServiceUnavailable, await OrderAsync("ORDERS_URL_STANDBY", "4"));
         Assert.Equal("us", named);
+        await RowsShowAsync("ORDERS_URL", failovers: 2);
+
+        async Task RowsShowAsync(string activeOrders, int failovers)
+        {
+            await app.ShowsAsync("redis-group-mailers", $@"^redis-regions \| Running \| lag 0.*{endpoints[activeOrders]}/operations/");
+            await app.ShowsAsync("redis-failovers", $"failovers {failovers}");
+        }
 
         async Task<HttpStatusCode> OrderAsync(string endpoint, string user)
         {

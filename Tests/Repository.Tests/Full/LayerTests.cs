@@ -24,7 +24,7 @@ public sealed partial class LayerTests
         ],
         ["src/Coordination/Connection"] = ["Errors < Nodes < Failover < Sentinel", "Failover < Cluster"],
         ["src/AspNetCore"] = ["Health", "RateLimiting", "Idempotency", "Operations"],
-        ["src/Hosting"] = ["Resources < Containers", "Resources < Processes", "Resources < Health < Commands"],
+        ["src/Hosting"] = ["Resources < Containers", "Resources < Processes", "Resources < Health < Commands < Rows"],
     };
 
     private static readonly string[] s_usualNamespaces =

@@ -270,7 +270,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                     if (!isWaiting)
                     {
                         isWaiting = true;
-                        _telemetry.WaitStarted(activity, reply.QueuePosition);
+                        _telemetry.WaitStarted(waiter.Resource, activity, reply.QueuePosition);
                     }
                     else if (reply.WasQueued && !isResynchronising)
                     {
@@ -328,7 +328,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         {
             if (isWaiting)
             {
-                _telemetry.WaitEnded();
+                _telemetry.WaitEnded(waiter.Resource);
             }
         }
 

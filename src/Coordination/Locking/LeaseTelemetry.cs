@@ -108,19 +108,19 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
             ? null
             : CoordinationDiagnostics.StartDetached(SpanName(resource), ActivityKind.Client, parent);
         Describe(activity, resource);
-        WaitStarted(activity, null);
-        return new Wait(this, activity, Stopwatch.GetTimestamp());
+        WaitStarted(resource, activity, null);
+        return new Wait(this, resource, activity, Stopwatch.GetTimestamp());
     }
 
-    public void WaitStarted(Activity? activity, int? position)
+    public void WaitStarted(string resource, Activity? activity, int? position)
     {
         s_contentions.Add(1, _kind);
-        _waiters.Add(1);
+        _waiters.Add(resource, 1);
         activity?.AddEvent(new ActivityEvent("lease.contended"));
         activity?.SetTag("redis.lock.queue_position", position);
     }
 
-    public void WaitEnded() => _waiters.Add(-1);
+    public void WaitEnded(string resource) => _waiters.Add(resource, -1);
 
     /// <param name="isLocal">true if the lease was handed off in memory; false if it was handed off by Redis.</param>
     public void HandedOff(bool isLocal) => s_handoffs.Add(1, _kind, isLocal ? s_local : s_remote);
@@ -178,11 +178,11 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     }
 
     /// <summary>A wait that <see cref="BeginWait"/> has started.</summary>
-    public readonly struct Wait(LeaseTelemetry telemetry, Activity? activity, long start)
+    public readonly struct Wait(LeaseTelemetry telemetry, string resource, Activity? activity, long start)
     {
         public void End(string outcome)
         {
-            telemetry.WaitEnded();
+            telemetry.WaitEnded(resource);
             telemetry.Record(activity, outcome, Stopwatch.GetElapsedTime(start));
             activity.EndDetached();
         }

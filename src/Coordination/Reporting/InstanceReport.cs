@@ -17,6 +17,9 @@ internal sealed record InstanceReport(
     JobReport[] Jobs,
     IReadOnlyList<FailedCheck> FailedChecks)
 {
+    /// <summary>Gets the waiters for locks. Most of them wait inside the process, where Redis cannot see them.</summary>
+    public LockContention[]? Locks { get; init; }
+
     /// <summary>Gets the time at which Redis stored the report, by the server's clock.</summary>
     public DateTimeOffset? At { get; init; }
 

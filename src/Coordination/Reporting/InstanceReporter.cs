@@ -19,11 +19,13 @@ internal sealed class InstanceReporter(
     HealthProbe? probe = null) : BackgroundService
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_contentionInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_lastReportTimeout = TimeSpan.FromSeconds(1);
     private static readonly RedisScript s_reportScript
         = RedisScript.Load<InstanceReporter>("report-instance", repeatable: true);
 
     private readonly string _service = host?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
+    private readonly bool _isDevelopment = host?.IsDevelopment() == true;
     private readonly Guid _instance = Guid.NewGuid();
     private volatile IReadOnlyList<FailedCheck> _failedChecks = [];
     private volatile string? _failure;
@@ -46,7 +48,11 @@ internal sealed class InstanceReporter(
             Processes: [.. processes.All.Select(process => process.Store.Type)],
             Groups: consumers.Registrations,
             Jobs: [.. jobReports],
-            FailedChecks: _failedChecks);
+            FailedChecks: _failedChecks)
+        {
+            // The name of a lock can contain personal data, and all services can read the reports.
+            Locks = [.. WaiterCount.ReadAll().Select(locks => _isDevelopment ? locks : locks with { Lock = null })],
+        };
     }
 
     /// <summary>Runs the health checks, and stores the report.</summary>
@@ -62,6 +68,7 @@ internal sealed class InstanceReporter(
         // A health check that ran before the connection is open would report an outage.
         await deployment.WaitUntilStartedAsync(stoppingToken).AsTask()
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var contention = _isDevelopment ? ReportContentionAsync(stoppingToken) : Task.CompletedTask;
         await Loop.EveryAsync(
             s_interval,
             clock,
@@ -69,11 +76,20 @@ internal sealed class InstanceReporter(
             e => _failure = e.Message,
             stoppingToken,
             startNow: true).ConfigureAwait(false);
+        await contention.ConfigureAwait(false);
 
         using var timeout = new CancellationTokenSource(s_lastReportTimeout);
         var lastReport = Describe() with { IsRunning = false };
         await StoreAsync(lastReport, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
+
+    /// <summary>Reports more often while callers wait for locks, so that the Aspire dashboard shows them at once.</summary>
+    private Task ReportContentionAsync(CancellationToken stoppingToken) => Loop.EveryAsync(
+        s_contentionInterval,
+        clock,
+        () => WaiterCount.ReadAll().Any() ? StoreAsync(Describe(), stoppingToken) : Task.CompletedTask,
+        e => _failure = e.Message,
+        stoppingToken);
 
     private async Task<IReadOnlyList<FailedCheck>> RunChecksAsync(CancellationToken cancellationToken)
     {

@@ -158,7 +158,7 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
         CancellationToken cancellationToken)
     {
         var queue = _queues.Join(request.Resource);
-        _telemetry.WaitStarted(activity, position: null);
+        _telemetry.WaitStarted(request.Resource, activity, position: null);
         var hasTurn = false;
         var isEndless = request.Options.WaitTimeout == Timeout.InfiniteTimeSpan;
         try
@@ -227,7 +227,7 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
             }
 
             _queues.Leave(queue);
-            _telemetry.WaitEnded();
+            _telemetry.WaitEnded(request.Resource);
         }
 
         TimeSpan Remaining()

@@ -1,0 +1,97 @@
+using Aspire.Hosting;
+using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Hosting.Commands;
+
+namespace AspireRedis.Hosting.Rows;
+
+/// <summary>Shows the sums for all streams of a consumer group. Its commands also apply to all of them.</summary>
+internal sealed class GroupRow : StatusRow
+{
+    private const int MaxLag = 1_000;
+
+    private static readonly TimeSpan s_maxDelay = TimeSpan.FromSeconds(10);
+
+    private readonly RecentPeak _lag = new(PeakPeriod);
+    private readonly RecentPeak _pending = new(PeakPeriod);
+    private volatile ConsumerGroupStatus[] _streams = [];
+    private IConsumerGroups _groups = null!;
+    private IDeadLetters _deadLetters = null!;
+
+    public GroupRow(IDistributedApplicationBuilder application, string redis, string group)
+        : base($"{redis}-group-{group}", "Consumer group", "TextBulletListSquare", "overview")
+    {
+        var builder = application.CreateResourceBuilder(this);
+        Add("pause", "Pause", "Pause", (status, token) => _groups.PauseAsync(status.Stream, status.Group, token));
+        Add("resume", "Resume", "Play", (status, token) => _groups.ResumeAsync(status.Stream, status.Group, token));
+        Add("requeue", "Requeue dead letters", "ArrowRedo", RequeueAsync);
+
+        void Add(string name, string title, string icon, Func<ConsumerGroupStatus, CancellationToken, Task> changeAsync)
+        {
+            builder.AddCommand(name, title, RunAsync, _ => _streams.Length > 0, new() { IconName = icon });
+
+            async Task<ExecuteCommandResult> RunAsync(GroupRow _, ExecuteCommandContext context)
+            {
+                await Task.WhenAll(_streams.Select(status => changeAsync(status, context.CancellationToken)));
+                return CommandResults.Success();
+            }
+        }
+    }
+
+    public async Task UpdateAsync(
+        ConsumerGroupStatus[] streams,
+        IConsumerGroups groups,
+        IDeadLetters deadLetters,
+        CancellationToken cancellationToken)
+    {
+        _groups = groups;
+        _deadLetters = deadLetters;
+        _streams = streams;
+
+        // The status also counts the dead letters of the stream's other groups.
+        var counting = streams
+            .Where(status => status.DeadLetters > 0)
+            .Select(status => deadLetters.CountAsync(status.Stream, FilterFor(status), cursor: null, cancellationToken));
+        var batches = await Task.WhenAll(counting);
+        var dead = batches.Sum(batch => batch.Count);
+        var more = batches.Any(batch => batch.Next is not null) ? "+" : "";
+        var isLagKnown = streams.All(status => status.Lag is not null);
+        var lag = isLagKnown ? WithPeak(streams.Sum(status => status.Lag ?? 0), _lag) : "unknown";
+        var pending = WithPeak(streams.Sum(status => status.Pending), _pending);
+
+        IsHidden = streams.Length == 0;
+        Figures = $"lag {lag}, pending {pending}, dead letters {dead}{more}";
+        Problem = dead > 0 ? Error("Dead letters") : FindProblem(streams);
+    }
+
+    private static ResourceStateSnapshot? FindProblem(ConsumerGroupStatus[] streams)
+    {
+        if (streams.Any(status => status.Consumers == 0))
+        {
+            return Error("No running instance");
+        }
+
+        if (streams.Any(status => status.IsPaused))
+        {
+            return Warning("Paused");
+        }
+
+        var isDelayed = streams.Any(
+            status => status.Lag > MaxLag || status.OldestPendingAge > s_maxDelay || status.SilentFor > s_maxDelay);
+        return isDelayed ? Warning("Delayed") : null;
+    }
+
+    private static DeadLetterFilter FilterFor(ConsumerGroupStatus status) => new() { Groups = [status.Group] };
+
+    private async Task RequeueAsync(ConsumerGroupStatus status, CancellationToken token)
+    {
+        string? cursor = null;
+        do
+        {
+            var batch = await _deadLetters.RequeueAllAsync(status.Stream, FilterFor(status), cursor, cancellationToken: token);
+            cursor = batch.Next;
+        }
+        while (cursor is not null);
+    }
+}

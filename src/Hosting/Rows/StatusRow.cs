@@ -1,0 +1,69 @@
+using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination.Diagnostics;
+
+namespace AspireRedis.Hosting.Rows;
+
+/// <summary>A row with live figures on the dashboard's first page. It is not a part of the application model.</summary>
+/// <param name="name">The name of the row.</param>
+/// <param name="type">The text in the column for the resource type.</param>
+/// <param name="icon">The name of the icon.</param>
+/// <param name="view">The view of the page for operators that the row links to.</param>
+internal abstract class StatusRow(string name, string type, string icon, string view) : Resource(name)
+{
+    protected static readonly TimeSpan PeakPeriod = TimeSpan.FromSeconds(15);
+
+    private Content? _published;
+
+    public bool IsHidden { get; set; }
+
+    protected string Figures { get; set; } = "";
+
+    /// <summary>Gets or sets the reason why the row needs attention, and its colour; null if there is none.</summary>
+    protected ResourceStateSnapshot? Problem { get; set; }
+
+    /// <summary>Replaces the figures with an error, because outdated figures would look healthy.</summary>
+    public void ShowFailure(string reason)
+    {
+        Figures = reason;
+        Problem = Error("Unavailable");
+    }
+
+    public async Task PublishAsync(ResourceNotificationService notifications, string parentId, string? pageUrl)
+    {
+        var content = new Content(Figures, Problem, pageUrl, IsHidden);
+        if (content == _published)
+        {
+            return;
+        }
+
+        _published = content;
+        var link = new UrlSnapshot("operations", $"{pageUrl}#{view}", IsInternal: false)
+        {
+            DisplayProperties = new(Problem?.Text ?? "Details", 0),
+        };
+        await notifications.PublishUpdateAsync(this, snapshot => snapshot with
+        {
+            ResourceType = type,
+            IconName = icon,
+            IsHidden = IsHidden,
+            State = Problem ?? KnownResourceStates.Running,
+            Urls = pageUrl is null ? [] : [link],
+
+            // The source is the only property that the first page shows as text.
+            Properties = [new("resource.parentName", parentId), new(CustomResourceKnownProperties.Source, Figures)],
+        });
+    }
+
+    protected static ResourceStateSnapshot Error(string text) => new(text, KnownResourceStateStyles.Error);
+
+    protected static ResourceStateSnapshot Warning(string text) => new(text, KnownResourceStateStyles.Warn);
+
+    /// <summary>Records a value, and returns it as text. Adds the recent peak if that is higher.</summary>
+    protected static string WithPeak(long value, RecentPeak peak, string? name = null)
+    {
+        peak.Record(value, name);
+        return peak.Value > value ? $"{value} (peak {peak.Value})" : $"{value}";
+    }
+
+    private sealed record Content(string Figures, ResourceStateSnapshot? Problem, string? PageUrl, bool IsHidden);
+}

@@ -1,0 +1,146 @@
+using Aspire.Hosting;
+using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Hosting.Health;
+using AspireRedis.Hosting.Resources;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Hosting.Rows;
+
+/// <summary>
+/// Keeps the rows of a Redis resource up to date. It has its own connection, so the rows work while services are down.
+/// </summary>
+internal sealed class StatusWatcher(IDistributedApplicationBuilder application, IResourceWithConnectionString redis)
+    : IResourceAnnotation
+{
+    private static readonly TimeSpan s_interval = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
+
+    private readonly FailoverRow _failovers = new(redis.Name);
+    private readonly LockRow _locks = new(redis.Name);
+
+    // Aspire ignores the case of resource names.
+    private readonly Dictionary<string, GroupRow> _groups = new(StringComparer.OrdinalIgnoreCase);
+    private Task? _running;
+
+    private RedisRegionsResource? Regions => (redis as RedisSentinelResource)?.Regions;
+
+    /// <summary>Starts to watch. Further calls, after restarts of the resource, have no effect.</summary>
+    public void Start(IServiceProvider services)
+    {
+        // Two regions share one set of rows, which shows the active region.
+        if (Regions?.Standby == redis)
+        {
+            return;
+        }
+
+        var notifications = services.GetRequiredService<ResourceNotificationService>();
+        var logger = services.GetRequiredService<ResourceLoggerService>().GetLogger(redis);
+        var stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
+        _running ??= Loop.KeepRunningAsync(
+            s_timeout,
+            TimeProvider.System,
+            () => WatchActiveRegionAsync(notifications, stopping),
+            e => logger.LogWarning(e, "Could not update the rows for locks, consumer groups and failovers."),
+            stopping);
+    }
+
+    private static async Task<ServiceProvider> ConnectAsync(IResourceWithConnectionString source, CancellationToken stopping)
+    {
+        var configuration = new ConfigurationBuilder().AddInMemoryCollection().Build();
+        configuration["ConnectionStrings:redis"] = await source.GetConnectionStringAsync(stopping);
+        var services = new ServiceCollection().AddSingleton<IConfiguration>(configuration);
+        services.AddRedisCoordinationCore(configureOptions: options =>
+        {
+            if (source is RedisDeploymentResource { EndpointMap: { } map })
+            {
+                EndpointMap.Parse(map).ApplyTo(options);
+            }
+        });
+        return services.BuildServiceProvider();
+    }
+
+    private async Task WatchActiveRegionAsync(ResourceNotificationService notifications, CancellationToken stopping)
+    {
+        // The id of a container differs from its name.
+        var parent = await notifications.WaitForResourceAsync(Regions?.Name ?? redis.Name, _ => true, stopping);
+        var source = FindActiveRegion(notifications) ?? redis;
+        await using var client = await ConnectAsync(source, stopping);
+        while (source == (FindActiveRegion(notifications) ?? source))
+        {
+            await UpdateAsync(client.Deployment(), stopping);
+            var pageUrl = OperatorPageLink.Find(application.Resources, source);
+            foreach (var row in AllRows())
+            {
+                await row.PublishAsync(notifications, parent.ResourceId, pageUrl);
+            }
+
+            await Task.Delay(s_interval, stopping);
+        }
+
+        _failovers.AddChangeOfRegion();
+    }
+
+    private RedisSentinelResource? FindActiveRegion(ResourceNotificationService notifications)
+    {
+        if (Regions is not { } regions || !notifications.TryGetCurrentState(regions.Name, out var state))
+        {
+            return null;
+        }
+
+        var active = state.Snapshot.Find(RegionProperty.Active);
+        return Array.Find([regions.Active, regions.Standby], deployment => regions.RegionOf(deployment).Equals(active));
+    }
+
+    private List<StatusRow> AllRows() => [_failovers, _locks, .. _groups.Values];
+
+    private async Task UpdateAsync(DeploymentRoot root, CancellationToken stopping)
+    {
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        timeout.CancelAfter(s_timeout);
+        var outdated = AllRows();
+        try
+        {
+            await _failovers.UpdateAsync(root.Redis.Deployment, timeout.Token);
+            outdated.Remove(_failovers);
+
+            var reports = await root.Redis.Instances.ReadAllAsync(timeout.Token);
+            _locks.Update(reports);
+            outdated.Remove(_locks);
+
+            await UpdateGroupsAsync(root, reports, timeout.Token);
+        }
+        catch (Exception e) when (!stopping.IsCancellationRequested)
+        {
+            var reason = timeout.IsCancellationRequested ? "Redis does not answer" : e.Message;
+            outdated.ForEach(row => row.ShowFailure(reason));
+        }
+    }
+
+    private async Task UpdateGroupsAsync(DeploymentRoot root, List<InstanceReport> reports, CancellationToken token)
+    {
+        var streams = reports
+            .OrderByDescending(report => report.At)
+            .SelectMany(report => report.Streams)
+            .Select(stream => new EventStream(stream.Name, stream.Partitions));
+        var events = root.Types.Events.With(streams);
+        var groups = root.Redis.CreateConsumerGroups(events);
+        var deadLetters = root.Redis.CreateDeadLetters(events);
+        var statuses = await groups.ListAsync(token);
+        var byName = statuses.ToLookup(status => status.Group, _groups.Comparer);
+        foreach (var group in byName.Where(group => !_groups.ContainsKey(group.Key)))
+        {
+            _groups[group.Key] = new GroupRow(application, redis.Name, group.Key);
+        }
+
+        foreach (var (name, row) in _groups)
+        {
+            await row.UpdateAsync([.. byName[name]], groups, deadLetters, token);
+        }
+    }
+}
