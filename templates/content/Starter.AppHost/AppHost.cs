@@ -3,6 +3,12 @@ var builder = DistributedApplication.CreateBuilder(args);
 // For replicas and failover, call AddRedisSentinel or AddRedisCluster instead. The service stays the same.
 var redis = builder.AddRedisServer("redis");
 
+// The data survives a restart. Tests turn this off, so that they start with an empty server.
+if (builder.Configuration["KeepData"] != "false")
+{
+    redis.WithDataVolume();
+}
+
 builder.AddDotnetProject("api", "../Starter.Api/Starter.Api.csproj")
     .WithReference(redis)
     .WaitFor(redis)

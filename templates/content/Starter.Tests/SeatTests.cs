@@ -12,7 +12,7 @@ public sealed class SeatTests
     {
         using var timeout = new CancellationTokenSource(TimeSpan.FromMinutes(5));
         var appHost = Assembly.Load("Starter.AppHost").EntryPoint!.DeclaringType!;
-        var builder = await DistributedApplicationTestingBuilder.CreateAsync(appHost, timeout.Token);
+        var builder = await DistributedApplicationTestingBuilder.CreateAsync(appHost, ["--KeepData=false"], timeout.Token);
         await using var app = await builder.BuildAsync(timeout.Token);
         await app.StartAsync(timeout.Token);
         await app.ResourceNotifications.WaitForResourceHealthyAsync("api", timeout.Token);
