@@ -1,5 +1,6 @@
 using System.Net.Http.Json;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using AspireRedis.Contracts;
 
 namespace AspireRedis.AppHost;
@@ -43,11 +44,10 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
     public async Task<string> SellSofasAsync(CancellationToken token)
     {
         await StoreAsync(s_sofa, token);
-        // A free lock has no waiters, and three sofas could be sold before two buyers meet. The stocktake holds the lock as they arrive.
-        var stocktake = SendAsync(HttpMethod.Post, "sofa/stocktake", content: null, keys.Service, token);
-        var results = await OrderAsync(s_sofa, buyers: 50, interval: TimeSpan.Zero, token);
-        await stocktake;
-        return $"{results.Count(isPlaced => isPlaced)} of 50 buyers got one of the 3 sofas.";
+        var url = $"{shop.UrlOf(ShopService.Orders)}/products/sofa/flash-sale?buyers=50";
+        var purchases = await SendAsync(HttpMethod.Post, url, content: null, token);
+        var winners = purchases!.AsArray().Count(purchase => purchase!["orderId"] is not null);
+        return $"{winners} of 50 buyers got one of the 3 sofas.";
     }
 
     /// <summary>Orders five lamps a second.</summary>
@@ -86,23 +86,19 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
         }
     }
 
-    private Task PutAsync(string path, object body, CancellationToken token)
+    private async Task PutAsync(string path, object body, CancellationToken token)
     {
-        return SendAsync(HttpMethod.Put, path, JsonContent.Create(body), keys.Operator, token);
+        await SendAsync(HttpMethod.Put, $"{Products}/{path}", JsonContent.Create(body), token);
     }
 
-    private async Task SendAsync(
-        HttpMethod method,
-        string path,
-        HttpContent? content,
-        IResourceBuilder<ParameterResource> key,
-        CancellationToken token)
+    private async Task<JsonNode?> SendAsync(HttpMethod method, string url, HttpContent? content, CancellationToken token)
     {
-        using var request = new HttpRequestMessage(method, $"{Products}/{path}");
+        using var request = new HttpRequestMessage(method, url);
         request.Content = content;
-        request.Headers.Authorization = new("Bearer", await key.Resource.GetValueAsync(token));
+        request.Headers.Authorization = new("Bearer", await keys.Operator.Resource.GetValueAsync(token));
         using var response = await s_http.SendAsync(request, token);
         response.EnsureSuccessStatusCode();
+        return await response.Content.ReadFromJsonAsync<JsonNode>(token);
     }
 
     private sealed record Product(string Sku, string Name, decimal Price, int Stock);

@@ -54,6 +54,13 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
         return new ReservationAnswer(reservation, Refusal: null);
     }
 
+    /// <summary>Holds a product's lock for a few seconds. Ignores a refusal, such as that of an unknown SKU.</summary>
+    public async Task TakeStockAsync(string sku, CancellationToken cancellationToken)
+    {
+        var url = new Uri($"/products/{sku}/stocktake", UriKind.Relative);
+        using var response = await _http.PostAsync(url, content: null, cancellationToken);
+    }
+
     /// <summary>Returns the first SKUs in the catalogue.</summary>
     public async Task<IReadOnlyList<string>> FindSkusAsync(int limit)
     {

@@ -5,6 +5,7 @@ using AspireRedis.Orders.Payments;
 using AspireRedis.Orders.Placing;
 using AspireRedis.Orders.Viewing;
 using AspireRedis.ServiceDefaults;
+using OpenTelemetry.Trace;
 
 var builder = WebApplication.CreateBuilder(args);
 builder.AddServiceDefaults();
@@ -21,6 +22,8 @@ builder.Services.AddSingleton<InventoryClient>();
 builder.Services.AddSingleton<OrderStore>();
 builder.Services.AddSingleton<OrderFeed>();
 builder.Services.AddSingleton<SystemView>();
+builder.Services.AddSingleton<FlashSale>();
+builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(FlashSale.SourceName));
 builder.Services.AddHealthChecks().AddCheck<InventoryClient>(InventoryClient.Service);
 builder.Services.AddSingleton<IPaymentGateway, SimulatedPaymentGateway>();
 
@@ -56,10 +59,15 @@ app.UseShopPage();
 app.MapApiReference();
 app.MapOrderPlacement(partitions);
 app.MapOrders();
+var isOpen = app.Environment.IsDevelopment() && SystemView.IsPublic(app);
+var sale = FlashSale.Map(app);
+if (isOpen)
+{
+    sale.AllowAnonymous();
+}
 // This service's Redis user may use all streams, so one page covers the whole shop.
 app.MapOperatorPage("/operations", page =>
 {
-    var isOpen = app.Environment.IsDevelopment() && SystemView.IsPublic(app);
     if (!isOpen)
     {
         page.ViewPolicy = Policies.Viewers;

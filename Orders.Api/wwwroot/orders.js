@@ -32,7 +32,6 @@ export class Orders {
   #known = new Map();
   #waiting = [];
   #followed = new Map();
-  #held = false;
 
   /** Adds a new order. */
   add({ orderId, total, what, by }) {
@@ -56,19 +55,6 @@ export class Orders {
       const isOld = status !== "awaitingPayment" && Date.now() - Date.parse(placedAt) > newsMilliseconds;
       this.#advance(this.#show({ orderId, what, total, isOld }, orderId), status);
     }
-  }
-
-  /** Closes the streams while isHeld is true, so that a flash sale can use their connections. */
-  hold(isHeld) {
-    this.#held = isHeld;
-    if (isHeld) {
-      for (const [order, leave] of this.#followed) {
-        leave();
-        this.#waiting.push(order);
-      }
-      this.#followed.clear();
-    }
-    this.#next();
   }
 
   #show(placed, about) {
@@ -101,7 +87,7 @@ export class Orders {
   }
 
   #next() {
-    while (!this.#held && this.#followed.size < mostStreams && this.#waiting.length > 0) this.#follow(this.#waiting.shift());
+    while (this.#followed.size < mostStreams && this.#waiting.length > 0) this.#follow(this.#waiting.shift());
   }
 
   #follow(order) {

@@ -1,7 +1,6 @@
-import { randomHex, request } from "./api.js";
+import { request } from "./api.js";
 import { byId, element, isEnabled, setEnabled, setText } from "./dom.js";
 import { asCount, asDuration } from "./format.js";
-import { orderOne } from "./products.js";
 
 // The maximum number of successful orders to show.
 const mostShown = 6;
@@ -64,37 +63,34 @@ export class Sale {
     if (!product || !(count >= 2 && count <= 200)) return;
     this.#runs = true;
     setEnabled(byId("sale-start"), false);
-    this.#orders.hold(true);
     const result = byId("sale-result");
     const cells = Array.from({ length: count }, (_, i) => buyer(i + 1));
     byId("sale-buyers-list").replaceChildren(...cells.map(cell => cell.node));
-    setText(result, `${count} buyers want ${product.name}; ${asCount(product.available)} in stock.`);
-    const sale = randomHex(3);
+    setText(result, `${count} buyers queue for ${product.name} during a stocktake of 5 seconds; ${asCount(product.available)} in stock.`);
+    cells.forEach(cell => cell.show("waits", "waits for the lock"));
     const began = performance.now();
-    const winners = [];
+    const purchases = await request(`/products/${encodeURIComponent(product.sku)}/flash-sale?buyers=${count}`, { method: "POST" })
+      .catch(problem => cells.map(() => ({ refusal: problem.message })));
     const tally = { got: 0, late: 0, failed: 0 };
     let reason = "";
-    await Promise.all(cells.map(async cell => {
-      const userId = `sale-${sale}-${cell.number}`;
-      try {
-        const order = await orderOne(product, { userId, email: `${userId}@example.org` }, () => cell.show("waits", "is asked to wait"));
+    purchases.forEach(({ orderId, total, refusal, isOutOfStock }, i) => {
+      const cell = cells[i];
+      if (orderId) {
         cell.show("got", "got one");
-        winners.push({ ...order, number: cell.number });
+        if (tally.got < mostShown) this.#orders.add({ orderId, total, what: product.name, by: `Buyer ${cell.number}` });
         tally.got++;
-      } catch (problem) {
-        const isLate = problem.isOutOfStock;
-        cell.show(isLate ? "late" : "failed", isLate ? "came too late" : problem.message);
-        reason = isLate ? reason : problem.message;
-        tally[isLate ? "late" : "failed"]++;
+      } else if (isOutOfStock) {
+        cell.show("late", "came too late");
+        tally.late++;
+      } else {
+        cell.show("failed", refusal);
+        reason = refusal;
+        tally.failed++;
       }
-    }));
-    const failed = tally.failed > 0 ? ` ${tally.failed} were not served: ${reason}` : "";
+    });
+    const failed = tally.failed > 0 ? ` ${tally.failed} had an error: ${reason}` : "";
     setText(result, `${tally.got} of ${count} buyers got ${product.name}, ${tally.late} came too late.${failed} `
       + `It took ${asDuration(performance.now() - began)}.`);
-    this.#orders.hold(false);
-    for (const { orderId, total, number } of winners.slice(0, mostShown)) {
-      this.#orders.add({ orderId, total, what: product.name, by: `Buyer ${number}` });
-    }
     this.#runs = false;
     this.update();
   }

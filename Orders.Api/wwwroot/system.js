@@ -26,6 +26,7 @@ export class System {
       onState: state => {
         // Hides this part of the page if the service shows it only to operators.
         byId("inside").hidden = byId("inside-link").hidden = state === "closed";
+        byId("sale").closest("section").hidden = state === "closed";
         onState(state);
       },
       silence: silenceMilliseconds,

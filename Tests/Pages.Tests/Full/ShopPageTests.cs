@@ -67,8 +67,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : Shop
         await Expect(Stock(page, "page-sofa")).ToHaveTextAsync("0");
         await Expect(page.Locator("#order-list > [data-status=mailed]")).ToHaveCountAsync(3);
         await Expect(Product(page, "page-sofa").GetByRole(AriaRole.Button)).ToHaveAttributeAsync("aria-disabled", "true");
-        // The browser itself logs each of the 47 conflicts. The page must not log anything else.
-        opened.AssertQuiet(allowed: "status of 409");
+        opened.AssertQuiet();
     }
 
     [ProgramFact(RequiredProgram.Chromium)]

@@ -41,7 +41,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : Shop
             var found = await page.RunAxe();
             Assert.True(found.Violations.Length == 0, string.Join('\n', found.Violations.Select(v =>
                 $"{name}: {v.Id}: {v.Help}: {string.Join("; ", v.Nodes.Select(n => n.Html))}")));
-            opened.AssertQuiet(allowed: "status of 409");
+            opened.AssertQuiet();
         }
     }
 }

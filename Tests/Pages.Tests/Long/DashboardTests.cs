@@ -1,0 +1,71 @@
+using System.Text.RegularExpressions;
+using AspireRedis.Harness;
+using Microsoft.Playwright;
+using Xunit;
+using static Microsoft.Playwright.Assertions;
+
+namespace AspireRedis.Pages.Tests.Long;
+
+/// <summary>Tests the first page of the Aspire dashboard in a real browser.</summary>
+[Collection(nameof(StartedAppHost))]
+public sealed class DashboardTests(StartedAppHost host, Chromium chromium) : IClassFixture<Chromium>
+{
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task First_page_shows_lock_contention_lag_pending_entries_and_failovers()
+    {
+        await host.CommandAsync("inventory-api", "seed");
+        await using var browser = await chromium.NewContextAsync(width: 1700, height: 860);
+        var dashboard = await browser.NewPageAsync();
+        await dashboard.GotoAsync($"{host.Dashboard.BaseAddress}");
+        await ShowsAsync("redis-failovers", "failovers 0");
+        await ShowsAsync("redis-group-mailers", "lag 0");
+
+        await DisturbWorkerAsync("stop-consumer", () => ShowsAsync("redis-group-mailers", @"lag \d\d+,.*No running instance"));
+
+        var primary = StartedAppHost.Property(await host.ReplicatedAsync(), "redis.primary")!;
+        await host.CommandAsync("redis", "crash-primary");
+        await ShowsAsync("redis-failovers", @"failovers 1, last at [\d:]{8}, took [1-9]\d*\.\d s");
+        await host.CommandAsync(primary, "start");
+        await host.ShownAsync(primary, s => s.ResourceType == "Redis replica" && StartedAppHost.Property(s, "redis.link") == "up");
+        await host.ReplicatedAsync();
+
+        var shop = await browser.NewPageAsync();
+        await shop.GotoAsync($"{host.Orders.BaseAddress}");
+        await shop.GetByLabel("Product", new() { Exact = true }).SelectOptionAsync("sofa");
+        await DisturbWorkerAsync("slow-consumer", async () =>
+        {
+            await ShowsAsync("redis-group-mailers", @"pending \d\d+");
+            await shop.GetByRole(AriaRole.Button, new() { Name = "Start the sale" }).ClickAsync();
+            // Buyers of lamps may wait at the same time.
+            await ShowsAsync("redis-locks", @"waiters [5-9]\d\b.*most for inventory_lock:\S+/sofa");
+            var pictures = Environment.GetEnvironmentVariable("PAGE_PICTURES") ?? "artifacts/page";
+            await dashboard.ScreenshotAsync(new() { Path = Path.Combine(Repository.Root, pictures, "dashboard/first-page.png") });
+            await Expect(shop.Locator("#sale-result")).ToContainTextAsync("3 of 50 buyers got Sofa");
+        });
+
+        var link = dashboard.Locator("a[href$='/operations/#locks']").First;
+        var operations = await browser.RunAndWaitForPageAsync(() => link.ClickAsync());
+        await Expect(operations.Locator("h1")).ToHaveTextAsync("Locks");
+
+        // Reads the text from the name of one row to the name of the next, so that it does not depend on Aspire's markup.
+        Task ShowsAsync(string row, string pattern) => Eventually.HoldsAsync(
+            async () =>
+            {
+                var text = Regex.Replace(await dashboard.InnerTextAsync("body"), @"\s+", " ");
+                var content = Regex.Match(text, $"{row} (.*?) redis-").Groups[1].Value;
+                Assert.True(Regex.IsMatch(content, pattern), text);
+            },
+            $"the row {row} shows {pattern}",
+            StartedAppHost.Bound);
+    }
+
+    private async Task DisturbWorkerAsync(string command, Func<Task> checkAsync)
+    {
+        using var enough = new CancellationTokenSource();
+        var running = host.App.ResourceCommands.ExecuteCommandAsync("notifications-worker", command, enough.Token);
+        await checkAsync();
+        await enough.CancelAsync();
+        await running;
+        await host.MailedAsync(await host.PlaceAsync("92", "lamp"));
+    }
+}
