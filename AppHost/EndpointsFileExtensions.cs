@@ -17,11 +17,7 @@ internal static class EndpointsFileExtensions
     public static void WriteEndpointsFile(
         this IDistributedApplicationBuilder builder,
         IResourceBuilder<IResourceWithConnectionString> redis,
-        Shop shop,
         ShopKeys keys,
-        IResourceBuilder<RedisRegionsResource>? regions,
-        Shop? standby,
-        bool withDashboard,
         bool printsMessage)
     {
         if (builder.Configuration["Run:Directory"] is not { Length: > 0 } directory)
@@ -33,6 +29,9 @@ internal static class EndpointsFileExtensions
         var control = Path.Combine(directory, "regions.json");
         var mail = Path.Combine(directory, "mail");
         Directory.CreateDirectory(mail);
+        var regions = redis.FindRegions();
+        var shop = new Shop(builder);
+        var standby = regions is null ? null : new Shop(builder, ShopRegionsExtensions.StandbySuffix);
         Shop[] shops = standby is null ? [shop] : [shop, standby];
         foreach (var one in shops)
         {
@@ -64,7 +63,7 @@ internal static class EndpointsFileExtensions
                 List<(string Name, string Value)> endpoints =
                 [
                     .. UrlsOf(shop, ""),
-                    ("DASHBOARD_URL", withDashboard ? DashboardUrl(services) : ""),
+                    ("DASHBOARD_URL", builder.HasDashboard() ? DashboardUrl(services) : ""),
                     ("OPERATOR_KEY", await keys.Operator.Resource.GetValueAsync(stopping) ?? ""),
                     ("MAIL_DIR", mail),
                     ("SENTINELS", AddressesOf(deployment, RedisRole.Sentinel)),

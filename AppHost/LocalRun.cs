@@ -1,13 +1,76 @@
 using System.Net.NetworkInformation;
+using System.Reflection;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.AppHost;
 
 /// <summary>Lets the shop share a developer's machine with other programs, and with a second attempt to start it.</summary>
 internal static class LocalRun
 {
+    private const string DashboardKey = "Run:HasDashboard";
+
+    // Tests also build this model. They choose their own ports, use their own folder or none, and need exceptions instead of messages.
+    private static readonly bool s_isProgram = Assembly.GetEntryAssembly() == typeof(Shop).Assembly;
+
+    /// <summary>Creates Aspire's builder. Also accepts the argument <c>--no-dashboard</c>.</summary>
+    public static IDistributedApplicationBuilder CreateBuilder(string[] args)
+    {
+        if (s_isProgram)
+        {
+            AvoidTakenDashboardPorts();
+            PrintStartErrorsOnOneLine();
+        }
+        var hasDashboard = !args.Contains("--no-dashboard");
+        var builder = DistributedApplication.CreateBuilder(new DistributedApplicationOptions
+        {
+            // Aspire would interpret the argument after --no-dashboard as its value.
+            Args = [.. args.Where(argument => argument != "--no-dashboard")],
+            DisableDashboard = !hasDashboard,
+        });
+        builder.Configuration[DashboardKey] = $"{hasDashboard}";
+        return builder;
+    }
+
+    public static bool HasDashboard(this IDistributedApplicationBuilder builder) => builder.Configuration.GetValue<bool>(DashboardKey);
+
+    /// <summary>Runs the shop until it is stopped. Stores its first products, and prints its addresses.</summary>
+    public static void BuildAndRun(
+        this IDistributedApplicationBuilder builder,
+        IResourceBuilder<IResourceWithConnectionString> redis,
+        ShopKeys keys)
+    {
+        var isLocalRun = s_isProgram && builder.ExecutionContext.IsRunMode;
+        // ./run has already acquired the lock, and prints the addresses itself.
+        var isAlone = isLocalRun && !builder.Configuration.GetValue<bool>("Run:IsLocked");
+        if (isLocalRun)
+        {
+            builder.Configuration["Run:Directory"] ??= Path.GetFullPath("../.run", builder.AppHostDirectory);
+            builder.AvoidTakenPorts();
+            new Shop(builder).SeedIfEmpty(keys);
+        }
+        using var runLock = isAlone ? Lock(builder.Configuration["Run:Directory"]!) : null;
+        builder.WriteEndpointsFile(redis, keys, printsMessage: isAlone);
+        builder.Services.AddHostedService<ServicesStopFirst>();
+        builder.Build().Run();
+    }
+
+    private static void PrintStartErrorsOnOneLine()
+    {
+        var mainThread = Thread.CurrentThread;
+        AppDomain.CurrentDomain.UnhandledException += (_, unhandled) =>
+        {
+            if (unhandled.ExceptionObject is InvalidOperationException error && Thread.CurrentThread == mainThread)
+            {
+                Console.Error.WriteLine($"AppHost: error: {error.Message}");
+                Environment.Exit(1);
+            }
+        };
+    }
+
     /// <summary>Acquires the lock that prevents two runs in one folder. <c>./run</c> acquires the same lock before it builds.</summary>
     /// <exception cref="InvalidOperationException">Another run holds the lock.</exception>
-    public static FileStream Lock(string directory)
+    private static FileStream Lock(string directory)
     {
         var state = Path.Combine(Directory.CreateDirectory(directory).FullName, "state");
         try
@@ -26,7 +89,7 @@ internal static class LocalRun
     /// <summary>
     /// Moves the dashboard to other ports if its usual ones are taken. Call this before the builder reads the environment.
     /// </summary>
-    public static void AvoidTakenDashboardPorts()
+    private static void AvoidTakenDashboardPorts()
     {
         string[] names =
         [
@@ -46,7 +109,7 @@ internal static class LocalRun
     /// <summary>
     /// Lets Aspire choose a port for each service whose usual one is taken. Otherwise, its address would reach the other program.
     /// </summary>
-    public static void AvoidTakenPorts(this IDistributedApplicationBuilder builder)
+    private static void AvoidTakenPorts(this IDistributedApplicationBuilder builder)
     {
         var endpoints = builder.Resources.SelectMany(resource => resource.Annotations.OfType<EndpointAnnotation>());
         foreach (var endpoint in endpoints)

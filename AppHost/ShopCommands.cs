@@ -9,8 +9,9 @@ namespace AspireRedis.AppHost;
 /// <summary>Adds the commands with which the dashboard shows lock contention, stream lag and pending entries.</summary>
 internal static class ShopCommands
 {
-    public static void AddCommands(this Shop shop, ShopKeys keys)
+    public static void AddDemoCommands(this IDistributedApplicationBuilder builder, ShopKeys keys)
     {
+        var shop = new Shop(builder);
         var client = new ShopClient(shop, keys);
         var inventory = shop.Services[ShopService.Inventory];
         var orders = shop.Services[ShopService.Orders];
@@ -31,7 +32,7 @@ internal static class ShopCommands
             name: "sale",
             title: "Start a sale",
             icon: "Flash",
-            description: "50 buyers queue for 3 sofas. Watch redis.lock.waiters in inventory-api.",
+            description: "50 buyers queue for 3 sofas. Watch the row redis-locks.",
             context => client.SellSofasAsync(context.CancellationToken));
         orders.Add(
             name: "traffic",
@@ -43,13 +44,13 @@ internal static class ShopCommands
             name: "stop-consumer",
             title: "Stop under load",
             icon: "Pause",
-            description: "Stops this service during 40 s of orders. Watch redis.stream.lag in orders-api.",
+            description: "Stops this service during 40 s of orders. Watch the lag in the row redis-group-mailers.",
             context => DisturbAsync(context, KnownResourceCommands.StopCommand, KnownResourceCommands.StartCommand));
         worker.Add(
             name: "slow-consumer",
             title: "Slow down under load",
             icon: "AnimalTurtle",
-            description: "Delays each email during 40 s of orders. Watch redis.stream.pending in orders-api.",
+            description: "Delays each email during 40 s of orders. Watch the pending entries in the row redis-group-mailers.",
             context => DisturbAsync(context, KnownResourceCommands.RestartCommand, KnownResourceCommands.RestartCommand));
 
         async Task<string> DisturbAsync(ExecuteCommandContext context, string begin, string end)

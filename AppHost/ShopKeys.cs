@@ -4,12 +4,14 @@ namespace AspireRedis.AppHost;
 /// Contains the API keys for operators and services as secret parameters. Each start generates new keys, unless the settings
 /// <c>Parameters:operator-key</c> and <c>Parameters:service-key</c> specify them.
 /// </summary>
-internal sealed record ShopKeys(IResourceBuilder<ParameterResource> Operator, IResourceBuilder<ParameterResource> Service)
+internal sealed record ShopKeys(IResourceBuilder<ParameterResource> Operator, IResourceBuilder<ParameterResource> Service);
+
+internal static class ShopKeysExtensions
 {
     // Provides at least 256 bits of entropy.
     private const int Length = 44;
 
-    public static ShopKeys Add(IDistributedApplicationBuilder builder)
+    public static ShopKeys AddShopKeys(this IDistributedApplicationBuilder builder)
     {
         return new ShopKeys(
             AddKey(builder, "operator-key", "The API key for operators. Send it as 'Authorization: Bearer KEY'."),

@@ -65,6 +65,7 @@ internal static class ShopRedisExtensions
             var single = builder.AddRedis("redis")
                 .WithArgs("--appendonly", "yes")
                 .WithRedisInsight()
+                .WithStatusRows()
                 .WithShopUsers();
             return keepsData ? single.WithDataVolume() : single;
         }
@@ -82,12 +83,31 @@ internal static class ShopRedisExtensions
             .WithReplicas(hasRegions ? 1 : 2)
             .WithSentinels(3)
             .WithTlsOfShop();
-        if (!hasRegions)
+        if (hasRegions)
         {
-            // This applies only without regions, because a region's servers have their own users and passwords.
-            sentinel.WithPassword().WithShopUsers();
+            // The servers of a region have their own users and passwords.
+            builder.AddStandbyServers(sentinel);
         }
+        else
+        {
+            sentinel.WithPassword();
+        }
+        sentinel.WithShopUsers();
         return keepsData ? sentinel.WithDataVolume() : sentinel;
+    }
+
+    /// <summary>Gives a service the connection string of its own Redis user, and makes it wait for Redis.</summary>
+    public static IResourceBuilder<DotnetProjectResource> WithRedis(
+        this IResourceBuilder<DotnetProjectResource> service,
+        IResourceBuilder<IResourceWithConnectionString> redis,
+        string user)
+    {
+        service.WithRedisSettings();
+        if (redis.FindRegions() is { } regions)
+        {
+            return service.WithRegion(regions, standby: false, user: user);
+        }
+        return service.WithReference(redis.AsShopUser(user), "redis").WaitFor(redis);
     }
 
     /// <summary>Adds a Redis user for each service.</summary>

@@ -1,4 +1,5 @@
 using Aspire.Hosting.Dotnet;
+using AspireRedis.Contracts;
 using AspireRedis.Hosting;
 using Microsoft.Extensions.Configuration;
 
@@ -9,26 +10,19 @@ internal static class ShopRegionsExtensions
 {
     public const string Key = "Redis:Regions";
 
-    /// <summary>The name of the initial standby region, which is also the suffix of its services' names.</summary>
-    public const string StandbyRegion = "eu";
+    /// <summary>The suffix for the names of the services in the initial standby region.</summary>
+    public const string StandbySuffix = $"-{StandbyRegion}";
 
+    private const string StandbyRegion = "eu";
     private const string ActiveRegion = "us";
     private const string LatencyKey = "Redis:LinkLatency";
 
     public static bool HasRegions(this IConfiguration configuration) => configuration.GetValue<bool>(Key);
 
-    /// <summary>
-    /// Adds the standby region and the witnesses, which are not published. Returns null if <c>Redis:Regions</c> is not true.
-    /// </summary>
+    /// <summary>Adds the servers of the standby region, and the witnesses.</summary>
     /// <exception cref="InvalidOperationException"><c>Redis:KeepData</c> is set, or the link latency is out of range.</exception>
-    public static IResourceBuilder<RedisRegionsResource>? AddShopRegions(
-        this IDistributedApplicationBuilder builder,
-        IResourceBuilder<IResourceWithConnectionString> redis)
+    public static void AddStandbyServers(this IDistributedApplicationBuilder builder, IResourceBuilder<RedisSentinelResource> sentinel)
     {
-        if (!builder.Configuration.HasRegions() || redis is not IResourceBuilder<RedisSentinelResource> sentinel)
-        {
-            return null;
-        }
         if (builder.Configuration.GetValue<bool>("Redis:KeepData"))
         {
             throw new InvalidOperationException(
@@ -42,39 +36,48 @@ internal static class ShopRegionsExtensions
         var witnesses = builder.AddRedlockNodes("witnesses", 3)
             .WithTlsOfShop()
             .WithPassword();
-        var regions = sentinel.WithStandbyRegion(StandbyRegion, witnesses, ActiveRegion)
-            .WithLink(latency);
-        sentinel.WithShopUsers();
-        return regions;
+        sentinel.WithStandbyRegion(StandbyRegion, witnesses, ActiveRegion).WithLink(latency);
     }
 
-    /// <summary>Adds a reference to another service under its usual name, even if the resource name has a region's suffix.</summary>
-    public static IResourceBuilder<DotnetProjectResource> WithService(
-        this IResourceBuilder<DotnetProjectResource> builder,
-        IResourceBuilder<DotnetProjectResource> service,
-        string name)
+    /// <summary>Returns the regions of the shop's Redis resource; null if it has no standby.</summary>
+    public static IResourceBuilder<RedisRegionsResource>? FindRegions(this IResourceBuilder<IResourceWithConnectionString> redis)
     {
-        if (service.Resource.Name == name)
-        {
-            return builder.WithReference(service);
-        }
-        return builder.WithEnvironment($"services__{name}__http__0", service.GetEndpoint("http"));
+        var regions = (redis.Resource as RedisSentinelResource)?.Regions;
+        return regions is null ? null : redis.ApplicationBuilder.CreateResourceBuilder(regions);
     }
 
-    /// <summary>Adds one agent for each region. In production, run two agents in each region, so that one can replace the other.</summary>
-    public static IResourceBuilder<DotnetProjectResource>[] AddRegionAgents(
+    /// <summary>If there is a standby region, adds its copy of each service, and the agents of both regions.</summary>
+    public static void AddStandbyServicesIfEnabled(
         this IDistributedApplicationBuilder builder,
-        IResourceBuilder<RedisRegionsResource> regions)
+        IResourceBuilder<IResourceWithConnectionString> redis,
+        ShopKeys keys)
     {
-        var active = builder.AddProjectOnAnyPort($"region-agent-{ActiveRegion}", "Regions.Agent");
-        var standby = builder.AddProjectOnAnyPort($"region-agent-{StandbyRegion}", "Regions.Agent");
-        active.WithRegionControl(regions, standby: false);
-        standby.WithRegionControl(regions, standby: true);
-        return [active, standby];
+        if (redis.FindRegions() is not { } regions)
+        {
+            return;
+        }
+        foreach (var service in ShopService.All)
+        {
+            builder.AddProjectOnAnyPort(service.Name + StandbySuffix, service.Project)
+                .WithRedisSettings()
+                .WithRegion(regions, standby: true, user: service.User);
+        }
+        var standby = new Shop(builder, StandbySuffix);
+        var inventory = standby.Services[ShopService.Inventory].WithApi(keys);
+        standby.Services[ShopService.Orders]
+            .WithEnvironment($"services__{ShopService.Inventory.Name}__http__0", inventory.GetEndpoint("http"))
+            .WaitFor(inventory)
+            .WithApi(keys)
+            .WithShopPage()
+            .WithOperatorPage();
+
+        // In production, run two agents in each region, so that one can replace the other.
+        builder.AddProjectOnAnyPort($"region-agent-{ActiveRegion}", "Regions.Agent").WithRegionControl(regions, standby: false);
+        builder.AddProjectOnAnyPort($"region-agent-{StandbyRegion}", "Regions.Agent").WithRegionControl(regions, standby: true);
     }
 
     /// <summary>Adds a project without its launch profile, whose fixed port another instance may use.</summary>
-    public static IResourceBuilder<DotnetProjectResource> AddProjectOnAnyPort(
+    private static IResourceBuilder<DotnetProjectResource> AddProjectOnAnyPort(
         this IDistributedApplicationBuilder builder,
         string name,
         string project)

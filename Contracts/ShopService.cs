@@ -2,7 +2,7 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.Contracts;
 
-/// <summary>Describes a service of the shop. The AppHost starts each service in <see cref="All"/>, and so do the tests.</summary>
+/// <summary>Describes a service of the shop. Each service in <see cref="All"/> gets a Redis user, also in the tests.</summary>
 /// <param name="Project">The name of the project and of its folder.</param>
 /// <param name="Rules">The permissions of the service's Redis user.</param>
 public sealed record ShopService(string Project, RedisAccessRules Rules)
@@ -37,7 +37,7 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
         .Handles("mailers", "email_stream")
         .Channels("order-changed"));
 
-    /// <summary>Gets all services. To add one, add it here.</summary>
+    /// <summary>Gets all services. To add one, add it here and in AppHost.cs.</summary>
     public static IReadOnlyList<ShopService> All { get; } =
     [
         Inventory,

@@ -1,0 +1,41 @@
+using Aspire.Hosting.Dotnet;
+
+namespace AspireRedis.AppHost;
+
+/// <summary>Adds the links, keys and settings of the shop's projects.</summary>
+internal static class ShopProjectExtensions
+{
+    /// <summary>Links the API reference, and passes the key with which the APIs call each other.</summary>
+    public static IResourceBuilder<DotnetProjectResource> WithApi(this IResourceBuilder<DotnetProjectResource> api, ShopKeys keys)
+    {
+        api.WithUrlForEndpoint("http", (EndpointReference _) => new ResourceUrlAnnotation
+        {
+            Url = "/scalar",
+            DisplayText = "API reference",
+        });
+        // With Aspire's default, always_on, Inventory.Api would also trace the requests for the live data of the page.
+        api.WithEnvironment("OTEL_TRACES_SAMPLER", "parentbased_always_on");
+        return api.WithEnvironment("Authentication__ServiceKey", keys.Service);
+    }
+
+    public static IResourceBuilder<DotnetProjectResource> WithShopPage(this IResourceBuilder<DotnetProjectResource> orders)
+        => orders.WithUrlForEndpoint("http", url => url.DisplayText = "Page");
+
+    /// <summary>Adds a health check and the operator key to each project.</summary>
+    public static void AddProjectDefaults(this IDistributedApplicationBuilder builder, ShopKeys keys)
+    {
+        foreach (var resource in builder.Resources.OfType<DotnetProjectResource>().ToList())
+        {
+            var project = builder.CreateResourceBuilder(resource);
+            // The services use plain HTTP here. Without this call, Aspire warns about an untrusted developer certificate at each start.
+            project.WithoutHttpsCertificate();
+            project.WithHttpHealthCheck("/health");
+            project.WithEnvironment("Authentication__OperatorKey", keys.Operator);
+            if (!builder.HasDashboard())
+            {
+                // Otherwise, the exporter's retries would delay the shutdown.
+                project.WithEnvironment("OTEL_EXPORTER_OTLP_ENDPOINT", "");
+            }
+        }
+    }
+}
