@@ -21,16 +21,22 @@ internal static class ShopProjectExtensions
     public static IResourceBuilder<DotnetProjectResource> WithShopPage(this IResourceBuilder<DotnetProjectResource> orders)
         => orders.WithUrlForEndpoint("http", url => url.DisplayText = "Page");
 
-    /// <summary>Adds a health check and the operator key to each project.</summary>
+    /// <summary>Adds a health check and the hash of the operator key to each project.</summary>
     public static void AddProjectDefaults(this IDistributedApplicationBuilder builder, ShopKeys keys)
     {
+        // A published application never gets the key itself.
+        object? publishedHash = builder.ExecutionContext.IsPublishMode ? builder.AddParameter("operator-key-hash").Resource : null;
         foreach (var resource in builder.Resources.OfType<DotnetProjectResource>().ToList())
         {
             var project = builder.CreateResourceBuilder(resource);
             // The services use plain HTTP here. Without this call, Aspire warns about an untrusted developer certificate at each start.
             project.WithoutHttpsCertificate();
             project.WithHttpHealthCheck("/health");
-            project.WithEnvironment("Authentication__OperatorKey", keys.Operator);
+            project.WithEnvironment(async context =>
+            {
+                var hash = publishedHash ?? await keys.HashOperatorKeyAsync(context.CancellationToken);
+                context.EnvironmentVariables["Authentication__OperatorKeyHashes"] = hash;
+            });
             if (!builder.HasDashboard())
             {
                 // Otherwise, the exporter's retries would delay the shutdown.

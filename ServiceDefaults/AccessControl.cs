@@ -22,6 +22,9 @@ public static class Policies
     /// <summary>The policy for operators, and for people who may only view the page for operators.</summary>
     public const string Viewers = "Viewers";
 
+    /// <summary>The policy for operators, and for programs that collect metrics.</summary>
+    public const string Monitors = "Monitors";
+
     /// <summary>The policy for the shop's other services.</summary>
     public const string Services = "Services";
 
@@ -34,6 +37,7 @@ internal static class Permissions
 {
     public const string Operator = "shop.operator";
     public const string Viewer = "shop.viewer";
+    public const string Metrics = "shop.metrics";
     public const string Service = "shop.service";
 
     public static bool Has(this ClaimsPrincipal user, string permission)
@@ -41,21 +45,23 @@ internal static class Permissions
 }
 
 /// <summary>
-/// The options in the configuration section <c>Authentication</c>. A second key makes it possible to replace the first one
-/// without an interruption.
+/// The options in the configuration section <c>Authentication</c>. A service holds only the hashes of the keys that it never sends. It
+/// accepts several keys, so that you can replace one without an interruption.
 /// </summary>
 internal sealed class AccessOptions
 {
     private const int MinLength = 32;
+    private const string HashesPattern = @"([0-9a-fA-F]{64}\s*)*";
+    private const string HashesRule = "{0} must contain SHA-256 hashes with 64 hexadecimal digits, separated by spaces.";
 
-    [MinLength(MinLength)]
-    public string? OperatorKey { get; set; }
+    [RegularExpression(HashesPattern, ErrorMessage = HashesRule)]
+    public string OperatorKeyHashes { get; set; } = "";
 
-    [MinLength(MinLength)]
-    public string? SecondOperatorKey { get; set; }
+    [RegularExpression(HashesPattern, ErrorMessage = HashesRule)]
+    public string ViewerKeyHashes { get; set; } = "";
 
-    [MinLength(MinLength)]
-    public string? ViewerKey { get; set; }
+    [RegularExpression(HashesPattern, ErrorMessage = HashesRule)]
+    public string MetricsKeyHashes { get; set; } = "";
 
     /// <summary>Gets or sets the API key that the services send to each other.</summary>
     [MinLength(MinLength)]
@@ -72,19 +78,26 @@ internal sealed class AccessOptions
             return null;
         }
         var key = header.Parameter;
-        if (key is null || !header.Scheme.Equals("Bearer", StringComparison.OrdinalIgnoreCase))
+        if (key is null || key.Length < MinLength || !header.Scheme.Equals("Bearer", StringComparison.OrdinalIgnoreCase))
         {
             return null;
-        }
-        if (IsOneOf(OperatorKey, SecondOperatorKey))
-        {
-            return Permissions.Operator;
         }
         if (IsOneOf(ServiceKey, SecondServiceKey))
         {
             return Permissions.Service;
         }
-        return IsOneOf(ViewerKey) ? Permissions.Viewer : null;
+        var hash = Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(key)));
+        if (IsIn(OperatorKeyHashes))
+        {
+            return Permissions.Operator;
+        }
+        if (IsIn(ViewerKeyHashes))
+        {
+            return Permissions.Viewer;
+        }
+        return IsIn(MetricsKeyHashes) ? Permissions.Metrics : null;
+
+        bool IsIn(string hashes) => hashes.Contains(hash, StringComparison.OrdinalIgnoreCase);
 
         // Compares in constant time, so that nobody can guess a key character by character.
         bool IsOneOf(params IEnumerable<string?> keys) => keys.Any(known => known is not null
@@ -192,6 +205,8 @@ public static class AccessControlExtensions
             .AddPolicy(Policies.Operators, operators)
             .AddPolicy(Policies.Viewers, policy => policy.RequireAssertion(
                 context => context.User.Has(Permissions.Operator) || context.User.Has(Permissions.Viewer)))
+            .AddPolicy(Policies.Monitors, policy => policy.RequireAssertion(
+                context => context.User.Has(Permissions.Operator) || context.User.Has(Permissions.Metrics)))
             .AddPolicy(Policies.Services, policy => policy.RequireAssertion(context => context.User.Has(Permissions.Service)))
             .AddPolicy(Policies.Owners, policy => policy.RequireAssertion(IsOperatorOrOwner))
             .SetDefaultPolicy(operators)

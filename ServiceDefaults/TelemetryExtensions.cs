@@ -42,12 +42,12 @@ internal static class TelemetryExtensions
         }
     }
 
-    /// <summary>Maps <c>/metrics</c> for Prometheus if <c>Metrics:Endpoint</c> is true. Only operators can read it.</summary>
+    /// <summary>Maps <c>/metrics</c> for Prometheus if <c>Metrics:Endpoint</c> is true.</summary>
     public static void MapMetrics(this WebApplication app)
     {
         if (app.Configuration.GetValue<bool>(MetricsEndpoint))
         {
-            app.MapPrometheusScrapingEndpoint().RequireAuthorization(Policies.Operators).DisableHttpMetrics();
+            app.MapPrometheusScrapingEndpoint().RequireAuthorization(Policies.Monitors).DisableHttpMetrics();
         }
     }
 

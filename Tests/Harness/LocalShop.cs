@@ -26,7 +26,7 @@ public sealed class LocalShop : IAsyncDisposable
             ["Mail__PickupFolder"] = MailDirectory,
             // Behind a SimulatedNetwork, services listen on 127.0.0.2.
             ["AllowedHosts"] = "localhost;127.0.0.1;127.0.0.2",
-            ["Authentication__OperatorKey"] = ShopKeys.Operator,
+            ["Authentication__OperatorKeyHashes"] = ShopKeys.HashOf(ShopKeys.Operator),
             ["Authentication__ServiceKey"] = ShopKeys.Service,
             // All customers of a test have the same address, so they would share the limits of one stranger.
             ["Reservations__MaxUnpaidShare"] = "1",

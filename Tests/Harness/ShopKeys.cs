@@ -1,5 +1,6 @@
 using System.Net.Http.Headers;
 using System.Security.Cryptography;
+using System.Text;
 
 namespace AspireRedis.Harness;
 
@@ -11,6 +12,9 @@ public static class ShopKeys
 
     /// <summary>Gets the API key that the shop's services use to call each other.</summary>
     public static string Service { get; } = RandomNumberGenerator.GetHexString(40);
+
+    /// <summary>Returns the hash of a key, as the settings of a service contain it.</summary>
+    public static string HashOf(string key) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(key)));
 
     /// <summary>
     /// Creates a client that is authorized for all endpoints. It sends the API key that each path requires. Like a customer, it places

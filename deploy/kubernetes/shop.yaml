@@ -23,7 +23,7 @@ spec:
             secretName: shop
             items:
               - {key: orders-redis, path: ConnectionStrings__redis}
-              - {key: operator-key, path: Authentication__OperatorKey}
+              - {key: operator-key-hash, path: Authentication__OperatorKeyHashes}
               - {key: service-key, path: Authentication__ServiceKey}
 ---
 apiVersion: v1
@@ -64,7 +64,7 @@ spec:
             secretName: shop
             items:
               - {key: inventory-redis, path: ConnectionStrings__redis}
-              - {key: operator-key, path: Authentication__OperatorKey}
+              - {key: operator-key-hash, path: Authentication__OperatorKeyHashes}
               - {key: service-key, path: Authentication__ServiceKey}
 ---
 apiVersion: v1
@@ -105,7 +105,7 @@ spec:
             secretName: shop
             items:
               - {key: notifications-redis, path: ConnectionStrings__redis}
-              - {key: operator-key, path: Authentication__OperatorKey}
+              - {key: operator-key-hash, path: Authentication__OperatorKeyHashes}
               - {key: service-key, path: Authentication__ServiceKey}
               - {key: smtp-user, path: Mail__Smtp__UserName}
               - {key: smtp-password, path: Mail__Smtp__Password}

@@ -248,7 +248,7 @@ public sealed class ModelTests
         await built.RunAsync();
         using var manifest = JsonDocument.Parse(await File.ReadAllTextAsync(Directory.EnumerateFiles(directory.Path, "*.json").Single()));
         var resources = manifest.RootElement.GetProperty("resources");
-        Assert.Equal(["inventory-api", "notifications-worker", "operator-key", "orders-api", "redis-inventory", "redis-notifications",
+        Assert.Equal(["inventory-api", "notifications-worker", "operator-key-hash", "orders-api", "redis-inventory", "redis-notifications",
             "redis-orders", "service-key"], resources.EnumerateObject().Select(p => p.Name).Order());
         foreach (var (service, user) in new[]
         {

@@ -45,7 +45,7 @@ internal sealed class RegionSite : IAsyncDisposable
         Agent = new ServiceInstance("agent", "Regions.Agent", regions.SettingsOf(name, control: true), options);
         Agent.OwnSettings.SetAll(agentSettings);
         // The health endpoint reports the standby's lag only for requests with the operator key.
-        Agent.OwnSettings["Authentication__OperatorKey"] = ShopKeys.Operator;
+        Agent.OwnSettings["Authentication__OperatorKeyHashes"] = ShopKeys.HashOf(ShopKeys.Operator);
         Agent.OwnSettings["Metrics__Endpoint"] = "true";
         // No telemetry collector runs in the tests.
         Agent.OwnSettings["OTEL_EXPORTER_OTLP_ENDPOINT"] = null;

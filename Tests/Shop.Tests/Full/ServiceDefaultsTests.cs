@@ -21,6 +21,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
 {
     private static readonly string s_nextOperatorKey = new('o', 40);
     private static readonly string s_nextServiceKey = new('s', 40);
+    private static readonly string s_metricsKey = new('m', 40);
 
     private readonly WebApplication _app = Build(app =>
     {
@@ -41,6 +42,18 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
         Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/no-policy", null));
         Assert.Equal(HttpStatusCode.Forbidden, await GetAsync("/no-policy", ShopKeys.Service));
         Assert.Equal(HttpStatusCode.OK, await GetAsync("/no-policy", ShopKeys.Operator));
+    }
+
+    [Fact]
+    public async Task Hash_of_the_operator_key_is_not_accepted_as_a_key()
+        => Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/no-policy", ShopKeys.HashOf(ShopKeys.Operator)));
+
+    [Fact]
+    public async Task Metrics_key_can_read_only_the_metrics()
+    {
+        Assert.Equal(HttpStatusCode.OK, await GetAsync("/metrics", s_metricsKey));
+        Assert.Equal(HttpStatusCode.Forbidden, await GetAsync("/no-policy", s_metricsKey));
+        Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/metrics", null));
     }
 
     [Fact]
@@ -146,7 +159,8 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = Environments.Development });
         foreach (var (name, value) in new Dictionary<string, string>
         {
-            ["Authentication:OperatorKey"] = ShopKeys.Operator, ["Authentication:SecondOperatorKey"] = s_nextOperatorKey,
+            ["Authentication:OperatorKeyHashes"] = $"{ShopKeys.HashOf(ShopKeys.Operator)} {ShopKeys.HashOf(s_nextOperatorKey)}",
+            ["Authentication:MetricsKeyHashes"] = ShopKeys.HashOf(s_metricsKey), ["Metrics:Endpoint"] = "true",
             ["Authentication:ServiceKey"] = ShopKeys.Service, ["Authentication:SecondServiceKey"] = s_nextServiceKey,
             ["Requests:Timeout"] = "00:00:01", ["Live:MaxStreams"] = "1", ["Live:Heartbeat"] = "00:00:00.1",
             ["Drain:For"] = "00:05:00",

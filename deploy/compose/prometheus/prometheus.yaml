@@ -5,13 +5,13 @@ rule_files: [/shop/alerts.yaml]
 
 scrape_configs:
   - job_name: orders-api
-    authorization: &operator {credentials_file: /run/secrets/operator-key}
+    authorization: &metrics {credentials_file: /run/secrets/metrics-key}
     static_configs: [{targets: ["orders-1:8080", "orders-2:8080"]}]
   - job_name: inventory-api
-    authorization: *operator
+    authorization: *metrics
     static_configs: [{targets: ["inventory-1:8080", "inventory-2:8080"]}]
   - job_name: notifications-worker
-    authorization: *operator
+    authorization: *metrics
     static_configs: [{targets: ["notifications:8080"]}]
   - job_name: proxy
     static_configs: [{targets: ["proxy:8083"]}]
