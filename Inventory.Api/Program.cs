@@ -23,18 +23,19 @@ var redis = builder.AddRedisCoordination().AddShopContracts(partitions);
 redis.Partition(partitions.Products)
     .Record<Product>(ProductExtensions.DeclareIndexes)
     .Record<StockChange>()
-    .Record<ReservedItems>()
+    .Record<ReservedItems>(Reminders.DeclareIndex)
     .Record<UnpaidItems>()
     .Record<AbandonedLines>()
     .Record<ProductSales>();
 // The sales figures can be rebuilt from these events.
 redis.ConfigureEvent<ItemsSold>(options => options.RetentionPeriod = TimeSpan.FromDays(400));
+// Each overdue reservation has an event every minute, so delete the handled ones soon to save memory.
+redis.ConfigureEvent<ReservationOverdue>(options => options.RetentionPeriod = TimeSpan.FromMinutes(1));
 redis.AddBatchHandler<OrderPaid, Settlement>("stock")
     .AddHandler<ReservationPaid, Settlement>("stock")
     .AddHandler<OrderEnded, Settlement>("stock")
-    // Each open reservation publishes this event repeatedly, so delete handled ones to save memory.
-    .AddHandler<ReservationOverdue, Reminders>("reminders", group => group.DeleteHandled = true)
-    .AddBatchHandler<ItemsSold, SalesProjection>(SalesProjection.Group);
+    .AddBatchHandler<ItemsSold, SalesProjection>(SalesProjection.Group)
+    .AddRecurringJob<Reminders>("reminders", "* * * * *");
 builder.AddRedisRateLimits();
 
 var app = builder.Build();

@@ -17,9 +17,6 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
 
     private const string OfCustomer = "of-customer";
 
-    // The state machine tolerates duplicates, so Redis need not remember which events have been applied.
-    private static readonly TransactionOptions s_repeatable = new() { IsRepeatable = true };
-
     public static void DeclareIndexes(RecordBuilder<Order> record)
     {
         record.Index(OfCustomer, order => order.UserId, orderBy: order => order.PlacedAt);
@@ -60,7 +57,7 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     /// <returns>The order afterwards.</returns>
     public Task<Order> ApplyAsync(string orderId, OrderTrigger trigger, CancellationToken cancellationToken)
     {
-        return store.TransactAsync(tx => ApplyAsync(tx, orderId, trigger), s_repeatable, cancellationToken);
+        return store.TransactAsync(tx => ApplyAsync(tx, orderId, trigger), cancellationToken);
     }
 
     /// <summary>Passes a trigger to an order's state machine, as a part of a transaction.</summary>
@@ -81,13 +78,10 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         }
     }
 
-    /// <summary>Passes a reminder about reserved items to an order's state machine, and commits the result.</summary>
-    public Task RemindAsync(string orderId, string sku, CancellationToken cancellationToken)
+    /// <summary>Passes a reminder about reserved items to an order's state machine, as a part of a transaction.</summary>
+    public Task RemindAsync(IRedisTransaction tx, string orderId, string sku)
     {
-        return store.TransactAsync(
-            tx => ChangeAsync(tx, orderId, (order, now) => order.OnReminder(sku, now)),
-            s_repeatable,
-            cancellationToken);
+        return ChangeAsync(tx, orderId, (order, now) => order.OnReminder(sku, now));
     }
 
     /// <summary>Deletes the personal data of an order. Its status remains, so that a late payment is still refunded.</summary>
@@ -118,7 +112,7 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
             }
             tx.Delete<Order>(order.OrderId);
             tx.Delete<Recipient>(order.OrderId);
-        }, s_repeatable, cancellationToken);
+        }, new() { IsRepeatable = true }, cancellationToken);
     }
 
     private static void Publish(IRedisTransaction tx, OrderChange change)

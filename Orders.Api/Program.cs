@@ -45,11 +45,14 @@ redis
     })
     .AddHandler<PaymentResult, PaymentHandler>("payments")
     .AddHandler<RefundRequested, PaymentHandler>("payments")
-    .AddHandler<ReservationOverdue, TimeoutHandler>("timeouts")
+    .AddHandler<ReservationOverdue, TimeoutHandler>(
+        "timeouts",
+        group => group.CommitIn<ReservationOverdue>(partitions.Orders, overdue => overdue.OrderId))
     .AddHandler<PaymentOverdue, TimeoutHandler>(
         "timeouts",
         group => group.SkippedEvents.UnionWith(["payment-result", "refund-requested"]))
     .AddRecurringJob<DeleteOldOrders>("delete-old-orders", "* * * * *", job => job.FreesMemory = true);
+builder.Services.AddHostedService<MailGroupCreator>();
 builder.AddRedisRateLimits();
 
 var app = builder.Build();

@@ -5,6 +5,7 @@ internal sealed record ReservedItems(
     int Quantity,
     decimal UnitPrice,
     string Holder,
+    DateTimeOffset OverdueAt,
     bool IsSold = false)
 {
     /// <summary>Returns the id of the record, which is also the key of its timer.</summary>

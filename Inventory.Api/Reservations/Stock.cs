@@ -31,7 +31,8 @@ internal sealed class Stock(
     ILeaseProvider leases,
     ShopPartitions partitions,
     AbandonedLineCounter abandoned,
-    IOptions<ReservationOptions> options)
+    IOptions<ReservationOptions> options,
+    TimeProvider clock)
 {
     /// <summary>Reserves all items, or none if a line is refused. Repeating the call has no further effect.</summary>
     public async Task<Offer[]> ReserveAsync(
@@ -147,8 +148,9 @@ internal sealed class Stock(
 
         var id = ReservedItems.IdOf(product.Sku, buyer.OrderId);
         var reminder = new ReservationOverdue(buyer.OrderId, product.Sku);
-        tx.Set(id, new ReservedItems(quantity, product.Price, buyer.Holder));
-        tx.Schedule(reminder, options.Value.UnplacedOrderTimeout, key: id);
+        var timeout = options.Value.UnplacedOrderTimeout;
+        tx.Set(id, new ReservedItems(quantity, product.Price, buyer.Holder, OverdueAt: clock.GetUtcNow() + timeout));
+        tx.Schedule(reminder, timeout, key: id);
     }
 
     private Offer OfferFor(LineState state, bool isBlocked)

@@ -33,7 +33,7 @@ internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway)
                 orders.ThrowIfBeyondRetention(message.OrderId, context.OccurredAt);
             }
         }
-        await orders.ApplyAsync(message.OrderId, TriggerOf(isAuthorised), cancellationToken);
+        await context.CommitAsync(tx => orders.ApplyAsync(tx, message.OrderId, TriggerOf(isAuthorised)), cancellationToken);
     }
 
     public async Task HandleAsync(PaymentResult message, IRedisTransaction tx, EventContext context)

@@ -8,11 +8,11 @@ namespace AspireRedis.Orders.Payments;
 /// <c>payments</c> is paused.
 /// </summary>
 internal sealed class TimeoutHandler(OrderStore orders, IPaymentGateway gateway, ILogger<TimeoutHandler> logger)
-    : IEventHandler<ReservationOverdue>, IEventHandler<PaymentOverdue>
+    : ITransactionalHandler<ReservationOverdue>, IEventHandler<PaymentOverdue>
 {
-    public Task HandleAsync(ReservationOverdue message, EventContext context, CancellationToken cancellationToken)
+    public Task HandleAsync(ReservationOverdue message, IRedisTransaction tx, EventContext context)
     {
-        return orders.RemindAsync(message.OrderId, message.Sku, cancellationToken);
+        return orders.RemindAsync(tx, message.OrderId, message.Sku);
     }
 
     public async Task HandleAsync(PaymentOverdue message, EventContext context, CancellationToken cancellationToken)
@@ -25,7 +25,7 @@ internal sealed class TimeoutHandler(OrderStore orders, IPaymentGateway gateway,
         // The customer may have paid in time although the report has not arrived, for example because this service was down.
         var isAuthorised = await TryGetResultAsync(order.OrderId, cancellationToken);
         var trigger = isAuthorised is null ? OrderTrigger.PaymentOverdue : PaymentHandler.TriggerOf(isAuthorised);
-        await orders.ApplyAsync(order.OrderId, trigger, cancellationToken);
+        await context.CommitAsync(tx => orders.ApplyAsync(tx, order.OrderId, trigger), cancellationToken);
     }
 
     private async Task<bool?> TryGetResultAsync(string orderId, CancellationToken cancellationToken)

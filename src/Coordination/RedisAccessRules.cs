@@ -19,10 +19,10 @@ public sealed class RedisAccessRules
     private const string Messages = "+subscribe +unsubscribe +publish";
     private const string Streams
         = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers "
-        + "+xack +xinfo|stream +rename";
+        + "+xack +xinfo|stream +rename +xgroup|create +unlink";
     private const string Queues = "+hkeys +zlexcount +zmscore +zscan +zremrangebylex +zremrangebyscore";
     private const string Groups
-        = "+xreadgroup +xclaim +xgroup|create +xgroup|delconsumer +xgroup|destroy +unlink";
+        = "+xreadgroup +xclaim +xgroup|delconsumer +xgroup|destroy";
 
     // Redis checks each command in a script, so permission to run scripts grants nothing else.
     private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +role +info "

@@ -33,15 +33,15 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("abandoned lines of a caller", false, $"abandoned-lines:{Tag}:.+"),
         new("product", false, $"(product|product-sales|stock-change):{Tag}:.+"),
         new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:(by-[a-z]+|paid|unpaid|is-offered/.+)|[^{{]+:partitions"),
-        new("recurring job", false, $"(job|(index:)?recurring-job-[a-z]+):{Tag}:delete-old-orders.*"),
-        new("queue of a recurring job", false, "(recurring-job-queue:|group:recurring-job-)delete-old-orders:.+"),
+        new("recurring job", false, $"(job|(index:)?recurring-job-[a-z]+):{Tag}:(delete-old-orders|reminders).*"),
+        new("queue of a recurring job", false, "(recurring-job-queue:|group:recurring-job-)(delete-old-orders|reminders):.+"),
         new("instances of a consumer group", false, $"{Stream}:(instances|handler|state):.+"),
         new("reports of the instances", false, @"redis:\{instances\}.*"),
         new("counter of the run", false, $"counter:{Tag}:.+"),
         new("last fencing token of a lock", false, $"{Lock}:fence"),
         new("lease or its queue", true, Lock),
         new("rate limit", true, "ratelimit:.+"),
-        new("unfinished work", true, $"{Stream}:(scheduled?|confirmed)|unpaid-items:.+"),
+        new("unfinished work", true, $"{Stream}:(scheduled?|confirmed)|unpaid-items:.+|index:reserved-items:.+"),
         new("switchover", true, "redis:switchover"),
     ];
 

@@ -51,11 +51,13 @@ public sealed class StuckOrderTests(ManualMemoryShopFixture fixture) : IClassFix
         await Groups.ResumeAsync(stream, "stock");
         await _shop.AssertItemsAsync(_sku, available: 0, reserved: 1);
 
-        Assert.True(await _shop.TimeOutReservationAsync(orderId, _sku));
+        await _shop.Memory.AdvanceAsync(TimeSpan.FromMinutes(1));
 
         var sold = isPaid ? 1 : 0;
         await _shop.AssertItemsAsync(_sku, available: 1 - sold, sold: sold);
-        Assert.False(await _shop.TimeOutReservationAsync(orderId, _sku));
+        var reminders = _shop.Memory.Published<ReservationOverdue>().Count(overdue => overdue.OrderId == orderId);
+        await _shop.Memory.AdvanceAsync(TimeSpan.FromMinutes(1));
+        Assert.Equal(reminders, _shop.Memory.Published<ReservationOverdue>().Count(overdue => overdue.OrderId == orderId));
     }
 
     [Fact]

@@ -3,6 +3,7 @@ using System.Net.Http.Json;
 using System.Text.Json;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
+using AspireRedis.Inventory.Reservations;
 
 namespace AspireRedis.Shop.Tests.Full;
 
@@ -10,7 +11,7 @@ namespace AspireRedis.Shop.Tests.Full;
 public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopFixture>
 {
     private const string Mails = ShopSystem.Mails;
-    private const string Overdue = ShopSystem.OverdueReservations;
+    private const string Sales = ShopSystem.Sales;
 
     private readonly ShopSystem _shop = fixture.Shop;
 
@@ -45,16 +46,15 @@ public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopF
     public async Task Operator_page_shows_consumer_groups_dead_letters_and_locks_of_all_services()
     {
         var mark = Guid.NewGuid().ToString("N");
-        // The event is unreadable for both groups of this stream.
-        await _shop.Database.StreamAddAsync(_shop.StreamOf(Overdue, mark), [new("schema_version", 0), new("mark", mark)]);
+        await _shop.Database.StreamAddAsync(_shop.StreamOf(Sales, mark), [new("schema_version", 0), new("mark", mark)]);
         await Eventually.HoldsAsync(async () => Assert.Equal(
-            ["reminders", "timeouts"],
-            (await SearchAsync(Overdue, "dead", mark)).Select(letter => letter.GetProperty("group").GetString()).Order()),
-            "both groups have a dead letter");
+            ["sales"],
+            (await SearchAsync(Sales, "dead", mark)).Select(letter => letter.GetProperty("group").GetString()).Order()),
+            "the group of Inventory.Api has a dead letter");
 
         var groups = (await GetAsync("overview")).GetProperty("streams").EnumerateArray()
             .SelectMany(stream => stream.GetProperty("groups").EnumerateArray());
-        Assert.Equal(["mailers", "payments", "reminders", "sales", "stock", "timeouts"],
+        Assert.Equal(["mailers", "payments", "sales", "stock", "timeouts"],
             groups.Select(group => group.GetProperty("group").GetString()).Distinct().Order());
         await using var lease = await _shop.InventoryInstance.Get<ILeaseProvider>().AcquireAsync(_shop.Partitions.StockLockOf(mark));
         Assert.Contains(mark, $"{await GetAsync("locks")}", StringComparison.Ordinal);
@@ -63,6 +63,28 @@ public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopF
         var consumers = (await _shop.Inventory.GetFromJsonAsync<JsonElement>("/health")).GetProperty("checks").GetProperty("consumers");
         Assert.Equal("Degraded", consumers.GetProperty("status").GetString());
         Assert.Contains("dead letters", consumers.GetProperty("description").GetString(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Items_return_to_stock_although_an_operator_has_cancelled_their_timer()
+    {
+        var sku = await _shop.NewProductAsync(stock: 1);
+        var orderId = ShopSystem.NewOrderId();
+        using var reserved = await _shop.ReserveAsync(orderId, [new(sku, 1)]);
+        var timer = Assert.Single(await SearchAsync(ShopSystem.OverdueReservations, "scheduled", orderId));
+        var eventId = timer.GetProperty("fields").EnumerateArray()
+            .Single(field => field.GetProperty("name").GetString() == "event_id").GetProperty("value");
+        await ActAsync("timers/cancel", new { stream = ShopSystem.OverdueReservations, id = timer.GetProperty("id"), eventId });
+        await _shop.AssertItemsAsync(sku, available: 0, reserved: 1);
+        await _shop.InventoryInstance.Get<IRedisStore>().TransactAsync(async tx =>
+        {
+            var id = ReservedItems.IdOf(sku, orderId);
+            tx.Set(id, (await tx.GetAsync<ReservedItems>(id))! with { OverdueAt = DateTimeOffset.UnixEpoch });
+        });
+
+        await Eventually.HoldsAsync(() => ActAsync("jobs/run", new { name = "reminders" }), "the page knows the job");
+
+        await Eventually.TrueAsync(async () => await _shop.StockAsync(sku) == 1, "the item is available");
     }
 
     [Fact]

@@ -234,7 +234,7 @@ public sealed class ShopSystem : IAsyncDisposable
     /// <summary>Lets the time for an order's payment pass. Returns false if the order has no such timer.</summary>
     public Task<bool> TimeOutPaymentAsync(string orderId) => TimeOutAsync(Payments, orderId, $"payment-overdue:{orderId}");
 
-    /// <summary>Lets the time until a reservation's next reminder pass. Returns false if the reservation has no such timer.</summary>
+    /// <summary>Lets the time until a reservation's first reminder pass. Returns false if the reservation has no such timer.</summary>
     public Task<bool> TimeOutReservationAsync(string orderId, string sku)
         => TimeOutAsync(OverdueReservations, sku, $"reservation-overdue:{sku}/{orderId}");
 
