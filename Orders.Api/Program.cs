@@ -23,7 +23,7 @@ builder.Services.AddSingleton<OrderStore>();
 builder.Services.AddSingleton<OrderFeed>();
 builder.Services.AddSingleton<SystemView>();
 builder.Services.AddSingleton<FlashSale>();
-builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(FlashSale.SourceName));
+builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(Tracing.Source.Name));
 builder.Services.AddHealthChecks().AddCheck<InventoryClient>(InventoryClient.Service);
 builder.Services.AddSingleton<IPaymentGateway, SimulatedPaymentGateway>();
 

@@ -16,7 +16,8 @@ internal static class TelemetryExtensions
         builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing
             .AddAspNetCoreInstrumentation(options => options.Filter = IsWorthATrace)
             .AddSource("System.Net.Http")
-            .AddProcessor(new Refusals()));
+            .AddProcessor(new Refusals())
+            .AddProcessor(new LiveUpdates()));
         builder.Services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(
             "Microsoft.AspNetCore.Hosting", "Microsoft.AspNetCore.Server.Kestrel", "Microsoft.AspNetCore.RateLimiting", "System.Net.Http",
             "System.Runtime", "Polly"));
@@ -67,6 +68,18 @@ internal static class TelemetryExtensions
         }
         var isFile = path == "/" || Path.HasExtension(path);
         return !isFile || path.LastIndexOf('/') > 0;
+    }
+
+    /// <summary>Drops the spans of channel messages, which only refresh browsers. An order would have up to eight of them.</summary>
+    private sealed class LiveUpdates : BaseProcessor<Activity>
+    {
+        public override void OnEnd(Activity data)
+        {
+            if (data.GetTagItem("messaging.destination.name") is "order-changed" or "product-changed")
+            {
+                data.ActivityTraceFlags = ActivityTraceFlags.None;
+            }
+        }
     }
 
     /// <summary>

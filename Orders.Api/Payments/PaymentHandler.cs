@@ -22,6 +22,7 @@ internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway)
         bool? isAuthorised;
         if (order is { IsOpen: true })
         {
+            using var span = Tracing.Source.StartActivity("authorise payment");
             isAuthorised = await gateway.AuthoriseAsync(order.OrderId, order.Total, cancellationToken);
         }
         else

@@ -19,10 +19,6 @@ internal sealed class FlashSale(
     ShopPartitions partitions,
     TimeProvider clock)
 {
-    public const string SourceName = "AspireRedis.Orders";
-
-    private static readonly ActivitySource s_source = new(SourceName);
-
     public static RouteHandlerBuilder Map(IEndpointRouteBuilder routes)
     {
         return routes.MapPost("/products/{sku}/flash-sale", HandleAsync)
@@ -62,7 +58,7 @@ internal sealed class FlashSale(
     {
         // Each order gets its own trace.
         Activity.Current = null;
-        using var span = s_source.StartActivity("order in a flash sale");
+        using var span = Tracing.Source.StartActivity("order in a flash sale");
         var orderId = Guid.NewGuid().ToString("N");
         var answer = await inventory.ReserveAsync(orderId, new ReservationRequest([new(sku, Quantity: 1)], buyer));
         if (answer.Refusal is { } refusal)

@@ -17,7 +17,7 @@ internal sealed class Telemetry : IDisposable
     {
         _activities = new ActivityListener
         {
-            ShouldListenTo = source => source.Name == CoordinationDiagnostics.Name,
+            ShouldListenTo = source => source.Name is CoordinationDiagnostics.Name or CoordinationDiagnostics.CommandsName,
             Sample = (ref ActivityCreationOptions<ActivityContext> _) => ActivitySamplingResult.AllData,
             ActivityStopped = Spans.Enqueue,
         };

@@ -1,3 +1,5 @@
+using System.Net.Http.Json;
+using System.Text.Json;
 using System.Text.RegularExpressions;
 using AspireRedis.Harness;
 using Microsoft.Playwright;
@@ -14,13 +16,13 @@ public sealed class DashboardTests(StartedAppHost host, Chromium chromium) : ICl
     public async Task First_page_shows_lock_contention_lag_pending_entries_and_failovers()
     {
         await host.CommandAsync("inventory-api", "seed");
-        await using var browser = await chromium.NewContextAsync(width: 1700, height: 860);
+        await using var browser = await chromium.NewContextAsync(width: 1700, height: 1150);
         var dashboard = await browser.NewPageAsync();
         await dashboard.GotoAsync($"{host.Dashboard.BaseAddress}");
         await ShowsAsync("redis-failovers", "failovers 0");
         await ShowsAsync("redis-group-mailers", "lag 0");
 
-        await DisturbWorkerAsync("stop-consumer", () => ShowsAsync("redis-group-mailers", @"lag \d\d+,.*No running instance"));
+        await DisturbWorkerAsync("stop-consumer", () => ShowsAsync("redis-group-mailers", @"No running instance lag \d\d+"));
 
         var primary = StartedAppHost.Property(await host.ReplicatedAsync(), "redis.primary")!;
         await host.CommandAsync("redis", "crash-primary");
@@ -38,8 +40,7 @@ public sealed class DashboardTests(StartedAppHost host, Chromium chromium) : ICl
             await shop.GetByRole(AriaRole.Button, new() { Name = "Start the sale" }).ClickAsync();
             // Buyers of lamps may wait at the same time.
             await ShowsAsync("redis-locks", @"waiters [5-9]\d\b.*most for inventory_lock:\S+/sofa");
-            var pictures = Environment.GetEnvironmentVariable("PAGE_PICTURES") ?? "artifacts/page";
-            await dashboard.ScreenshotAsync(new() { Path = Path.Combine(Repository.Root, pictures, "dashboard/first-page.png") });
+            await SavePictureAsync(dashboard, "dashboard/first-page.png", top: "All resources", height: 640);
             await Expect(shop.Locator("#sale-result")).ToContainTextAsync("3 of 50 buyers got Sofa");
         });
 
@@ -56,7 +57,51 @@ public sealed class DashboardTests(StartedAppHost host, Chromium chromium) : ICl
                 Assert.True(Regex.IsMatch(content, pattern), text);
             },
             $"the row {row} shows {pattern}",
-            StartedAppHost.Bound);
+            TimeSpan.FromMinutes(1));
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Trace_of_an_order_has_at_most_25_spans_while_the_shop_page_is_open()
+    {
+        await host.CommandAsync("inventory-api", "seed");
+        await using var browser = await chromium.NewContextAsync(width: 1900, height: 1150);
+        var shop = await browser.NewPageAsync();
+        await shop.GotoAsync($"{host.Orders.BaseAddress}");
+        await Expect(shop.Locator("#connection")).ToHaveTextAsync("Live");
+        // The picture should not show the first order, which is much slower.
+        await host.MailedAsync(await host.PlaceAsync("93", "chair"));
+        await Eventually.TrueAsync(
+            async () => (await host.Orders.GetFromJsonAsync<JsonElement>("/system")).GetProperty("groups").EnumerateArray()
+                .All(group => $"{group.GetProperty("lag")} {group.GetProperty("pending")}" == "0 0"),
+            "no other order can share a batch with the next one");
+        var order = await host.PlaceAsync("93", "chair");
+
+        string[] steps = ["POST /orders", "under inventory_lock", "authorise payment", "product-sales", "send mail", "process email_stream"];
+        var traceId = "";
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                var spans = await host.SpansAsync();
+                traceId = spans.FirstOrDefault(span => span.Text.Contains(order, StringComparison.Ordinal)).Trace;
+                var names = spans.Where(span => span.Trace == traceId).Select(span => span.Name).ToList();
+                Assert.All(steps, step => Assert.Contains(names, name => name.Contains(step, StringComparison.Ordinal)));
+                Assert.True(names.Count <= 25, string.Join('\n', names));
+            },
+            "the dashboard has the whole trace");
+
+        var dashboard = await browser.NewPageAsync();
+        await dashboard.GotoAsync($"{host.Dashboard.BaseAddress}traces/detail/{traceId}");
+        await Expect(dashboard.GetByText("send mail").First).ToBeVisibleAsync();
+        await SavePictureAsync(dashboard, "trace.png", top: "POST /orders", height: 780);
+    }
+
+    /// <summary>Saves the part of a page that starts at a text. This leaves out Aspire's banners.</summary>
+    private static async Task SavePictureAsync(IPage page, string name, string top, int height)
+    {
+        var box = await page.GetByText(top).Filter(new() { Visible = true }).First.BoundingBoxAsync();
+        var clip = new Clip { X = 0, Y = box!.Y - 10, Width = page.ViewportSize!.Width, Height = height };
+        var folder = Environment.GetEnvironmentVariable("PAGE_PICTURES") ?? "artifacts/page";
+        await page.ScreenshotAsync(new() { Path = Path.Combine(Repository.Root, folder, name), Clip = clip });
     }
 
     private async Task DisturbWorkerAsync(string command, Func<Task> checkAsync)

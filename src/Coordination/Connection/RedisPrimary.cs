@@ -469,7 +469,7 @@ internal sealed class RedisPrimary(
     private async ValueTask<T> RunInSpanAsync<T>(string? script, Func<Activity?, ValueTask<T>> runAsync)
     {
         using var span = script is null
-            ? CoordinationDiagnostics.StartClientSpan("redis")
+            ? CommandSpan.Start("redis")
             : CommandSpan.StartScript(script);
         var start = Clock.GetTimestamp();
         try
@@ -489,7 +489,7 @@ internal sealed class RedisPrimary(
                 span.SetServer(KnownEndPoint);
             }
 
-            Route?.RecordDelay(span, start);
+            Route?.RecordDelay(span ?? Activity.Current, start);
         }
     }
 

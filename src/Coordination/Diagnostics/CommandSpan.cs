@@ -9,11 +9,16 @@ namespace AspireRedis.Coordination.Diagnostics;
 /// </summary>
 internal static class CommandSpan
 {
-    /// <summary>Gets a value indicating whether a command that is sent now gets a span.</summary>
+    private static readonly ActivitySource s_source = new(CoordinationDiagnostics.CommandsName);
+
+    /// <summary>Gets a value indicating whether the caller is traced.</summary>
     public static bool IsWanted => CoordinationDiagnostics.ActivitySource.HasListeners() && Activity.Current is not null;
 
+    public static Activity? Start(string name)
+        => s_source.StartActivity(name, ActivityKind.Client)?.SetTag("db.system.name", "redis");
+
     /// <summary>Starts a span that is named after a script.</summary>
-    public static Activity? StartScript(string script) => CoordinationDiagnostics.StartClientSpan(script)
+    public static Activity? StartScript(string script) => Start(script)
         ?.SetTag("db.operation.name", "EVALSHA").SetTag("db.stored_procedure.name", script);
 
     /// <summary>Builds a span's name from the commands that were sent during the span.</summary>

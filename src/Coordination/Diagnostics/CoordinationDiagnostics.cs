@@ -16,7 +16,10 @@ public static class CoordinationDiagnostics
     /// <summary>The name of the activity source and the meter.</summary>
     public const string Name = "AspireRedis.Coordination";
 
-    /// <summary>Gets the source of all spans from this library.</summary>
+    /// <summary>The name of an additional activity source, with a span for each Redis command and script. It is off by default.</summary>
+    public const string CommandsName = "AspireRedis.Coordination.Commands";
+
+    /// <summary>Gets the source of the spans for transactions, locks, events, jobs and failovers.</summary>
     public static ActivitySource ActivitySource { get; } = new(Name);
 
     internal static Meter Meter { get; } = new(Name);
