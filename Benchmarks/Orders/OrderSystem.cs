@@ -45,7 +45,7 @@ internal sealed class OrderSystem : IAsyncDisposable
                 },
             },
         };
-        _shop.Settings["Redis__Durability"] = "Replica";
+        _shop.Settings["Redis__Durability"] = redis.Nodes.Any(node => node.Role == RedisRole.Replica) ? "Replica" : null;
         _shop.Settings["Orders__Partitions"] = partitions.ToString(CultureInfo.InvariantCulture);
         // No machine reaches this limit, so no order is refused.
         _shop.Settings["RateLimits__orders__TokenLimit"] = _shop.Settings["RateLimits__orders__TokensPerPeriod"] = "1000000";
@@ -81,6 +81,13 @@ internal sealed class OrderSystem : IAsyncDisposable
     /// <param name="partitions">The number of partitions of the shop's keys.</param>
     public static async Task<OrderSystem> StartAsync(ISuite? suite, int partitions)
         => await StartAsync(await LocalRedis.StartAsync(RedisTopology.Create(new RedisTopologyOptions().ForShop())), suite, partitions);
+
+    /// <summary>Starts the services on one server, which syncs each commit to disk before it replies.</summary>
+    public static async Task<OrderSystem> StartOnOneServerAsync()
+    {
+        var options = new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.AofAlways };
+        return await StartAsync(await LocalRedis.StartAsync(RedisTopology.Create(options.ForShop())), suite: null, partitions: 1);
+    }
 
     /// <summary>Starts the services on a cluster.</summary>
     public static async Task<OrderSystem> StartOnClusterAsync(int partitions) => await StartAsync(

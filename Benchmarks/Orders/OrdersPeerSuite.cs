@@ -3,8 +3,9 @@ using System.Diagnostics;
 namespace AspireRedis.Benchmarks.Orders;
 
 /// <summary>
-/// Compares the shop with the same shop on PostgreSQL and Wolverine, in turns. Our shop waits for two replicas. The peer waits for its
-/// disk, and in the last rounds also for two standbys. Throughput includes the payment, the stock and the email of each order.
+/// Compares the shop with the same shop on PostgreSQL and Wolverine, in turns. Both wait for their disks. At first, neither has
+/// replicas; then only our shop has two; and finally both do.
+/// Throughput includes the payment, the stock and the email of each order.
 /// </summary>
 internal sealed class OrdersPeerSuite : ISuite
 {
@@ -20,48 +21,58 @@ internal sealed class OrdersPeerSuite : ISuite
         Console.WriteLine("  building and starting the shop on PostgreSQL");
         await using var sql = new SqlShopSystem();
         await sql.StartAsync(Products);
+        var unreplicated = await CompareWithoutReplicasAsync();
         await using var redis = await OrderSystem.StartAsync(null, partitions: 1);
         await redis.AddProductsAsync(0, Products);
 
         // Both shops need about half a minute of load until .NET has optimized their code.
-        await CompareAsync("warm-up", customers: 1, count: 1);
-        await CompareAsync("warm-up", Customers, count: 5);
-        var single = await CompareAsync("1 customer", customers: 1, rounds);
-        var many = await CompareAsync("16 customers", Customers, rounds);
+        await CompareAsync(redis, "warm-up", customers: 1, count: 1);
+        await CompareAsync(redis, "warm-up", Customers, count: 5);
+        var single = await CompareAsync(redis, "1 customer", customers: 1, rounds);
+        var many = await CompareAsync(redis, "16 customers", Customers, rounds);
         await sql.AddStandbysAsync(2);
-        await CompareAsync("warm-up", Customers, count: 1);
-        var replicated = await CompareAsync("16 customers, with standbys", Customers, rounds);
+        await CompareAsync(redis, "warm-up", Customers, count: 1);
+        var replicated = await CompareAsync(redis, "16 customers, with standbys", Customers, rounds);
         return new SuiteResult(
         [
             new("orders.sql.c16.throughput.ratio", Ratio(many, load => load.PerSecond), "1", "at least 0.9"),
             new("orders.sql.c1.p50.ratio", Ratio(single, load => load.P50), "1", "at most 1.15"),
             new("orders.sql-replicated.c16.throughput.ratio", Ratio(replicated, load => load.PerSecond), "1", "at least 1.1"),
+            new("orders.sql-unreplicated.c16.throughput.ratio", Ratio(unreplicated, load => load.PerSecond), "1", ""),
             new("orders.sql.c16.p99.ratio", Ratio(many, load => load.P99), "1", ""),
             new("orders.sql.c16.throughput", Statistics.Median(many.Select(pair => pair.Sql.PerSecond)), "1/s", ""),
             new("orders.sql.c1.p50", Statistics.Median(single.Select(pair => pair.Sql.P50)), "ms", ""),
             new("orders.sql.c16.redis_commands", Statistics.Median(many.Select(pair => pair.Commands)), "1", "at most 60"),
         ]);
 
-        async Task<List<Pair>> CompareAsync(string name, int customers, int count)
+        async Task<List<Pair>> CompareWithoutReplicasAsync()
+        {
+            await using var server = await OrderSystem.StartOnOneServerAsync();
+            await server.AddProductsAsync(0, Products);
+            await CompareAsync(server, "warm-up", Customers, count: 6);
+            return await CompareAsync(server, "16 customers, without replicas", Customers, rounds);
+        }
+
+        async Task<List<Pair>> CompareAsync(OrderSystem system, string name, int customers, int count)
         {
             List<Pair> pairs = [];
             for (var i = 0; i < count; i++)
             {
-                var peer = i % 2 == 1 ? await LoadPeerAsync(customers) : null;
-                var ours = await OrderRound.RunAsync(redis, redis.Ours, customers, length);
-                peer ??= await LoadPeerAsync(customers);
+                var peer = i % 2 == 1 ? await LoadPeerAsync(system, customers) : null;
+                var ours = await OrderRound.RunAsync(system, system.Ours, customers, length);
+                peer ??= await LoadPeerAsync(system, customers);
                 pairs.Add(new Pair(Load.Of(ours.Times, ours.PerSecond), peer, ours.RedisCommands));
                 Console.WriteLine($"  {name}: {pairs[^1].Ours}, {ours.RedisCommands:0} commands; on PostgreSQL {peer}");
             }
             return pairs;
         }
 
-        async Task<Load> LoadPeerAsync(int customers)
+        async Task<Load> LoadPeerAsync(OrderSystem system, int customers)
         {
             var next = 0;
             var began = Stopwatch.GetTimestamp();
             var times = await Round.RunAsync(
-                customers, length, _ => redis.OrderAsync(sql.Orders, Interlocked.Increment(ref next) % Products));
+                customers, length, _ => system.OrderAsync(sql.Orders, Interlocked.Increment(ref next) % Products));
             await sql.SettleAsync(times.Count);
             return Load.Of(times, times.Count / Stopwatch.GetElapsedTime(began).TotalSeconds);
         }
