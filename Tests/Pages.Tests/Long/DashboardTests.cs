@@ -22,7 +22,11 @@ public sealed class DashboardTests(StartedAppHost host, Chromium chromium) : ICl
         await ShowsAsync("redis-failovers", "failovers 0");
         await ShowsAsync("redis-group-mailers", "lag 0");
 
-        await DisturbWorkerAsync("stop-consumer", () => ShowsAsync("redis-group-mailers", @"No running instance lag \d\d+"));
+        await DisturbWorkerAsync("stop-consumer", async () =>
+        {
+            await ShowsAsync("redis-group-mailers", @"No running instance lag \d\d+");
+            await dashboard.ScreenshotAsync(new() { Path = Path.Combine(Repository.Root, "artifacts/page/stopped-consumer.png") });
+        });
 
         var primary = StartedAppHost.Property(await host.ReplicatedAsync(), "redis.primary")!;
         await host.CommandAsync("redis", "crash-primary");
@@ -40,7 +44,7 @@ public sealed class DashboardTests(StartedAppHost host, Chromium chromium) : ICl
             await shop.GetByRole(AriaRole.Button, new() { Name = "Start the sale" }).ClickAsync();
             // Buyers of lamps may wait at the same time.
             await ShowsAsync("redis-locks", @"waiters [5-9]\d\b.*most for inventory_lock:\S+/sofa");
-            await SavePictureAsync(dashboard, "dashboard/first-page.png", top: "All resources", height: 640);
+            await SavePictureAsync(dashboard, "dashboard/first-page.png", top: "All resources", height: 680);
             await Expect(shop.Locator("#sale-result")).ToContainTextAsync("3 of 50 buyers got Sofa");
         });
 
@@ -99,7 +103,7 @@ public sealed class DashboardTests(StartedAppHost host, Chromium chromium) : ICl
     private static async Task SavePictureAsync(IPage page, string name, string top, int height)
     {
         var box = await page.GetByText(top).Filter(new() { Visible = true }).First.BoundingBoxAsync();
-        var clip = new Clip { X = 0, Y = box!.Y - 10, Width = page.ViewportSize!.Width, Height = height };
+        var clip = new Clip { X = 0, Y = box!.Y + 4, Width = page.ViewportSize!.Width, Height = height };
         var folder = Environment.GetEnvironmentVariable("PAGE_PICTURES") ?? "artifacts/page";
         await page.ScreenshotAsync(new() { Path = Path.Combine(Repository.Root, folder, name), Clip = clip });
     }

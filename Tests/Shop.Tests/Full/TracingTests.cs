@@ -107,7 +107,7 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
                     "process email_stream", "send email_stream", "transaction order", "process events:order-placed",
                     "send events:order-placed", "transaction order, recipient", "POST /orders");
                 AssertPathToCaller("lease acquire inventory_lock", ActivityKind.Client,
-                    "transaction product, reserved-items, unpaid-items under inventory_lock", "PUT /reservations/{orderId}", "PUT", "POST /orders");
+                    "transaction under inventory_lock", "PUT /reservations/{orderId}", "PUT", "POST /orders");
                 // All other spans must also have a parent in this trace. A span is recorded when it ends, so a parent may be recorded after
                 // its children.
                 Assert.All(spans.Values, span => Assert.True(span.ParentSpanId == caller || spans.ContainsKey(span.ParentSpanId),

@@ -191,7 +191,7 @@ internal sealed partial class RedisStore(
         span.SetTag("redis.transaction.runs", call.Runs);
         if (call.NamedLocks.Length > 0)
         {
-            span.DisplayName += $" under {LeaseKeys.Family(call.NamedLocks[0]) ?? "a lock"}";
+            span.DisplayName = $"transaction under {LeaseKeys.Family(call.NamedLocks[0]) ?? "a lock"}";
             span.SetTag("redis.transaction.locks", string.Join(' ', call.NamedLocks));
         }
     }

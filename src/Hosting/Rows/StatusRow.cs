@@ -56,7 +56,8 @@ internal abstract class StatusRow(string name, string type, string icon, string 
 
     protected static ResourceStateSnapshot Error(string text) => new(text, KnownResourceStateStyles.Error);
 
-    protected static ResourceStateSnapshot Warning(string text) => new(text, KnownResourceStateStyles.Warn);
+    // With KnownResourceStateStyles.Warn, the dashboard shows a grey dot.
+    protected static ResourceStateSnapshot Warning(string text) => new(text, "warning");
 
     /// <summary>Records a value, and returns it as text. Adds the recent peak if that is higher.</summary>
     protected static string WithPeak(long value, RecentPeak peak, string? name = null)
