@@ -50,7 +50,8 @@ internal sealed class MailHandler(
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested)
         {
-            // Do not rethrow: a retry would send the email again, and MailedAt is only used for display.
+            // This is not a final commit, because each of its failures would send the email again.
+            // MailedAt is only used for display.
             logger.LogWarning("Could not store the time of the email about order {OrderId}: {Reason}", orderId, e.Message);
         }
     }

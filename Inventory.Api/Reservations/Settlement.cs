@@ -6,7 +6,8 @@ namespace AspireRedis.Inventory.Reservations;
 
 /// <summary>
 /// Ends reservations: sells the items of paid orders, and returns the others to stock. The products may be in different partitions, so
-/// each has its own transaction. A duplicate event finds no open reservation, and changes nothing.
+/// one final commit cannot change them all. Each has a repeatable transaction instead.
+/// A duplicate event finds no open reservation, and changes nothing.
 /// </summary>
 internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, AbandonedLineCounter abandoned)
     : IBatchHandler<OrderPaid>, IEventHandler<ReservationPaid>, IEventHandler<OrderEnded>

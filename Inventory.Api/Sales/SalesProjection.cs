@@ -39,7 +39,8 @@ internal sealed record ProductSales(long Epoch, long UnitsSold, long LastNumber,
 
 /// <summary>
 /// Counts the sold items of each product. It detects duplicates by the event numbers in <see cref="ProductSales"/>. A
-/// final commit would instead store an entry for each handled event, which takes much memory during a rebuild.
+/// final commit would instead store a mark for each event. OrderCostTests measured 152 bytes for a mark, so a rebuild from
+/// ten million events could take 1.5 GB.
 /// </summary>
 internal sealed class SalesProjection(IRedisStore store) : IBatchHandler<ItemsSold>
 {
