@@ -35,8 +35,7 @@ internal sealed class JobAttempt(
         var watching = WatchForCancellationAsync(ending, ended.Token);
         DescribeSpan();
 
-        // On this thread, a job that blocks could not be reported for ignoring its cancellation.
-        var run = Task.Run(() => delivery.CallAsync(CallAsync, ending.Token), CancellationToken.None);
+        var run = delivery.CallAsync(CallAsync, ending.Token);
         await environment.Alarms.WatchAsync(run, job.Name, $"The job {_id}", ending.Token).ConfigureAwait(false);
         var result = new AttemptResult(RecurringJobOutcome.Succeeded);
         try
@@ -58,6 +57,8 @@ internal sealed class JobAttempt(
 
     private async Task CallAsync(Delivery _, CancellationToken cancellationToken)
     {
+        // On the caller's thread, a job that blocks could not be reported for ignoring its cancellation.
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         delivery.Enter();
         var scope = ScopedLease.CreateScope(environment.Scopes, lease);
         await using var disposal = scope.ConfigureAwait(false);
