@@ -59,7 +59,12 @@ public sealed class StatusRowTests
         await RunAsync(app, Packers, "resume");
         await app.ShowsAsync(Packers, @"Dead letters \| lag 0 \(peak 2\), .*dead letters 2");
         await app.ShowsAsync("redis-group-counters", @"Running \| .*dead letters 0");
+        await service.Services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Start("1", new Shipment("Oslo")));
+        await app.ShowsAsync("redis-processes", @"Stuck \| running 0, waiting 0, undoing 0, stuck 1");
+
         service.Services.GetRequiredService<Tape>().IsInStock = true;
+        await RunAsync(app, "redis-processes", "retry");
+        await app.ShowsAsync("redis-processes", @"Running \| running 0, waiting 0, undoing 0, stuck 0");
         await RunAsync(app, Packers, "requeue");
         await app.ShowsAsync(Packers, @"Running \| lag 0.*pending 0.*dead letters 0");
 
@@ -93,7 +98,8 @@ public sealed class StatusRowTests
         service.Services.AddSingleton<Tape>()
             .AddRedisCoordinationCore()
             .AddHandler<Parcel, Packer>("packers_v1.2")
-            .AddHandler<Parcel, Counter>("counters");
+            .AddHandler<Parcel, Counter>("counters")
+            .AddProcess<Shipment>(shipment => shipment.Step<Unpack>("unpack", step => step.MaxUndoAttempts = 1));
         return service.Build();
     }
 
@@ -104,6 +110,17 @@ public sealed class StatusRowTests
     }
 
     private sealed record Parcel(string Id);
+
+    private sealed record Shipment(string City);
+
+    private sealed class Unpack(Tape tape) : IStep<Shipment>, IUndo<Shipment>
+    {
+        public Task<Next<Shipment>> RunAsync(Shipment state, StepContext context, CancellationToken cancellationToken)
+            => throw new PermanentFailureException("This is the wrong parcel.");
+
+        public Task UndoAsync(Shipment state, StepContext context, CancellationToken cancellationToken)
+            => tape.IsInStock ? Task.CompletedTask : throw new InvalidOperationException("There is no tape.");
+    }
 
     private sealed class Tape
     {

@@ -23,6 +23,7 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
 
     private readonly FailoverRow _failovers = new(redis.Name);
     private readonly LockRow _locks = new(redis.Name);
+    private readonly ProcessRow _processes = new(application, redis.Name);
 
     // Aspire ignores the case of resource names.
     private readonly Dictionary<string, GroupRow> _groups = new(StringComparer.OrdinalIgnoreCase);
@@ -97,7 +98,7 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
         return Array.Find([regions.Active, regions.Standby], deployment => regions.RegionOf(deployment).Equals(active));
     }
 
-    private List<StatusRow> AllRows() => [_failovers, _locks, .. _groups.Values];
+    private List<StatusRow> AllRows() => [_failovers, _locks, _processes, .. _groups.Values];
 
     private async Task UpdateAsync(DeploymentRoot root, CancellationToken stopping)
     {
@@ -113,6 +114,7 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
             _locks.Update(reports);
             outdated.Remove(_locks);
 
+            await _processes.UpdateAsync(root.Store, reports, timeout.Token);
             await UpdateGroupsAsync(root, reports, timeout.Token);
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)

@@ -21,7 +21,7 @@ app.MapHealthChecks("/health");
 if (app.Environment.IsDevelopment())
 {
     // In other environments, the page needs an authorization policy.
-    app.MapOperatorPage(configure: page => page.Records.Add("seat"));
+    app.MapOperatorPage(configure: page => page.Records.UnionWith(["seat", "rental"]));
 }
 
 // Exactly one buyer gets a seat, however many instances run. The record and the timer are committed together.
