@@ -1,3 +1,6 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using System.Diagnostics.Metrics;
 using AspireRedis.Coordination;
 using AspireRedis.Testing.Tests.Support.Processes;
 using Microsoft.Extensions.Hosting;
@@ -66,6 +69,38 @@ public sealed class ProcessTests : ProcessHosts
 
         Assert.Equal(Undone, await StatusAfterAsync(TimeSpan.FromSeconds(30)));
         Assert.Equal("flight, flight, undo flight", CallNames);
+    }
+
+    [Fact]
+    public async Task Each_attempt_has_a_metric_and_a_span_in_the_trace_of_the_start()
+    {
+        ConcurrentQueue<(string Tags, Activity Span)> attempts = [];
+        using var spans = new ActivityListener
+        {
+            ShouldListenTo = source => source == CoordinationDiagnostics.ActivitySource,
+            Sample = (ref _) => ActivitySamplingResult.AllDataAndRecorded,
+        };
+        using var metrics = new MeterListener();
+        metrics.InstrumentPublished = (instrument, listener) => listener.EnableMeasurementEvents(instrument);
+        metrics.SetMeasurementEventCallback<double>((_, _, tags, _) =>
+        {
+            if (tags is [{ Key: "redis.process.name" } name, .. var others] && Name == (string?)name.Value)
+            {
+                attempts.Enqueue((string.Join(' ', others.ToArray().Select(tag => tag.Value)), Activity.Current!));
+            }
+        });
+        metrics.Start();
+        ActivitySource.AddActivityListener(spans);
+        Returns("flight", call => call.Context.Attempt == 1 ? throw new IOException() : Next.Fail("Sold out."));
+        await DeployAsync("flight");
+
+        using var request = CoordinationDiagnostics.ActivitySource.StartActivity("request")!;
+        await BeginAsync();
+        await _redis.AdvanceAsync(TimeSpan.FromMinutes(1));
+
+        Assert.Equal(["flight run error", "flight run failed", "flight undo done"], attempts.Select(attempt => attempt.Tags));
+        Assert.Equal($"{Name}: undo flight", attempts.Last().Span.DisplayName);
+        Assert.All(attempts, attempt => Assert.Equal(request.TraceId, attempt.Span.TraceId));
     }
 
     [Fact]
