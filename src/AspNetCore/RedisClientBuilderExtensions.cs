@@ -41,6 +41,7 @@ public static class RedisClientBuilderExtensions
     /// <c>jobs</c> is degraded if a recurring job is overdue, stuck, skipped or given up, or a leader service is stuck
     /// or has just failed.
     /// </item>
+    /// <item><c>records</c> is degraded while <see cref="IRecordMigrations"/> lists a migration.</item>
     /// </list>
     /// <para>In a standby region (package AspireRedis.Regions), all of them are healthy.</para>
     /// <para>
@@ -148,6 +149,7 @@ public static class RedisClientBuilderExtensions
         Add("jobs", HealthStatus.Degraded, (root, _) => new JobHealthCheck(root.Backend.Region, root.JobService));
         Add("redis-server", HealthStatus.Degraded, CreateServerCheck);
         Add("processes", HealthStatus.Degraded, (root, _) => new ProcessHealthCheck(root.Processes, root.Clock));
+        Add("records", HealthStatus.Degraded, (root, _) => new RecordHealthCheck(root.Migrations));
 
         void Add(string name, HealthStatus? failure, Func<DeploymentRoot, IServiceProvider, IHealthCheck> create)
             => health.Add(new HealthCheckRegistration(

@@ -32,6 +32,7 @@ internal sealed class DeploymentRegistration(IServiceCollection services, string
 
     private void AddFeatures()
     {
+        services.TryAddScoped<ScopedLease>();
         Add(provider => BackendOf(provider).Leases);
         Add(provider => BackendOf(provider).SharedLeases);
         Add(provider => BackendOf(provider).Semaphores);
@@ -40,6 +41,7 @@ internal sealed class DeploymentRegistration(IServiceCollection services, string
         Add(provider => BackendOf(provider).RateLimiters);
         Add(provider => BackendOf(provider).Channels);
         Add<IRedisStore>(provider => RootOf(provider).Store);
+        Add<IRecordMigrations>(provider => RootOf(provider).Migrations);
         Add(provider => RootOf(provider).Publisher);
         Add(provider => RootOf(provider).ConsumerGroups);
         Add(provider => RootOf(provider).DeadLetters);
@@ -62,6 +64,7 @@ internal sealed class DeploymentRegistration(IServiceCollection services, string
         AddServerService(root => root.CreateStreamMaintenance());
         AddServerService(root => root.Reporter);
         AddServerService(root => root.CreateIndexSweeper());
+        AddServerService(root => root.Migrations);
     }
 
     private DeploymentTypes CreateTypes(IServiceProvider provider)

@@ -59,7 +59,15 @@ internal sealed class DeploymentRoot
         ConsumerGroups = backend.CreateConsumerGroups(types.Events);
         DeadLetters = backend.CreateDeadLetters(types.Events);
 
-        var jobs = application.GetKeyedServices<JobDefinition>(name);
+        Migrations = new RecordMigrations(
+            Store,
+            application.GetService<IHostEnvironment>(),
+            backend.Region,
+            backend.ListWritersAsync,
+            new(() => Jobs!),
+            Logger<RecordMigrations>());
+
+        var jobs = application.GetKeyedServices<JobDefinition>(name).Concat(Migrations.JobDefinitions).ToList();
         JobStore = new JobStore(Store, backend.Storage, types.Records, backend.JobClock, jobs, Logger<JobStore>());
         JobAlarms = new JobAlarms(Clock, Logger<JobAlarms>());
         var environment = new JobEnvironment(
@@ -102,6 +110,8 @@ internal sealed class DeploymentRoot
 
     public IRecurringJobs Jobs { get; }
 
+    public RecordMigrations Migrations { get; }
+
     public InstanceReporter Reporter => _reporter.Value;
 
     public ConnectionMonitor CreateConnectionMonitor() => new(Redis.Deployment, Logger<ConnectionMonitor>());
@@ -117,10 +127,6 @@ internal sealed class DeploymentRoot
         => new(Redis.Deployment, Types.Events, Redis.CreateDeadLetters(Types.Events), Clock, Logger<StreamMaintenance>());
 
     public IndexSweeper CreateIndexSweeper() => new(Redis.Deployment, Store, Logger<IndexSweeper>());
-
-    public RewriteService<T> CreateRewriteService<T>()
-        where T : class
-        => new(Store, Logger<RedisStore>());
 
     public ChannelHandlerService<TMessage, THandler> CreateChannelHandlerService<TMessage, THandler>()
         where TMessage : class
@@ -150,6 +156,7 @@ internal sealed class DeploymentRoot
         Processes,
         Consumers,
         JobService,
+        Migrations,
         Clock,
         _application.GetService<IHostEnvironment>(),
         _application.GetService<HealthProbe>());

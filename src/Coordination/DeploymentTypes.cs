@@ -12,6 +12,12 @@ internal sealed class DeploymentTypes
         Records = new RecordTypes(options.Records, json);
         Events = new EventTypes(options.Events, json, options.StreamRetentionPeriod, handledEvents);
         Channels = new ChannelTypes(options.Channels, json);
+
+        foreach (var record in options.Records.Values)
+        {
+            // This refuses a history that could be written but not read.
+            _ = record.Fold?.EventTypesIn(Events);
+        }
     }
 
     public RedisCoordinationOptions Options { get; }

@@ -30,5 +30,8 @@ internal interface IBackend
 
     IDeadLetters CreateDeadLetters(EventTypes events);
 
+    /// <summary>Returns the running instances of all services.</summary>
+    Task<List<RecordWriter>> ListWritersAsync(CancellationToken cancellationToken);
+
     IEventQueue CreateQueue(GroupContext group);
 }

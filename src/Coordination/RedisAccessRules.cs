@@ -54,14 +54,16 @@ public sealed class RedisAccessRules
     /// <summary>Gets the name of the Redis user. A user with another name cannot commit with these rules.</summary>
     public string User { get; }
 
-    /// <summary>Allows reading and changing records, and their indexes.</summary>
+    /// <summary>Allows reading and changing records and their indexes. Migrations also need <see cref="ListsKeys"/>.</summary>
     /// <param name="names">
     /// The names of the record types, such as <c>order</c>; see <see cref="RecordBuilder{T}.Name"/>.
     /// </param>
     public RedisAccessRules Records(params string[] names)
     {
         var rules = With($"{Strings} {SortedSets}", names, name => [$"~{name}:*", $"~index:{name}:*"]);
-        return rules.Locks([.. names.Select(name => $"lock:{name}:")]);
+        return rules
+            .Locks([.. names.Select(name => $"lock:{name}:")])
+            .Jobs([.. names.Select(RecordMigrations.JobNameOf)]);
     }
 
     /// <summary>
@@ -133,7 +135,7 @@ public sealed class RedisAccessRules
         => With("+get +pttl +zcard +zrange", prefixes, prefix => [$"%R~{prefix}*"]);
 
     /// <summary>
-    /// Allows <c>SCAN</c>, which the page for operators and a rewrite of records need. It reveals the names of all
+    /// Allows <c>SCAN</c>, which the page for operators and migrations of records need. It reveals the names of all
     /// keys.
     /// </summary>
     public RedisAccessRules ListsKeys() => new(User, [.. _grants, ("+scan", "resetkeys")]);

@@ -77,6 +77,13 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
 
     public IEventQueue CreateQueue(GroupContext group) => new RedisQueue(group, Deployment, Writer, Durability, _rateLimiters);
 
+    public async Task<List<RecordWriter>> ListWritersAsync(CancellationToken cancellationToken)
+    {
+        var reports = await Instances.ReadAllAsync(cancellationToken).AsReadAsync().ConfigureAwait(false);
+        var running = reports.FindAll(report => report.IsRunning);
+        return running.ConvertAll(report => new RecordWriter(report.Service, report.Process, report.RecordChanges));
+    }
+
     IConsumerGroups IBackend.CreateConsumerGroups(EventTypes events)
         => CreateConsumerGroups(events);
 

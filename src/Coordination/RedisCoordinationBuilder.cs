@@ -57,20 +57,6 @@ public sealed class RedisCoordinationBuilder
     }
 
     /// <summary>
-    /// Runs <see cref="IRedisStore.RewriteAsync"/> in the background, as a leader service. If its instance stops,
-    /// another one continues. Deploy this call only after all instances know the new version.
-    /// </summary>
-    /// <param name="name">The name of the leader service.</param>
-    /// <exception cref="ArgumentException">The name is empty or already used by another leader service.</exception>
-    public RedisCoordinationBuilder AddRewrite<T>(string name)
-        where T : class
-    {
-        Services.TryAddKeyedScoped(ConnectionName, (scope, _) => RootOf(scope).CreateRewriteService<T>());
-        AddLeader(name, configure: null, scope => scope.GetRequiredKeyedService<RewriteService<T>>(ConnectionName));
-        return this;
-    }
-
-    /// <summary>
     /// Configures the stream, version, order or retention of an event type. Types without settings need no call.
     /// </summary>
     public RedisCoordinationBuilder ConfigureEvent<T>(Action<EventOptions<T>> configure)
@@ -283,7 +269,6 @@ public sealed class RedisCoordinationBuilder
         }
 
         Services.AddSingleton(reserved);
-        Services.TryAddScoped<ScopedLease>();
         Services.TryAddScoped<ILease>(provider => provider.GetRequiredService<ScopedLease>());
     }
 

@@ -140,6 +140,7 @@ public sealed class InMemoryRedis
         }
 
         var end = clock.GetUtcNow() + period;
+        await CheckMigrationsAsync(cancellationToken).ConfigureAwait(false);
         await WaitUntilIdleAsync(cancellationToken).ConfigureAwait(false);
         for (var now = clock.GetUtcNow(); now < end; now = clock.GetUtcNow())
         {
@@ -147,6 +148,8 @@ public sealed class InMemoryRedis
             clock.Advance(next > now ? next - now : TimeSpan.Zero);
             await WaitUntilIdleAsync(cancellationToken).ConfigureAwait(false);
         }
+
+        await CheckMigrationsAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -213,6 +216,13 @@ public sealed class InMemoryRedis
     {
         ArgumentNullException.ThrowIfNull(prefix);
         State.Change(() => State.Leases.Lose(prefix));
+    }
+
+    // With Redis, a timer does this. Here, that timer would slow down each test that advances the clock by days.
+    private Task CheckMigrationsAsync(CancellationToken cancellationToken)
+    {
+        var hosts = State.Read(() => State.Hosts.Where(host => !host.HasStopped).ToList());
+        return Task.WhenAll(hosts.Select(host => host.Migrations.CheckAsync(cancellationToken)));
     }
 
     private IEnumerable<(StoredStream Stream, StoredEntry Entry, T Event)> EventsOf<T>()

@@ -96,6 +96,7 @@ public static class InMemoryRedisServiceCollectionExtensions
         return new MemoryHost(state, root.Jobs)
         {
             Outboxes = [.. provider.GetServices<IOutbox>()],
+            Migrations = root.Migrations,
         };
     }
 

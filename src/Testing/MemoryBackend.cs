@@ -52,6 +52,12 @@ internal sealed class MemoryBackend(
 
     public IEventQueue CreateQueue(GroupContext group) => new MemoryQueue(state, host(), group);
 
+    public Task<List<RecordWriter>> ListWritersAsync(CancellationToken cancellationToken)
+    {
+        var running = state.Hosts.Where(other => !other.HasStopped);
+        return state.CallAsync(() => running.Select(other => other.Migrations.DescribeInstance()).ToList(), cancellationToken);
+    }
+
     public async ValueTask DisposeAsync()
     {
         await _rateLimiters.DisposeAsync().ConfigureAwait(false);

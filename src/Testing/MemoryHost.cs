@@ -8,6 +8,8 @@ internal sealed class MemoryHost(MemoryState state, IRecurringJobs jobs) : IHost
 {
     public IOutbox[] Outboxes { get; init; } = [];
 
+    public required RecordMigrations Migrations { get; init; }
+
     public bool HasStopped { get; private set; }
 
     public Task StartAsync(CancellationToken cancellationToken)

@@ -90,13 +90,21 @@ internal sealed class MemoryStorage(
         }
     }
 
-    public IAsyncEnumerable<string[]> ScanAsync(string prefix, CancellationToken cancellationToken)
+    public Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, CancellationToken cancellationToken)
     {
-        var keys = state.Read(() => state.Records.Keys.ToList());
-        return keys
-            .Where(key => key.StartsWith(prefix, StringComparison.Ordinal))
-            .Chunk(200)
-            .ToAsyncEnumerable();
+        const int KeysPerPage = 20;
+        var keys = state.Read(() => state.Records.Keys
+            .Where(key => key.StartsWith(layout.Name + ":{", StringComparison.Ordinal))
+            .Where(key => string.CompareOrdinal(key, cursor) > 0)
+            .Order(StringComparer.Ordinal)
+            .Take(KeysPerPage)
+            .ToList());
+        return Task.FromResult(new Page<string>(keys, keys.LastOrDefault()));
+    }
+
+    public Task<string> IdentifyServersAsync(PartitionLayout layout, CancellationToken cancellationToken)
+    {
+        return Task.FromResult("memory");
     }
 
     public ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken)

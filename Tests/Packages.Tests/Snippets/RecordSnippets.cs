@@ -118,12 +118,6 @@ internal static class RecordSnippets
             .Upcast<InvoiceV1>(1, old => new Invoice(old.Cents / 100m, "EUR")));
         #endregion
 
-        #region rewrite
-        redis.AddRewrite<Invoice>("rewrite-invoices");   // In the background, on one instance at a time.
-
-        var result = await store.RewriteAsync<Invoice>();   // Or directly, for example in an endpoint for operators.
-        #endregion
-
         #region history
         redis.Record<Wallet>(record => record
             .StartsWith<WalletOpened>(_ => new Wallet(Balance: 0))

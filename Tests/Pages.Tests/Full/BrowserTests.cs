@@ -1,6 +1,7 @@
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Playwright;
 using StackExchange.Redis;
 using Xunit;
@@ -198,5 +199,30 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
 
         await tab.ShowsAsync("The dead letter was deleted.");
         Assert.Empty(await host.EventsAsync("dead"));
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Page_shows_the_progress_of_a_migration_and_the_record_that_blocks_it()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        await using (var old = await StartAsync(servers.ConnectionString))
+        {
+            await old.Get<IRedisStore>().WriteAsync(tx => Array.ForEach(["ann", "bob"], id => tx.Set(id, new Card(id, "1234"))));
+        }
+
+        await using var host = await StartAsync(servers.ConnectionString, configure: services => services
+            .AddRedisCoordinationCore().Record<Card>(record => record.Unique("number", card => card.Number)));
+        var health = host.Get<HealthCheckService>();
+        await Eventually.TrueAsync(
+            async () => (await health.CheckHealthAsync()).Entries["records"].Description?.Contains("blocked", StringComparison.Ordinal) == true,
+            "the migration is blocked");
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+
+        await tab.PressAsync(tab.Link("Services"));
+
+        await tab.ShowsAsync("has checked 2 records");
+        await tab.ShowsAsync("cannot have the same 'number'");
+        await tab.AssertAccessibleAsync();
+        await tab.TakePictureAsync("migration");
     }
 }

@@ -46,8 +46,11 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
     public Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken)
         => real.ListAsync(key, after, count, descending, cancellationToken);
 
-    public IAsyncEnumerable<string[]> ScanAsync(string prefix, CancellationToken cancellationToken)
-        => real.ScanAsync(prefix, cancellationToken);
+    public Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, CancellationToken cancellationToken)
+        => real.ScanAsync(layout, cursor, cancellationToken);
+
+    public Task<string> IdentifyServersAsync(PartitionLayout layout, CancellationToken cancellationToken)
+        => real.IdentifyServersAsync(layout, cancellationToken);
 
     public ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken)
         => real.EnsureAsync(layout, store, cancellationToken);

@@ -15,7 +15,7 @@ public sealed partial class LayerTests
         ["src/Coordination"] =
         [
             "Diagnostics < Connection < Durability < Locking < Partitioning < Once < Streams",
-            "Streams < PubSub < Records < Transactions < Jobs < Reporting",
+            "Streams < PubSub < Records < Transactions < Jobs < Migrations < Reporting",
             "Locking < Commands < Streams",
             "Transactions < Processes < Reporting",
             "Locking < RateLimiting < Streams",

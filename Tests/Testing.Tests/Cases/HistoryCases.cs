@@ -60,30 +60,72 @@ public abstract class HistoryCases : TestHosts
         await StartAsync(redis => Declare(redis, sign: -1));
         await AppendAsync(10);
         await AppendAsync(3);
-        var repaired = await StoreAsync(redis => Declare(redis));
+        await Store.TransactAsync(tx => tx.AppendAsync<Account>("bob", new Credited("bob", 10)));
+        var repaired = await StoreAsync(redis => Declare(redis).Record<Account>(record => record.Version(2)));
+        Assert.Equal(new Account(13), await repaired.GetAsync<Account>("ann"));
+        Assert.Contains(new("ann", new Account(13)), (await repaired.ListAsync<Account>("by-balance")).Items);
 
-        Assert.Equal(1, (await repaired.RewriteAsync<Account>()).Rewritten);
+        Assert.Empty(await repaired.MigrateAsync<Account>());
 
-        Assert.Equal(13, await BalanceAsync());
-        Assert.Equal(3, await AppendAsync(1));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => AppendAsync(1));
+        Assert.Equal(["bob", "ann"], (await repaired.ListAsync<Account>("by-balance")).Items.Select(item => item.Key));
+        Assert.Equal(3, await repaired.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Credited("ann"))));
     }
 
     [Fact]
-    public async Task Migration_stores_a_new_order_of_items_without_counting_it_as_a_change()
+    public async Task Old_and_new_code_append_to_a_record_that_has_a_new_property_with_a_default()
     {
-        await StartAsync(redis => DeclareAmounts(redis, amounts => amounts.Order()));
-        await Store.TransactAsync(tx => tx.AppendAsync<Amounts>("ann", new Credited("ann", 1)));
-        await Store.TransactAsync(tx => tx.AppendAsync<Amounts>("ann", new Credited("ann", 2)));
-        var other = await StoreAsync(redis => DeclareAmounts(redis, amounts => amounts.OrderDescending()));
+        await StartAsync(redis => Declare(redis, hasIndex: false));
+        await AppendAsync(10);
+        var current = await StoreAsync(redis => redis.Record<LabelledAccount>(record => record
+            .Name("account")
+            .StartsWith<Credited>(credited => new(credited.Amount))
+            .Fold<Audited>((account, audited) => account with { Label = audited.Note })));
 
-        Assert.Equal(0, (await other.RewriteAsync<Amounts>()).Rewritten);
+        Assert.Equal(new LabelledAccount(10), await current.GetAsync<LabelledAccount>("ann"));
+        await current.TransactAsync(tx => tx.AppendAsync<LabelledAccount>("ann", new Audited("checked")));
+        await AppendAsync(1);
 
-        Assert.Equal([2, 1], (await other.GetAsync<Amounts>("ann"))!.Items);
+        Assert.Equal(new LabelledAccount(11, "checked"), await current.GetAsync<LabelledAccount>("ann"));
+    }
 
-        static void DeclareAmounts(RedisCoordinationBuilder redis, Func<IEnumerable<long>, IEnumerable<long>> sort)
-            => redis.Record<Amounts>(record => record
-                .StartsWith<Credited>(credited => new([credited.Amount]))
-                .Fold<Credited>((amounts, credited) => new([.. sort(amounts.Items.Append(credited.Amount))])));
+    [Fact]
+    public async Task History_that_could_not_be_read_back_is_refused_when_the_host_starts()
+    {
+        await AssertRefusedAsync(redis => redis.Record<Account>(record => record.Fold<Unlisted>((account, _) => account)), "abstract");
+        await AssertRefusedAsync(redis => redis.Record<Account>(record => record.Fold<IUnlisted>((account, _) => account)), "abstract");
+        await AssertRefusedAsync(redis => redis.Record<Account>(record => record.Fold<object>((account, _) => account)), "Object");
+        await AssertRefusedAsync(redis => redis.Record<Account>(record => record.Version(2).Upcast<Account>(1, old => old)), "history");
+        await AssertRefusedAsync(DeclareTwoEventsWithOneName, "both have the name");
+
+        static void DeclareTwoEventsWithOneName(RedisCoordinationBuilder redis) => redis
+            .ConfigureEvent<Audited>(options => options.Name = "credited")
+            .ConfigureEvent<Audited>(options => options.Stream = "audits")
+            .Record<Account>(record => record.Fold<Audited>((account, _) => account));
+
+        async Task AssertRefusedAsync(Action<RedisCoordinationBuilder> configure, string reason)
+        {
+            var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(redis => configure(Declare(redis))));
+            Assert.Contains(reason, refusal.Message, StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
+    public async Task Fold_of_a_base_type_accepts_only_the_derived_events_that_it_lists()
+    {
+        await StartAsync(redis => redis
+            .ConfigureEvent<RecordCases.SignedNote>(options => options.Stream = "signed")
+            .Record<Account>(record => record
+                .StartsWith<RecordCases.Payment>(payment => new((long)payment.Amount))
+                .Fold<RecordCases.Note>((account, _) => account)));
+        var payment = new RecordCases.CardPayment(5, IsCaptured: true);
+
+        await Store.TransactAsync(tx => tx.AppendAsync<Account>("ann", payment));
+        await Assert.ThrowsAsync<InvalidOperationException>(
+            () => Store.TransactAsync(tx => tx.AppendAsync<Account>("ann", new RecordCases.SignedNote("text", "ann"))));
+
+        Assert.Equal(payment, Assert.Single(await Store.ReadHistoryAsync<Account>("ann").ToListAsync()).Event);
+        Assert.Equal(new Account(5), await Store.GetAtVersionAsync<Account>("ann", 1));
     }
 
     [Fact]
@@ -94,33 +136,29 @@ public abstract class HistoryCases : TestHosts
         var appending = AppendAsync(1);
         await append.IsDelayed.Task.WaitAsync(Harness.Eventually.DefaultBound);
 
-        var isRewritten = await Store.TransactAsync(
-            tx => ((Transaction)tx).FoldAgainAsync(Get<DeploymentRoot>().Store.Records.Of<Account>(), "ann"));
+        await Store.TransactAsync(tx => ((Transaction)tx).MigrateAsync(Get<DeploymentRoot>().Store.Records.Of<Account>(), "ann"));
 
-        Assert.False(isRewritten);
         Assert.Equal(1, await appending);
     }
 
     [Fact]
-    public async Task Event_sourced_record_with_a_new_property_is_never_read_with_a_wrong_value()
+    public async Task Two_versions_of_a_fold_append_to_one_record_and_each_reads_its_own_result()
     {
         await StartAsync(redis => Declare(redis, hasIndex: false));
         await AppendAsync(10);
         await AppendAsync(3);
         var current = await StoreAsync(redis => redis.Record<CountingAccount>(record => record
             .Name("account")
+            .Version(2)
             .StartsWith<Credited>(credited => new(credited.Amount, Count: 1))
             .Fold<Credited>((account, credited) => new(account.Balance + credited.Amount, account.Count + 1))));
 
-        await Assert.ThrowsAsync<InvalidDataException>(() => current.GetAsync<CountingAccount>("ann"));
-        await Assert.ThrowsAsync<InvalidDataException>(
-            () => current.TransactAsync(tx => tx.AppendAsync<CountingAccount>("ann", new Credited("ann"))));
-        await current.RewriteAsync<CountingAccount>();
-
-        await Assert.ThrowsAsync<InvalidDataException>(() => AppendAsync(1));
-        Assert.Equal(["ann"], (await Store.RewriteAsync<Account>()).UnreadableIds);
-        Assert.Equal(13, await BalanceAsync());
         Assert.Equal(new CountingAccount(13, Count: 2), await current.GetAsync<CountingAccount>("ann"));
+        await current.TransactAsync(tx => tx.AppendAsync<CountingAccount>("ann", new Credited("ann")));
+        await AppendAsync(1);
+
+        Assert.Equal(15, await BalanceAsync());
+        Assert.Equal(new CountingAccount(15, Count: 4), await current.TransactAsync(tx => tx.GetAsync<CountingAccount>("ann")));
     }
 
     [Fact]
@@ -133,12 +171,11 @@ public abstract class HistoryCases : TestHosts
             .Record<Account>(record => record.StartsWith<CreditedWithFee>(credited => new(credited.Amount - credited.Fee))));
         await current.TransactAsync(tx => tx.AppendAsync<Account>("ann", new CreditedWithFee("ann", 100, Fee: 3)));
 
-        Assert.Equal(["ann"], (await Store.RewriteAsync<Account>()).UnreadableIds);
         await Assert.ThrowsAsync<InvalidDataException>(() => Store.GetAtVersionAsync<Account>("ann", 1));
 
         Assert.Equal(97, await BalanceAsync());
         Assert.Single(await Store.ReadHistoryAsync<Account>("ann").ToListAsync());
-        Assert.Empty((await current.RewriteAsync<Account>()).UnreadableIds);
+        Assert.Equal(new Account(5), await current.GetAtVersionAsync<Account>("bob", 1));
     }
 
     [Fact]
@@ -200,7 +237,14 @@ public abstract class HistoryCases : TestHosts
     private Task<long> AppendAsync(long amount, long? expectedVersion = null)
         => Store.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Credited("ann", amount), expectedVersion));
 
-    public sealed record Amounts(List<long> Items);
+    public interface IUnlisted
+    {
+        long Amount { get; }
+    }
+
+    public abstract record Unlisted(long Amount);
+
+    public sealed record LabelledAccount(long Balance, string? Label = null);
 
     public sealed record CountingAccount(long Balance, int Count = 0);
 
@@ -217,6 +261,12 @@ public abstract class HistoryCases : TestHosts
 
         public async Task<CommitOutcome> CommitAsync(Commit commit, IStorage storage)
         {
+            // The job for migrations makes commits of its own.
+            if (!commit.Records.Contains("account:{default}:ann"))
+            {
+                return await storage.CommitAsync(commit);
+            }
+
             var number = Interlocked.Increment(ref _commits);
             if (number == 1)
             {

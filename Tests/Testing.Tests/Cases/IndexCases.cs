@@ -119,9 +119,8 @@ public abstract class IndexCases : TestHosts
         await old.WriteAsync(tx => tx.Set("c", new Hold("ann", "y", 4)));
         await Assert.ThrowsAsync<InvalidOperationException>(() => current.ListAsync<Hold>("by-rank"));
         await Assert.ThrowsAsync<InvalidOperationException>(() => current.FindAsync<Hold>("code", "y"));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => current.WriteAsync(tx => tx.Set("d", new Hold(null, "y", 5))));
 
-        await current.RewriteAsync<Hold>();
+        await current.MigrateAsync<Hold>();
 
         await Assert.ThrowsAsync<InvalidOperationException>(() => old.WriteAsync(tx => tx.Set("new", new Hold("ann", null, 5))));
         await Assert.ThrowsAsync<InvalidOperationException>(() => old.WriteAsync(tx => tx.Set("a", new Hold("bob", null, 5))));
@@ -131,15 +130,16 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task First_write_of_a_new_process_cannot_take_a_value_in_a_unique_index_that_is_not_built()
+    public async Task Duplicate_that_is_written_before_a_unique_index_is_built_blocks_the_migration()
     {
         var old = await StoreAsync();
         await old.WriteAsync(tx => tx.Set("bob", new Hold(null, "x", null)));
         var current = await StoreAsync(redis => redis.Record<Hold>(Declare));
-        await current.WriteAsync(tx => tx.Set("ann", new Hold(null, null, null)));
-        var restarted = await StoreAsync(redis => redis.Record<Hold>(Declare));
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => restarted.WriteAsync(tx => tx.Set("ann", new Hold(null, "x", null))));
+        await current.WriteAsync(tx => tx.Set("ann", new Hold(null, "x", null)));
+
+        await Assert.ThrowsAsync<DuplicateValueException>(() => current.WriteAsync(tx => tx.Set("cem", new Hold(null, "x", null))));
+        Assert.Equal(["bob"], await current.MigrateAsync<Hold>());
     }
 
     [Fact]
@@ -165,11 +165,11 @@ public abstract class IndexCases : TestHosts
         var plain = await StoreAsync(redis => redis.Record<Hold>(
             record => record.RemoveIndex("by-owner").RemoveIndex("by-rank").RemoveIndex("code")));
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => rolledBack.RewriteAsync<Hold>());
-        await Assert.ThrowsAsync<InvalidOperationException>(() => plain.WriteAsync(tx => tx.Set("b", new Hold("ann", "x", 1))));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => rolledBack.MigrateAsync<Hold>());
+        await Assert.ThrowsAsync<InvalidOperationException>(() => rolledBack.WriteAsync(tx => tx.Set("b", new Hold("ann", "x", 1))));
         Assert.Equal("a", (await Store.FindAsync<Hold>("code", "x"))?.Key);
 
-        await plain.RewriteAsync<Hold>();
+        await plain.MigrateAsync<Hold>();
 
         await plain.WriteAsync(tx => tx.Set("b", new Hold("ann", "x", 1)));
         await Assert.ThrowsAsync<InvalidOperationException>(() => ListAsync("by-rank"));
@@ -183,11 +183,11 @@ public abstract class IndexCases : TestHosts
         await old.WriteAsync(tx => Array.ForEach(["a", "b"], id => tx.Set(id, new Hold("ann", "x", 1))));
         var current = await StoreAsync(redis => redis.Record<Hold>(Declare));
 
-        await Assert.ThrowsAsync<DuplicateValueException>(() => current.RewriteAsync<Hold>());
+        Assert.Single(await current.MigrateAsync<Hold>());
         await Assert.ThrowsAsync<InvalidOperationException>(() => current.FindAsync<Hold>("code", "x"));
 
         await current.WriteAsync(tx => tx.Delete<Hold>("a"));
-        await current.RewriteAsync<Hold>();
+        await current.MigrateAsync<Hold>();
         Assert.Equal("b", (await current.FindAsync<Hold>("code", "x"))?.Key);
     }
 

@@ -107,7 +107,7 @@ public abstract class RecordCases : TestHosts
         await Assert.ThrowsAsync<InvalidDataException>(() => wrong.GetAsync<Renamed>("ann"));
         await Assert.ThrowsAsync<InvalidOperationException>(() => right.FindAsync<Renamed>("cents", 100L));
 
-        await right.RewriteAsync<Renamed>();
+        await right.MigrateAsync<Renamed>();
         Assert.Equal("ann", (await right.FindAsync<Renamed>("cents", 100L))?.Key);
 
         static RecordBuilder<Renamed> InCents(RecordBuilder<Renamed> record)
@@ -257,19 +257,18 @@ public abstract class RecordCases : TestHosts
     [Fact]
     public async Task Background_migration_upgrades_old_records_and_keeps_their_expiry()
     {
-        var old = await StoreAsync();
+        var old = await StartAsync();
         var ids = Enumerable.Range(0, 250).Select(i => $"{i}").ToList();
-        await old.WriteAsync(tx => ids.ForEach(id => tx.Set(id, new Account(7), TimeSpan.FromDays(1))));
+        await Store.WriteAsync(tx => ids.ForEach(id => tx.Set(id, new Account(7), TimeSpan.FromDays(1))));
+        await old.StopAsync();
+
+        var current = await StartAsync(redis => redis.Record<Renamed>(record => DeclareUpcast(record.Name("account"))));
+
+        await SoonAsync(async () => Assert.Empty(await current.Services.GetRequiredService<IRecordMigrations>().ListAsync()));
         var withoutUpcast = await StoreAsync<Renamed>(record => record.Version(2));
-
-        await StartAsync(redis => redis.Record<Renamed>(record => DeclareUpcast(record.Name("account"))).AddRewrite<Renamed>("rewrite"));
-
-        await Harness.Eventually.TrueAsync(
-            async () => await Record.ExceptionAsync(() => Task.WhenAll(ids.Select(id => withoutUpcast.GetAsync<Renamed>(id)))) is null,
-            "all records are rewritten");
-        Assert.Equal(new Renamed(7), await withoutUpcast.GetAsync<Renamed>("0"));
+        await Assert.AllAsync(ids, async id => Assert.Equal(new Renamed(7), await withoutUpcast.GetAsync<Renamed>(id)));
         Assert.NotNull(await Get<DeploymentRoot>().Backend.Storage.TimeToLiveAsync("account:{default}:0"));
-        Assert.Equal(0, (await withoutUpcast.RewriteAsync<Renamed>()).Rewritten);
+        await SoonAsync(async () => Assert.Null(await current.Services.Deployment().Jobs.GetAsync("migrate-account", "all")));
     }
 
     [Fact]
@@ -299,11 +298,11 @@ public abstract class RecordCases : TestHosts
         await other.WriteAsync(tx => tx.Set("bob", new Renamed(2)));
         var indexed = await StoreAsync<Account>(record => record.OrderedIndex("all"));
 
-        Assert.Equal(["bob"], (await indexed.RewriteAsync<Account>()).UnreadableIds);
+        Assert.Equal(["bob"], await indexed.MigrateAsync<Account>());
         await Assert.ThrowsAsync<InvalidOperationException>(() => indexed.ListAsync<Account>("all"));
 
         await indexed.WriteAsync(tx => tx.Delete<Account>("bob"));
-        await indexed.RewriteAsync<Account>();
+        await indexed.MigrateAsync<Account>();
         Assert.Empty((await indexed.ListAsync<Account>("all")).Items);
     }
 

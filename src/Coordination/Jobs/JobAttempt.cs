@@ -62,7 +62,7 @@ internal sealed class JobAttempt(
         delivery.Enter();
         var scope = ScopedLease.CreateScope(environment.Scopes, lease);
         await using var disposal = scope.ConfigureAwait(false);
-        var instance = (IRecurringJob)scope.ServiceProvider.GetRequiredService(job.Class);
+        var instance = job.Instance ?? (IRecurringJob)scope.ServiceProvider.GetRequiredService(job.Class);
         await delivery.RunAsync(() => instance.RunAsync(_context, cancellationToken)).ConfigureAwait(false);
     }
 

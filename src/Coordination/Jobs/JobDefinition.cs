@@ -1,7 +1,13 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>The arguments of one call to <c>AddRecurringJob</c>.</summary>
-internal sealed record JobDefinition(string Name, Type Class, string? Cron, RecurringJobOptions Options)
+/// <remarks>A job of this library has an <c>Instance</c>, which runs instead of a new object of the class.</remarks>
+internal sealed record JobDefinition(
+    string Name,
+    Type Class,
+    string? Cron,
+    RecurringJobOptions Options,
+    IRecurringJob? Instance = null)
 {
     /// <summary>Gets the definition as other instances see it.</summary>
     public RecurringJobDeclaration Declaration { get; }

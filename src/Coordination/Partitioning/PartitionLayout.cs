@@ -11,13 +11,13 @@ namespace AspireRedis.Coordination;
 /// <param name="partitions">The partitions; null for the default partition.</param>
 /// <param name="type">The class whose name is stored with the partitions; null if there is none.</param>
 /// <param name="isNamed">true if the application has chosen the name, so that other classes may share it.</param>
-/// <param name="indexes">The indexes that this process declares for a record type.</param>
+/// <param name="changes">The indexes, removed indexes and version that this process declares for a record type.</param>
 internal sealed class PartitionLayout(
     string name,
     Partitions? partitions,
     Type? type = null,
     bool isNamed = false,
-    string indexes = "")
+    string changes = "")
 {
     // A failover or a restore can lose the stored value, so it is checked again after this time.
     private const long RecheckMilliseconds = 60_000;
@@ -26,7 +26,7 @@ internal sealed class PartitionLayout(
         = RedisScript.Load<PartitionLayout>("store-partitions", repeatable: true);
 
     private long _validUntil;
-    private volatile string? _storedIndexes;
+    private volatile string? _storedChanges;
 
     /// <summary>Gets the hash tags of the partitions, ordered by number.</summary>
     public IReadOnlyList<string> Tags { get; }
@@ -42,12 +42,12 @@ internal sealed class PartitionLayout(
         = "Configure the same partitions in every service. To change them, use a new name.";
 
     /// <summary>Gets the description that is stored.</summary>
-    public string Text => type is null ? Description : $"{Description}\t{type}\t{indexes}".TrimEnd('\t');
+    public string Text => type is null ? Description : $"{Description}\t{type}\t{changes}".TrimEnd('\t');
 
     /// <summary>
-    /// Gets the indexes declared by the first process that wrote the type. Call <see cref="EnsureAsync"/> first.
+    /// Gets the changes declared by the first process that wrote the type. Call <see cref="EnsureAsync"/> first.
     /// </summary>
-    public string FirstIndexes => _storedIndexes ?? indexes;
+    public string FirstChanges => _storedChanges ?? changes;
 
     public Partitions? Partitions => partitions;
 
@@ -82,7 +82,7 @@ internal sealed class PartitionLayout(
         return new ValueTask(CompareAsync(deployment, store, cancellationToken));
     }
 
-    /// <summary>Checks the text in Redis, and notes its <see cref="FirstIndexes"/>.</summary>
+    /// <summary>Checks the text in Redis, and notes its <see cref="FirstChanges"/>.</summary>
     /// <exception cref="PartitionException">The stored text describes other partitions.</exception>
     /// <exception cref="InvalidOperationException">The stored text names another class.</exception>
     public void ThrowIfOther(string? stored)
@@ -107,7 +107,7 @@ internal sealed class PartitionLayout(
                 $"'{name}' has {parts[0]} in Redis, but this process uses {Description}. {Remedy}");
         }
 
-        _storedIndexes = parts.ElementAtOrDefault(2) ?? "";
+        _storedChanges = parts.ElementAtOrDefault(2) ?? "";
     }
 
     private async Task CompareAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)

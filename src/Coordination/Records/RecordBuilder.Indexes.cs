@@ -3,7 +3,7 @@ namespace AspireRedis.Coordination;
 public sealed partial class RecordBuilder<T>
 {
     /// <summary>Declares an index that lists the records that have a given value; see <see cref="IRedisStore.ListAsync"/>.</summary>
-    /// <remarks>If records already exist, call <see cref="IRedisStore.RewriteAsync"/> to build the index.</remarks>
+    /// <remarks>If records already exist, queries of the index throw until a migration has built it.</remarks>
     /// <typeparam name="TValue">A string, an integer, a <see cref="bool"/>, an enum, a <see cref="Guid"/> or a date.</typeparam>
     /// <param name="name">
     /// The name, of ASCII letters, digits and hyphens. Choose a new name if you change how values or sort keys are
@@ -38,13 +38,15 @@ public sealed partial class RecordBuilder<T>
     public RecordBuilder<T> UniquePerPartitionKey<TValue>(string name, Func<T, TValue> value)
         => Add(ByValue(name, value) with { IsUnique = true, IsPerPartitionKey = true }, orderBy: null);
 
-    /// <summary>Allows <see cref="IRedisStore.RewriteAsync"/> to remove an index that earlier code has declared.</summary>
-    /// <remarks>Without this call, the rewrite throws, so that a rollback cannot remove a newer index.</remarks>
+    /// <summary>Removes an index that earlier code has declared. Its name can never be used again.</summary>
+    /// <remarks>
+    /// As soon as this code writes the type, queries of the index throw in all instances. All instances can still write.
+    /// </remarks>
     /// <param name="name">The name of the index.</param>
-    /// <exception cref="ArgumentException">The name is empty.</exception>
+    /// <exception cref="ArgumentException">The name is invalid or already declared.</exception>
     public RecordBuilder<T> RemoveIndex(string name)
     {
-        ArgumentException.ThrowIfNullOrEmpty(name);
+        ValidateIndexName(name);
         Options.RemovedIndexes.Add(name);
         return this;
     }
@@ -68,7 +70,7 @@ public sealed partial class RecordBuilder<T>
     /// <summary>Declares how an event changes a record that exists. The type also needs <see cref="StartsWith"/>.</summary>
     /// <param name="apply">
     /// Returns the next state. It must depend only on its arguments, because it runs again whenever the history is
-    /// replayed.
+    /// replayed. When you change it, increase the <see cref="Version"/>.
     /// </param>
     public RecordBuilder<T> Fold<TEvent>(Func<T, TEvent, T> apply)
         where TEvent : class
@@ -98,23 +100,27 @@ public sealed partial class RecordBuilder<T>
         };
     }
 
-    private RecordBuilder<T> Add(RecordIndex index, Func<T, object?>? orderBy)
+    private void ValidateIndexName(string name)
     {
-        var name = index.Name;
         ArgumentException.ThrowIfNullOrEmpty(name);
         var isValid = name.All(character => char.IsAsciiLetterOrDigit(character) || character == '-');
-        if (!isValid || Options.Indexes.ContainsKey(name))
+        if (!isValid || Options.Indexes.ContainsKey(name) || Options.RemovedIndexes.Contains(name))
         {
             throw new ArgumentException(
-                $"Each index of {typeof(T)} needs its own name of letters, digits and hyphens, unlike '{name}'.");
+                $"Each declared or removed index of {typeof(T)} needs its own name of letters, digits and hyphens, "
+                + $"unlike '{name}'.");
         }
+    }
 
+    private RecordBuilder<T> Add(RecordIndex index, Func<T, object?>? orderBy)
+    {
+        ValidateIndexName(index.Name);
         if (orderBy is not null)
         {
             index = index with { OrderOf = record => orderBy((T)record) };
         }
 
-        Options.Indexes[name] = index;
+        Options.Indexes[index.Name] = index;
         return this;
     }
 

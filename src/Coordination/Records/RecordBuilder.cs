@@ -24,7 +24,10 @@ public sealed partial class RecordBuilder<T>
     }
 
     /// <summary>Sets the version. The default is 1. Increase it when you rename, remove or retype a property.</summary>
-    /// <remarks>Code with a lower version neither reads nor overwrites records of this version.</remarks>
+    /// <remarks>
+    /// Code with a lower version neither reads nor overwrites records of this version, unless they have a history. For
+    /// such a type, also increase the version when you change a fold. The records are then rebuilt from their events.
+    /// </remarks>
     /// <param name="version">The version, which must be above each version in <see cref="Upcast"/>.</param>
     /// <exception cref="ArgumentOutOfRangeException">The version is less than 1.</exception>
     public RecordBuilder<T> Version(int version)
@@ -34,7 +37,7 @@ public sealed partial class RecordBuilder<T>
         return this;
     }
 
-    /// <summary>Converts records of an earlier version when they are read. The next write stores the current version.</summary>
+    /// <summary>Converts records of an earlier version when they are read. A migration stores the results.</summary>
     /// <typeparam name="TEarlier">A type with all properties that the earlier version has stored.</typeparam>
     /// <param name="version">The earlier version.</param>
     /// <param name="upcast">Converts the record. It must have no side effects. If it throws, the record is unreadable.</param>

@@ -13,13 +13,10 @@ internal sealed class RecordDeclaration
 
     public SortedDictionary<string, RecordIndex> Indexes { get; } = new(StringComparer.Ordinal);
 
-    public HashSet<string> RemovedIndexes { get; } = new(StringComparer.Ordinal);
+    public SortedSet<string> RemovedIndexes { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Gets or sets the functions that apply events; null if the type has no history.</summary>
     public RecordFold? Fold { get; set; }
-
-    /// <summary>Gets the <see cref="RecordIndex.Label"/> of each index, separated by spaces.</summary>
-    public string IndexLabels => string.Join(' ', Indexes.Values.Select(index => index.Label));
 
     /// <summary>
     /// Gets a value indicating whether each record has index or history metadata; see <see cref="Memberships"/>.

@@ -51,13 +51,31 @@ internal sealed class RecordFold
     public static byte[] Encode(RedisValue[] fields)
         => JsonSerializer.SerializeToUtf8Bytes(ToTexts(fields), HeadersJson.Default.Headers);
 
+    /// <summary>Returns the event types that a history can contain, by name.</summary>
+    /// <exception cref="InvalidOperationException">A stored event could not be read back.</exception>
+    public Dictionary<string, EventType> EventTypesIn(EventTypes events)
+    {
+        Dictionary<string, EventType> byName = [];
+        foreach (var eventType in Starts.Keys.Concat(Steps.Keys).Select(events.Of).Distinct())
+        {
+            if (!byName.TryAdd(eventType.Name, eventType))
+            {
+                throw TypeName.Clash(eventType.Name, byName[eventType.Name].Type, eventType.Type);
+            }
+        }
+
+        return byName;
+    }
+
     /// <exception cref="InvalidOperationException">No function is declared for the event.</exception>
-    public object Apply(object? state, object happened)
+    public object Apply(object? state, object happened, EventTypes events)
     {
         var functions = state is null ? Starts : Steps;
-        for (var type = happened.GetType(); type is not null; type = type.BaseType)
+        var actual = happened.GetType();
+        foreach (var type in Reflected.AncestorsOf(actual).Prepend(actual))
         {
-            if (functions.TryGetValue(type, out var function))
+            // A derived event that is stored under a name of its own could not be read back as its base type.
+            if (functions.TryGetValue(type, out var function) && events.Of(type) == events.Of(actual))
             {
                 return function(state, happened)
                     ?? throw new InvalidOperationException($"The fold of {type} has returned null.");
@@ -67,18 +85,18 @@ internal sealed class RecordFold
         if (state is null)
         {
             throw new InvalidOperationException(
-                $"The record does not exist, and its type declares no StartsWith for {happened.GetType()}.");
+                $"The record does not exist, and its type declares no StartsWith for {actual}.");
         }
 
         throw new InvalidOperationException(
-            $"The record already exists, and its type declares no Fold for {happened.GetType()}.");
+            $"The record already exists, and its type declares no Fold for {actual}.");
     }
 
     /// <summary>
     /// Replays the first <paramref name="count"/> events of a record, and returns the resulting state; null if the
     /// count is 0.
     /// </summary>
-    /// <exception cref="InvalidDataException">An event is missing, or this code cannot read all of it.</exception>
+    /// <exception cref="InvalidDataException">An event is missing, or this code cannot read or apply it.</exception>
     public async Task<object?> FoldAsync(
         RecordType type,
         string id,
@@ -90,7 +108,16 @@ internal sealed class RecordFold
         var history = ReadAsync(type, id, count, events, readAsync, isStrict: true);
         await foreach (var entry in history.ConfigureAwait(false))
         {
-            state = Apply(state, entry.Event);
+            try
+            {
+                state = Apply(state, entry.Event, events);
+            }
+            catch (Exception e)
+            {
+                throw new InvalidDataException(
+                    $"The fold of '{type.KeyOf(id)}' fails at event {entry.Version}. {e.Message}",
+                    e);
+            }
         }
 
         return state;
@@ -109,9 +136,7 @@ internal sealed class RecordFold
         Func<string, Task<StoredValue>> readAsync,
         bool isStrict)
     {
-        var declared = Starts.Keys.Concat(Steps.Keys).Select(events.Of);
-        var eventTypes = declared.Distinct().ToDictionary(eventType => eventType.Name);
-
+        var eventTypes = EventTypesIn(events);
         long version = 0;
         while (version < count)
         {

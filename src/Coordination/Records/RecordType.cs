@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
@@ -30,21 +31,33 @@ internal sealed class RecordType
         Name = TypeName.Of(type, options.Name);
         Validate(type, Name, options);
 
+        Changes = TypeChange.AllOf(options);
+        IsWriter = Changes.Count > 0;
+
         var isNamed = options.Name is not null;
-        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed, options.IndexLabels);
+        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed, string.Join(',', Changes));
         Schema = new Schema(type, json);
         _earlier = options.Upcasts.ToDictionary(
             earlier => earlier.Key,
             earlier => new Schema(earlier.Value.Type, json));
 
+        var indexes = string.Join(' ', options.Indexes.Values.Select(index => index.Label));
         var history = options.Fold is null ? "" : "#";
-        Shape = HashOf($"{options.Version} {Schema.Description} {options.IndexLabels}{history}");
+        Shape = HashOf($"{options.Version} {Schema.Description} {indexes}{history}");
         _shapeWithUnknown = HashOf(Shape);
     }
 
     public string Name { get; }
 
     public RecordDeclaration Options { get; }
+
+    public IReadOnlyList<TypeChange> Changes { get; }
+
+    /// <summary>Gets or sets a value indicating whether this process has read or written the type.</summary>
+    public bool IsUsed { get; set; }
+
+    /// <summary>Gets or sets a value indicating whether this process has tried to write the type, or may migrate it.</summary>
+    public bool IsWriter { get; set; }
 
     public PartitionLayout Layout { get; }
 
@@ -53,7 +66,7 @@ internal sealed class RecordType
     /// <summary>Gets the <see cref="StoredRecord.Shape"/> of records that have no unknown properties.</summary>
     public string Shape { get; }
 
-    /// <summary>Gets the cached <see cref="IndexCatalog"/> of each partition, by hash tag.</summary>
+    /// <summary>Gets the cached <see cref="TypeCatalog"/> of each partition, by hash tag.</summary>
     public ConcurrentDictionary<string, StoredValue> Catalogs { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Returns the name of a record's lock, which transactions acquire after a conflict.</summary>
@@ -156,6 +169,10 @@ internal sealed class RecordType
     /// <summary>Returns whether a record was written with the current definition of the type.</summary>
     public bool IsCurrent(StoredRecord stored) => stored.Shape == Shape || stored.Shape == _shapeWithUnknown;
 
+    /// <summary>Returns whether another version of the folds has computed a record, so that its events must be replayed.</summary>
+    public bool NeedsReplay([NotNullWhen(true)] StoredRecord? stored)
+        => Options.Fold is not null && stored is not null && stored.Version != Options.Version;
+
     /// <summary>Returns the value of a record; null if the key does not exist.</summary>
     /// <exception cref="InvalidDataException">The value is not a readable <typeparamref name="T"/>.</exception>
     public T? Read<T>(string key, StoredRecord? stored)
@@ -187,7 +204,7 @@ internal sealed class RecordType
         }
     }
 
-    /// <summary>Returns whether a record has properties that this code does not know.</summary>
+    /// <summary>Returns whether a readable record has properties that this code does not know.</summary>
     public bool HasUnknownProperties(StoredRecord stored)
     {
         if (stored.Shape == Shape || stored.Version != Options.Version)
@@ -195,16 +212,8 @@ internal sealed class RecordType
             return false;
         }
 
-        try
-        {
-            var known = ToNode(Schema.Deserialize(stored.Json));
-            return JsonComparison.FindLoss(Parse(stored.Json), known) is not null;
-        }
-        catch (Exception e) when (e is JsonException or ArgumentException)
-        {
-            // The record is unreadable. If it has a history, a rewrite rebuilds it from its events.
-            return false;
-        }
+        var known = ToNode(Schema.Deserialize(stored.Json));
+        return JsonComparison.FindLoss(Parse(stored.Json), known) is not null;
     }
 
     /// <summary>Returns the value that a write stores; null if it deletes the record.</summary>
@@ -217,7 +226,7 @@ internal sealed class RecordType
         }
 
         var record = new StoredRecord(Shape, Options.Version, memberships, write.Json);
-        if (earlier is not null && earlier.Shape != Shape && !write.IsReplacement)
+        if (earlier is not null && earlier.Shape != Shape && !write.IsReplacement && !NeedsReplay(earlier))
         {
             record = KeepUnknown(KeyOf(write.Id), earlier, record);
         }
@@ -253,6 +262,12 @@ internal sealed class RecordType
             throw new InvalidOperationException($"The record {type} declares a Fold, so it also needs StartsWith.");
         }
 
+        if (options.Fold is not null && options.Upcasts.Count > 0)
+        {
+            throw new InvalidOperationException(
+                $"The record {type} has a history, so a new Version rebuilds it from its events. Delete the Upcast.");
+        }
+
         if (options.Indexes.Count > 0 && options.Upcasts.Values.Any(upcast => !upcast.KeepsIndexes))
         {
             throw new InvalidOperationException(
@@ -284,14 +299,8 @@ internal sealed class RecordType
         var known = ToNode(value);
         if (JsonComparison.FindChange(json, known) is { } change)
         {
-            throw new JsonException($"{change} Add a Version and an Upcast.");
-        }
-
-        // A missing property must not get its default, because replaying the events could give it another value.
-        if (Options.Fold is not null && JsonComparison.FindLoss(known, json) is not null)
-        {
-            throw new JsonException(
-                "It was folded without a new property. Run the rewrite, or add a Version and an Upcast.");
+            var remedy = Options.Fold is null ? "Add a Version and an Upcast." : "Increase the Version.";
+            throw new JsonException($"{change} {remedy}");
         }
 
         return value;
@@ -326,7 +335,8 @@ internal sealed class RecordType
             if (list is not null && list != index.Place(upcast, IdIn(key)!, Schema.Json.Options)?.List)
             {
                 throw new JsonException(
-                    $"The Upcast changes its value in the index '{index.Name}'. Give the index a new name.");
+                    $"The Upcast changes its value in the index '{index.Name}'. "
+                    + "Give the index a new name, and declare RemoveIndex for the old one.");
             }
         }
     }
@@ -341,15 +351,9 @@ internal sealed class RecordType
 
         var stored = Parse(earlier.Json);
         var known = ToNode(value);
-        if (JsonComparison.FindLoss(stored, known) is not { } loss)
+        if (JsonComparison.FindLoss(stored, known) is null)
         {
             return record;
-        }
-
-        if (Options.Fold is not null)
-        {
-            throw new InvalidDataException(
-                $"The record '{key}' was not changed. {loss} Only code that folds it can append.");
         }
 
         try

@@ -23,13 +23,21 @@ internal sealed class RecordTypes
 
     public JsonSerializerOptions Json { get; }
 
+    /// <summary>Gets the types that were declared or used so far.</summary>
+    public IEnumerable<RecordType> All => _types.Values.Distinct();
+
     /// <summary>Gets the types that declare an index, or the removal of one.</summary>
     public IEnumerable<RecordType> Indexed
-        => _configured.Keys.Select(Of).Where(type => type.Options.Indexes.Count + type.Options.RemovedIndexes.Count > 0);
+        => All.Where(type => type.Options.Indexes.Count + type.Options.RemovedIndexes.Count > 0);
 
     /// <summary>Returns the description of a type or, in a hierarchy, that of its root.</summary>
     /// <exception cref="InvalidOperationException">JSON cannot restore the type, or it has no valid and unique name.</exception>
-    public RecordType Of<T>() => Of(typeof(T));
+    public RecordType Of<T>()
+    {
+        var type = Of(typeof(T));
+        type.IsUsed = true;
+        return type;
+    }
 
     /// <summary>Returns the description of a type; null if this process has not used it as a record.</summary>
     public RecordType? Find(Type type) => _types.GetValueOrDefault(type);

@@ -15,6 +15,8 @@ internal sealed record InstanceReport(
     ProcessType[] Processes,
     IReadOnlyList<ConsumerGroupRegistration> Groups,
     JobReport[] Jobs,
+    Dictionary<string, string[]> RecordChanges,
+    IReadOnlyList<MigrationStatus> Migrations,
     IReadOnlyList<FailedCheck> FailedChecks)
 {
     /// <summary>Gets the waiters for locks. Most of them wait inside the process, where Redis cannot see them.</summary>

@@ -14,6 +14,7 @@ internal sealed class InstanceReporter(
     DeclaredProcesses processes,
     ConsumerGroupService consumers,
     JobService jobs,
+    RecordMigrations migrations,
     TimeProvider clock,
     IHostEnvironment? host = null,
     HealthProbe? probe = null) : BackgroundService
@@ -24,7 +25,6 @@ internal sealed class InstanceReporter(
     private static readonly RedisScript s_reportScript
         = RedisScript.Load<InstanceReporter>("report-instance", repeatable: true);
 
-    private readonly string _service = host?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
     private readonly bool _isDevelopment = host?.IsDevelopment() == true;
     private readonly Guid _instance = Guid.NewGuid();
     private volatile IReadOnlyList<FailedCheck> _failedChecks = [];
@@ -39,15 +39,18 @@ internal sealed class InstanceReporter(
         var jobReports = jobs.Monitors
             .Select(monitor => monitor.Job)
             .Select(job => new JobReport(job.Name, job.Options.OverdueAfter, job.Options.FreesMemory));
+        var writer = migrations.DescribeInstance();
         return new InstanceReport(
-            Id: $"{_instance:N}{_service}",
-            Service: _service,
-            Process: $"{Environment.MachineName}-{Environment.ProcessId}",
+            Id: $"{_instance:N}{writer.Service}",
+            Service: writer.Service,
+            Process: writer.Process,
             IsRunning: true,
             Streams: [.. streamReports],
             Processes: [.. processes.All.Select(process => process.Store.Type)],
             Groups: consumers.Registrations,
             Jobs: [.. jobReports],
+            RecordChanges: writer.Changes,
+            Migrations: migrations.Unfinished,
             FailedChecks: _failedChecks)
         {
             // The name of a lock can contain personal data, and all services can read the reports.

@@ -93,23 +93,6 @@ public interface IRedisStore
     Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class;
 
-    /// <summary>Stores all records of a type in its current form, so that you can then remove its upcasts and defaults.</summary>
-    /// <remarks>
-    /// The call also builds new indexes, removes those named in <c>RemoveIndex</c>, and rebuilds each record that has a
-    /// history from its events. Each record has a transaction of its own, and keeps its time to live. Records that are
-    /// up to date are only read, so a second call continues the work of an interrupted one. The Redis user needs
-    /// <see cref="RedisAccessRules.ListsKeys"/>. <see cref="RedisCoordinationBuilder.AddRewrite"/> runs this method in
-    /// the background.
-    /// </remarks>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <exception cref="DuplicateValueException">Two records have the same value in a new unique index.</exception>
-    /// <exception cref="InvalidOperationException">
-    /// This process neither declares nor removes an existing index, or other instances keep writing the records in another form.
-    /// </exception>
-    /// <exception cref="CoordinationException">Redis is unavailable, or rejected a commit.</exception>
-    Task<RewriteResult> RewriteAsync<T>(CancellationToken cancellationToken = default)
-        where T : class;
-
     /// <summary>Returns the durability of transactions that specify none; see <see cref="RedisCoordinationOptions.Durability"/>.</summary>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>

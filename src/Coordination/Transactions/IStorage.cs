@@ -24,8 +24,13 @@ internal interface IStorage
         bool descending,
         CancellationToken cancellationToken);
 
-    /// <summary>Returns the keys of strings that start with a prefix, in batches. A key can appear twice.</summary>
-    IAsyncEnumerable<string[]> ScanAsync(string prefix, CancellationToken cancellationToken);
+    /// <summary>Returns some keys that may belong to records of a type. A key can appear on several pages.</summary>
+    /// <remarks>The pages contain all records only if <see cref="IdentifyServersAsync"/> returns the same text before and after.</remarks>
+    Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, CancellationToken cancellationToken);
+
+    /// <summary>Returns a text that changes when a primary with records of a type restarts, fails over, or moves slots.</summary>
+    /// <exception cref="InvalidOperationException">A slot is moving.</exception>
+    Task<string> IdentifyServersAsync(PartitionLayout layout, CancellationToken cancellationToken);
 
     /// <inheritdoc cref="PartitionLayout.EnsureAsync"/>
     ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken);

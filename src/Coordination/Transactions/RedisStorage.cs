@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Runtime.CompilerServices;
 using System.Text;
 using StackExchange.Redis;
 
@@ -29,7 +28,8 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         if (!HasHeader(text))
         {
             var name = HashField.Parse(key)?.Key ?? key;
-            throw new InvalidDataException($"The key '{name}' does not contain a record of this library.");
+            throw new InvalidDataException(
+                $"The key '{name}' does not contain a record of this library. Rename or delete it with redis-cli.");
         }
 
         var version = Encoding.ASCII.GetString(text, 0, StoredValue.VersionLength);
@@ -106,29 +106,11 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         return [.. idsAndScores.Chunk(2).Select(entry => new IndexEntry((double)entry[1], entry[0]!))];
     }
 
-    public async IAsyncEnumerable<string[]> ScanAsync(
-        string prefix,
-        [EnumeratorCancellation] CancellationToken cancellationToken)
-    {
-        var escaped = prefix.Select(character => char.IsAscii(character) ? $"\\{character}" : $"{character}");
-        var pattern = string.Concat(escaped) + "*";
-        foreach (var primary in deployment.Primaries)
-        {
-            var cursor = "0";
-            do
-            {
-                object[] arguments = [cursor, "MATCH", pattern, "COUNT", 200, "TYPE", "string"];
-                var scanning = primary.RunAsync(
-                    database => database.ExecuteAsync("SCAN", arguments, CommandFlags.DemandMaster),
-                    repeatable: true,
-                    cancellationToken);
-                var reply = await scanning.AsReadAsync().ConfigureAwait(false);
-                cursor = (string)reply[0]!;
-                yield return (string[])reply[1]!;
-            }
-            while (cursor != "0");
-        }
-    }
+    public Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, CancellationToken cancellationToken)
+        => new KeyScan(deployment, layout).ReadPageAsync(cursor, cancellationToken).AsReadAsync();
+
+    public Task<string> IdentifyServersAsync(PartitionLayout layout, CancellationToken cancellationToken)
+        => new KeyScan(deployment, layout).IdentifyServersAsync(cancellationToken).AsReadAsync();
 
     public ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken)
         => layout.EnsureAsync(deployment, store, cancellationToken);

@@ -10,6 +10,8 @@ internal sealed partial class RedisStore
     // Limits the work for one page if many records have just expired.
     private const int MaxListRounds = 50;
 
+    private static readonly TransactionOptions s_withoutReplicas = new() { Durability = Durability.Memory };
+
     public async Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
         string index,
         object? value = null,
@@ -25,7 +27,8 @@ internal sealed partial class RedisStore
         var declared = type.IndexOf(index, isUnique: false);
         var list = declared.GetListName(value, id: null, records.Json);
         var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
-        await ThrowIfNotBuiltAsync(type, declared, cancellationToken).ConfigureAwait(false);
+        var catalogs = await ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
+        catalogs.ForEach(catalog => catalog.ThrowIfIncomplete(declared));
 
         var keys = type.Layout.Tags.Select(tag => type.IndexKeyOf(list, tag)).ToList();
         List<KeyValuePair<string, T>> items = [];
@@ -64,6 +67,11 @@ internal sealed partial class RedisStore
                 // The entry may belong to a record that has expired, and another record may have its id by now.
                 var stored = await read.ConfigureAwait(false);
                 var record = StoredRecord.Parse(key, stored.Value);
+                if (type.NeedsReplay(record))
+                {
+                    record = await ReplayAsync(type, id, cancellationToken).ConfigureAwait(false);
+                }
+
                 if (Memberships.Of(record).Lists.Contains(list) && type.Read(key, record!) is T item)
                 {
                     items.Add(KeyValuePair.Create(id, item));
@@ -110,26 +118,28 @@ internal sealed partial class RedisStore
         return (T?)await fold.FoldAsync(type, id, version, events, ReaderFor(cancellationToken)).ConfigureAwait(false);
     }
 
-    private Func<string, Task<StoredValue>> ReaderFor(CancellationToken cancellationToken)
-        => key => storage.ReadAsync(key, cancellationToken);
-
-    private async Task ThrowIfNotBuiltAsync(RecordType type, RecordIndex index, CancellationToken cancellationToken)
+    /// <summary>Returns the catalog of each partition.</summary>
+    public async Task<List<TypeCatalog>> ReadCatalogsAsync(RecordType type, CancellationToken cancellationToken)
     {
         await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
 
-        var reads = type.Layout.Tags.Select(tag => storage.ReadAsync(IndexCatalog.KeyOf(type, tag), cancellationToken));
-        foreach (var stored in await Task.WhenAll(reads).ConfigureAwait(false))
-        {
-            new IndexCatalog(type, stored).ThrowIfNotBuilt(index);
-        }
+        var reads = type.Layout.Tags.Select(tag => storage.ReadAsync(TypeCatalog.KeyOf(type, tag), cancellationToken));
+        var values = await Task.WhenAll(reads).ConfigureAwait(false);
+        return [.. values.Select(stored => new TypeCatalog(type, stored))];
     }
+
+    private Func<string, Task<StoredValue>> ReaderFor(CancellationToken cancellationToken)
+        => key => storage.ReadAsync(key, cancellationToken);
+
+    // Outside a transaction, a record that is deleted during the replay would seem to have lost events.
+    private Task<StoredRecord?> ReplayAsync(RecordType type, string id, CancellationToken cancellationToken)
+        => TransactAsync(tx => ((Transaction)tx).ReadReplayedAsync(type, id), s_withoutReplicas, cancellationToken);
 
     private Task<long> CountEventsAsync<T>(string id, CancellationToken cancellationToken)
         where T : class
     {
         ThrowIfInsideFunction();
-        var options = new TransactionOptions { Durability = Durability.Memory };
-        return TransactAsync(tx => tx.GetVersionAsync<T>(id), options, cancellationToken);
+        return TransactAsync(tx => tx.GetVersionAsync<T>(id), s_withoutReplicas, cancellationToken);
     }
 
     private static void ThrowIfInsideFunction()

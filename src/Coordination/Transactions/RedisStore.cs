@@ -126,12 +126,14 @@ internal sealed partial class RedisStore(
         var key = type.KeyOf(id);
         var stored = await storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
         await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
-        return type.Read<T>(key, StoredRecord.Parse(key, stored.Value));
-    }
+        var record = StoredRecord.Parse(key, stored.Value);
+        if (type.NeedsReplay(record))
+        {
+            record = await ReplayAsync(type, id, cancellationToken).ConfigureAwait(false);
+        }
 
-    public Task<RewriteResult> RewriteAsync<T>(CancellationToken cancellationToken = default)
-        where T : class
-        => new RecordRewriter<T>(this, logger).RunAsync(cancellationToken);
+        return type.Read<T>(key, record);
+    }
 
     public ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default)
         => storage.DefaultDurabilityAsync(cancellationToken);

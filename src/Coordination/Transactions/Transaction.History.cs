@@ -1,12 +1,8 @@
-using System.Text.Json.Nodes;
-
 namespace AspireRedis.Coordination;
 
 // Updates event-sourced records and their histories.
 internal sealed partial class Transaction
 {
-    private bool _isFoldingAgain;
-
     public async Task<long> AppendAsync<T>(string id, object message, long? expectedVersion = null)
         where T : class
     {
@@ -14,7 +10,7 @@ internal sealed partial class Transaction
         var type = store.Records.Of<T>();
         var fold = RecordFold.Of(type);
         var key = type.KeyOf(id);
-        var earlier = await ReadFoldedAsync(type, key).ConfigureAwait(false);
+        var earlier = await ReadReplayedAsync(type, id).ConfigureAwait(false);
 
         // Concurrent appends must see each other, so nothing is awaited from here on.
         lock (_lock)
@@ -26,14 +22,14 @@ internal sealed partial class Transaction
                     $"This transaction deletes '{key}'. Begin its new history in another transaction.");
             }
 
-            var version = own?.HistoryVersion ?? Memberships.Of(earlier).Version;
+            var version = own?.HistoryVersion ?? CountEvents(key, earlier);
             if (expectedVersion is { } expected && expected != version)
             {
                 throw new VersionConflictException(expected, version);
             }
 
             var state = own is null ? type.Read<object>(key, earlier) : type.Schema.Deserialize(own.Json);
-            var json = type.Serialize(fold.Apply(state, message));
+            var json = type.Serialize(fold.Apply(state, message, store.Events));
             var fields = PublishEntry(EventTypeOf(message), message, headers: null, eventId: null);
 
             version++;
@@ -49,58 +45,44 @@ internal sealed partial class Transaction
         var type = store.Records.Of<T>();
         var key = type.KeyOf(id);
         RecordFold.Of(type);
-        var earlier = await ReadFoldedAsync(type, key).ConfigureAwait(false);
+        var earlier = await ReadRecordAsync(type, key).ConfigureAwait(false);
         lock (_lock)
         {
-            return RecordWrites.GetValueOrDefault(key)?.HistoryVersion ?? Memberships.Of(earlier).Version;
+            return RecordWrites.GetValueOrDefault(key)?.HistoryVersion ?? CountEvents(key, earlier);
         }
     }
 
-    /// <summary>Rebuilds a record by replaying its history. Returns false if that changes nothing.</summary>
-    public async Task<bool> FoldAgainAsync(RecordType type, string id)
+    /// <summary>Returns a stored record, after replaying its history if another version has computed it.</summary>
+    public async Task<StoredRecord?> ReadReplayedAsync(RecordType type, string id)
     {
-        var key = type.KeyOf(id);
-        if (await ReadFoldedAsync(type, key).ConfigureAwait(false) is not { } earlier)
-        {
-            return false;
-        }
+        var stored = await ReadRecordAsync(type, type.KeyOf(id)).ConfigureAwait(false);
+        return await ReplayIfNeededAsync(type, id, stored).ConfigureAwait(false);
+    }
 
-        if (earlier.Version > type.Options.Version)
-        {
-            throw new InvalidDataException(
-                $"The record '{key}' has the newer version {earlier.Version}. Upgrade this instance.");
-        }
-
-        if (type.HasUnknownProperties(earlier))
+    private static long CountEvents(string key, StoredRecord? record)
+    {
+        var count = Memberships.Of(record).Version;
+        if (record is not null && count == 0)
         {
             throw new InvalidDataException(
-                $"The record '{key}' has unknown properties. Upgrade this instance, or increase the Version.");
+                $"'{key}' was written without a history. Delete it, and then append its first event.");
         }
 
+        return count;
+    }
+
+    /// <summary>Returns a record as the folds of this process compute it.</summary>
+    private async ValueTask<StoredRecord?> ReplayIfNeededAsync(RecordType type, string id, StoredRecord? stored)
+    {
+        if (!type.NeedsReplay(stored))
+        {
+            return stored;
+        }
+
+        var count = CountEvents(type.KeyOf(id), stored);
         var fold = RecordFold.Of(type);
-        var version = Memberships.Of(earlier).Version;
-        var state = await fold.FoldAsync(type, id, version, store.Events, ReadEventAsync).ConfigureAwait(false);
-        var json = type.Serialize(state!);
-        if (earlier.Shape == type.Shape && earlier.Json.Span.SequenceEqual(json))
-        {
-            return false;
-        }
-
-        _isFoldingAgain = true;
-        WriteRecord(new RecordWrite(type, id, json, TimeToLive: null, IsReplacement: true)
-        {
-            HistoryVersion = version,
-        });
-
-        // Some sets have another order in each process. If that counted as a change, a rewrite under load would never end.
-        return earlier.Shape != type.Shape || !HaveSameValues(earlier.Json.Span, json);
-    }
-
-    private static bool HaveSameValues(ReadOnlySpan<byte> one, ReadOnlySpan<byte> other)
-    {
-        var first = JsonNode.Parse(one);
-        var second = JsonNode.Parse(other);
-        return JsonComparison.FindLoss(first, second) is null && JsonComparison.FindLoss(second, first) is null;
+        var state = await fold.FoldAsync(type, id, count, store.Events, ReadEventAsync).ConfigureAwait(false);
+        return new StoredRecord(type.Shape, type.Options.Version, stored.Memberships, type.Serialize(state!));
     }
 
     /// <summary>Reads an event of a history. Events never change, so the commit checks only those that are missing.</summary>
@@ -116,7 +98,7 @@ internal sealed partial class Transaction
         return stored;
     }
 
-    private async Task<StoredRecord?> ReadFoldedAsync(RecordType type, string key)
+    private async Task<StoredRecord?> ReadRecordAsync(RecordType type, string key)
     {
         lock (_lock)
         {
@@ -126,12 +108,6 @@ internal sealed partial class Transaction
 
         var earlier = await ReadEarlierAsync(key).ConfigureAwait(false);
         await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
-        if (earlier is not null && Memberships.Of(earlier).Version == 0)
-        {
-            throw new InvalidDataException(
-                $"'{key}' was written without a history. Delete it, and then append its first event.");
-        }
-
         return earlier;
     }
 

@@ -23,7 +23,7 @@ internal sealed partial class Transaction
         var list = declared.GetListName(value, partitionKey, store.Records.Json);
         var tag = partitionKey is null ? type.Layout.Tags[0] : type.TagOf(partitionKey);
         var catalog = await ReadCatalogAsync(type, tag).ConfigureAwait(false);
-        catalog.ThrowIfNotBuilt(declared);
+        catalog.ThrowIfIncomplete(declared);
 
         if (await FindHolderAsync(type, tag, list).ConfigureAwait(false) is not { } id)
         {
@@ -35,19 +35,20 @@ internal sealed partial class Transaction
     }
 
     /// <summary>
-    /// Reads the <see cref="IndexCatalog"/>. A first run uses the cached copy, which is safe because the commit checks
+    /// Reads the <see cref="TypeCatalog"/>. A first run uses the cached copy, which is safe because the commit checks
     /// its version.
     /// </summary>
-    public async ValueTask<IndexCatalog> ReadCatalogAsync(RecordType type, string tag)
+    public async ValueTask<TypeCatalog> ReadCatalogAsync(RecordType type, string tag)
     {
-        // Until a rewrite has stored a catalog, the stored layout names the indexes.
+        // Until a catalog is stored, the stored layout takes its place.
         await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
 
-        var key = IndexCatalog.KeyOf(type, tag);
-        if (commit.IsFirstRun && type.Catalogs.TryGetValue(tag, out var stored))
+        var key = TypeCatalog.KeyOf(type, tag);
+        if (commit.IsFirstRun && cache.Find(key) is null && type.Catalogs.TryGetValue(tag, out var stored))
         {
             // The copy may be outdated, so the commit must check it even if nothing else was read.
             commit.MayHaveUncommittedReads = true;
+            cache.Set(key, stored);
         }
         else
         {
@@ -61,7 +62,7 @@ internal sealed partial class Transaction
             commit.Reads.TryAdd(key, stored.Version);
         }
 
-        return new IndexCatalog(type, stored);
+        return new TypeCatalog(type, stored);
     }
 
     /// <summary>
@@ -123,20 +124,33 @@ internal sealed partial class Transaction
         return Memberships.Of(holder).Lists.Contains(list) ? id : null;
     }
 
-    /// <summary>Throws unless this process declares all indexes of a record that it writes.</summary>
+    /// <summary>Throws if a write would undo a migration. Otherwise, notes in the catalog which changes the write uses.</summary>
     private async ValueTask CheckCatalogAsync(RecordWrite write)
     {
+        // A record names its own index entries, so any code can delete it.
+        if (write.Json is null)
+        {
+            return;
+        }
+
         var type = write.Type;
         var tag = type.TagOf(write.Id);
+        var key = TypeCatalog.KeyOf(type, tag);
         await store.Storage.EnsureAsync(type.Layout, store: true, CancellationToken.None).ConfigureAwait(false);
-        if (commit.IsFirstRun && type.Options.Indexes.Count == 0 && type.Layout.FirstIndexes.Length == 0)
+
+        var hasNoChanges = type.Changes.Count == 0 && type.Layout.FirstChanges.Length == 0;
+        if (commit.IsFirstRun && hasNoChanges && type.Catalogs.GetValueOrDefault(tag).Value is null)
         {
-            commit.AbsentWithLock[RecordType.LockOf(type.KeyOf(write.Id))] = IndexCatalog.KeyOf(type, tag);
+            commit.AbsentWithLock[RecordType.LockOf(type.KeyOf(write.Id))] = key;
             return;
         }
 
         var catalog = await ReadCatalogAsync(type, tag).ConfigureAwait(false);
-        catalog.ThrowIfAnyIsUnknown();
+        catalog.ThrowIfWriterIsOutdated();
+        if (catalog.ChangesBefore(ChangeStage.Used).Any())
+        {
+            Write(key, catalog.AdvanceTo(ChangeStage.Used), timeToLive: null);
+        }
     }
 
     /// <summary>Changes the indexes and the history of a record, and returns the text to store with it.</summary>
@@ -144,8 +158,8 @@ internal sealed partial class Transaction
     {
         var type = write.Type;
 
-        // If the record was stored with this process's type definition, no rewrite has added it to a new index yet. A
-        // later rewrite will, so the catalog needs no check.
+        // If the record was stored with this process's declaration, no newer migration has reached it yet. That
+        // migration will still see this write, so the catalog needs no check.
         var hasOwnShape = earlier is not null && type.IsCurrent(earlier);
         if (!hasOwnShape)
         {
@@ -159,7 +173,7 @@ internal sealed partial class Transaction
 
         var before = Memberships.Of(earlier);
         CompleteHistory(write, before.Version);
-        var lists = await UpdateListsAsync(key, write, earlier, before.Lists).ConfigureAwait(false);
+        var lists = await UpdateListsAsync(write, before.Lists).ConfigureAwait(false);
 
         long? expiresAt = null;
         if (write.Json is not null && type.Options.Indexes.Count > 0)
@@ -183,14 +197,17 @@ internal sealed partial class Transaction
     }
 
     /// <summary>Moves a record from its earlier lists to its new ones, and returns the new ones.</summary>
-    private async ValueTask<string[]> UpdateListsAsync(
-        string key,
-        RecordWrite write,
-        StoredRecord? earlier,
-        string[] earlierLists)
+    private async ValueTask<string[]> UpdateListsAsync(RecordWrite write, string[] earlierLists)
     {
         var type = write.Type;
         var places = PlacesOf(write);
+        if (places.Exists(place => !earlierLists.Contains(place.List)))
+        {
+            // Older code must not fill a removed index again.
+            var catalog = await ReadCatalogAsync(type, type.TagOf(write.Id)).ConfigureAwait(false);
+            places = places.FindAll(place => !catalog.IsRemoved(place.Index.Name));
+        }
+
         string[] lists = [.. places.Select(place => place.List)];
         foreach (var list in earlierLists.Except(lists))
         {
@@ -206,7 +223,6 @@ internal sealed partial class Transaction
 
             if (place.Index.IsUnique)
             {
-                await CheckClaimAsync(key, write, earlier, place).ConfigureAwait(false);
                 _claims ??= [];
                 _claims.Add((type, write.Id, place));
             }
@@ -217,27 +233,6 @@ internal sealed partial class Transaction
         }
 
         return lists;
-    }
-
-    /// <summary>
-    /// Throws if a record takes a new value in a unique index that is not built yet. Such an index could miss a
-    /// duplicate.
-    /// </summary>
-    private async ValueTask CheckClaimAsync(string key, RecordWrite write, StoredRecord? earlier, Placement place)
-    {
-        var type = write.Type;
-        var catalog = await ReadCatalogAsync(type, type.TagOf(write.Id)).ConfigureAwait(false);
-
-        // A rewrite visits all records, so it finds each duplicate itself.
-        if (catalog.IsBuilt(place.Index) || _isFoldingAgain)
-        {
-            return;
-        }
-
-        if (earlier is null || place.Index.Place(type.Read(key, earlier), write.Id, store.Records.Json) != place)
-        {
-            catalog.ThrowIfNotBuilt(place.Index);
-        }
     }
 
     private async ValueTask<long?> ExpiryOfAsync(string key, RecordWrite write, StoredRecord? earlier, Memberships before)

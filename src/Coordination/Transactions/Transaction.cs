@@ -53,7 +53,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
 
         var value = await ReadAsync(key).ConfigureAwait(false);
         await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
-        var stored = StoredRecord.Parse(key, value);
+        var stored = await ReplayIfNeededAsync(type, id, StoredRecord.Parse(key, value)).ConfigureAwait(false);
         var record = type.Read<T>(key, stored);
         if (stored is not null && type.HasUnknownProperties(stored))
         {
@@ -91,6 +91,22 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
     {
         var type = store.Records.Of<T>();
         WriteRecord(new RecordWrite(type, id, Json: null, Timeout.InfiniteTimeSpan));
+    }
+
+    /// <summary>Stores a record with the version and the indexes of this process, unless it has them.</summary>
+    public async Task MigrateAsync(RecordType type, string id)
+    {
+        var key = type.KeyOf(id);
+        var earlier = await ReadRecordAsync(type, key).ConfigureAwait(false);
+        if (earlier is null || type.IsCurrent(earlier))
+        {
+            return;
+        }
+
+        var current = await ReplayIfNeededAsync(type, id, earlier).ConfigureAwait(false);
+        var json = type.Serialize(type.Read(key, current!));
+        var eventCount = type.Options.Fold is null ? 0 : CountEvents(key, earlier);
+        WriteRecord(new RecordWrite(type, id, json, TimeToLive: null) { HistoryVersion = eventCount });
     }
 
     public void Publish<T>(T message, IReadOnlyDictionary<string, string>? headers = null, string? eventId = null)
@@ -460,6 +476,11 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
     private void WriteRecord(RecordWrite write)
     {
         var key = write.Type.KeyOf(write.Id);
+        if (write.Json is not null)
+        {
+            write.Type.IsWriter = true;
+        }
+
         lock (_lock)
         {
             if (RecordWrites.TryGetValue(key, out var before))

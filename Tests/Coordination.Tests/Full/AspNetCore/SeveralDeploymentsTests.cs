@@ -43,6 +43,7 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
         var health = services.GetRequiredService<HealthCheckService>();
         Assert.Equal(
             ["consumers", "consumers:my-reports", "jobs", "jobs:my-reports", "processes", "processes:my-reports",
+                "records", "records:my-reports",
                 "redis", "redis-server", "redis-server:my-reports",
                 "redis:my-reports"],
             (await health.CheckHealthAsync()).Entries.Keys.Order(StringComparer.Ordinal));

@@ -1,6 +1,11 @@
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Hosting.Internal;
+
 namespace AspireRedis.Coordination.Tests.Support;
 
-/// <summary>Uses histories, a rewrite, indexes and erasure in several partitions, to test them on a topology or as a Redis user.</summary>
+/// <summary>Uses histories, a migration, indexes and erasure in several partitions, on a topology or as a Redis user.</summary>
 internal static class RecordTour
 {
     public static async Task RunAsync(string name, Func<Action<RedisCoordinationBuilder>, Task<TestHost>> startAsync)
@@ -12,12 +17,17 @@ internal static class RecordTour
             await Task.WhenAll(tenants.Select((tenant, i) => old.Store.TransactAsync(
                 tx => tx.AppendAsync<Account>($"{tenant}/a", new Credited(tenant, i), version))));
         }
+        await old.StopAsync();
         await using var current = await startAsync(app => Declare(app, name, factor: 2).Record<Account>(record => record
             .OrderedIndex("all", account => account.Balance)
             .UniquePerPartitionKey("balance", account => account.Balance)));
         var store = current.Store;
 
-        Assert.Equal(tenants.Count, (await store.RewriteAsync<Account>()).Rewritten);
+        await Eventually.HoldsAsync(async () =>
+        {
+            await current.Get<IRecurringJobs>().RunNowAsync(RecordMigrations.JobNameOf(name), RecordMigrations.JobArgument);
+            Assert.Empty(await current.Get<IRecordMigrations>().ListAsync());
+        }, "the migration has finished");
 
         Assert.Equal(tenants.Select(tenant => $"{tenant}/a"), (await store.ListAsync<Account>("all")).Items.Select(item => item.Key));
         Assert.Equal("tenant5/a", (await store.FindAsync<Account>("balance", 15L, "tenant5"))?.Key);
@@ -27,9 +37,13 @@ internal static class RecordTour
         Assert.Equal(new ErasedEvents(24, 0), await current.Get<IConsumerGroups>().EraseAsync<Credited>(credited => credited.Amount < 12));
     }
 
-    private static RedisCoordinationBuilder Declare(RedisCoordinationBuilder app, string name, int factor) => app
-        .Named(name, new Partitions("tenants", 8))
-        .Record<Account>(record => record
+    private static RedisCoordinationBuilder Declare(RedisCoordinationBuilder app, string name, int factor)
+    {
+        // With the default name of the service, the migration would wait for the hosts of other tests.
+        app.Services.AddSingleton<IHostEnvironment>(new HostingEnvironment { ApplicationName = name });
+        return app.Named(name, new Partitions("tenants", 8)).Record<Account>(record => record
+            .Version(factor)
             .StartsWith<Credited>(credited => new Account(credited.Amount))
             .Fold<Credited>((account, credited) => new Account(account.Balance + (factor * credited.Amount))));
+    }
 }

@@ -2,6 +2,7 @@ import { act } from "./api.js";
 import { confirmed } from "./dialogs.js";
 import { badge, button, h, render, table } from "./dom.js";
 import { time } from "./format.js";
+import { migrationsOf } from "./migrations.js";
 
 const viewsOfChecks = new Map([["redis", "#servers"], ["redis-server", "#servers"], ["jobs", "#jobs"]]);
 
@@ -40,7 +41,8 @@ export const services = root => state => render(root, h("h1", "Services"),
   h("div", state.instancesError && h("p.banner.bad", `The state of other instances is unknown: ${state.instancesError}`)),
   table(["Service", "State", "Groups and jobs", "Failed health checks"],
     state.instances.toSorted((a, b) => a.service.localeCompare(b.service) || a.id.localeCompare(b.id))
-      .map(instance => rowOf(instance, state.mayAct))));
+      .map(instance => rowOf(instance, state.mayAct))),
+  migrationsOf(state));
 
 function rowOf({ id, service, process, isRunning, at, groups, jobs, failedChecks }, mayAct) {
   const forget = async () => await confirmed(`Forget ${service}?`,

@@ -197,9 +197,9 @@ internal sealed class ClusterFollower : IAsyncDisposable
         return string.Join(',', ranges);
     }
 
-    /// <summary>Returns a section of <c>INFO</c> from a node.</summary>
+    /// <summary>Returns a node's reply to a command that returns text, such as <c>INFO</c>.</summary>
     /// <exception cref="RedisUnavailableException">The node did not answer.</exception>
-    internal async Task<string> InfoAsync(EndPoint node, string section, CancellationToken cancellationToken)
+    internal async Task<string> QueryAsync(EndPoint node, object[] command, CancellationToken cancellationToken)
     {
         ClusterNodeMonitor? monitor;
         lock (_lock)
@@ -214,7 +214,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
                 throw new IOException($"{EndPointCollection.ToString(node)} is not a known node of the cluster.");
             }
 
-            var reply = await monitor.ExecuteAsync(cancellationToken, "INFO", section).ConfigureAwait(false);
+            var reply = await monitor.ExecuteAsync(cancellationToken, command).ConfigureAwait(false);
             return (string)reply!;
         }
         catch (Exception e) when (e is IOException or TimeoutException)

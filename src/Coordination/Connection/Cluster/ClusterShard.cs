@@ -108,9 +108,14 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     public async Task<(EndPoint? At, string Info)> InfoAsync(string section, CancellationToken cancellationToken)
     {
         var primary = Route.Primary!;
-        var info = await _cluster.InfoAsync(primary, section, cancellationToken).ConfigureAwait(false);
+        var info = await _cluster.QueryAsync(primary, ["INFO", section], cancellationToken).ConfigureAwait(false);
         return (primary, info);
     }
+
+    /// <summary>Returns the primary's reply to <c>CLUSTER NODES</c>.</summary>
+    /// <exception cref="RedisUnavailableException">The primary did not answer.</exception>
+    public Task<string> ListNodesAsync(CancellationToken cancellationToken)
+        => _cluster.QueryAsync(Route.Primary!, ["CLUSTER", "NODES"], cancellationToken);
 
     /// <summary>
     /// Returns the current primary if it has all writes that a former primary had when it was demoted. Returns null if
@@ -191,7 +196,7 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
 
     private async Task<ReplicationInfo> ReadReplicationAsync(EndPoint node)
     {
-        var info = await _cluster.InfoAsync(node, "replication", CancellationToken.None).ConfigureAwait(false);
+        var info = await _cluster.QueryAsync(node, ["INFO", "replication"], CancellationToken.None).ConfigureAwait(false);
         return ReplicationInfo.Parse(info);
     }
 

@@ -1,0 +1,13 @@
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Testing.Tests.Full;
+
+public sealed class MemoryReleaseTests() : ReleaseCases(seeds: 16)
+{
+    protected override Task<Action<HostApplicationBuilder>> CreateDeploymentAsync()
+    {
+        // A second run of each transaction would never use the cached catalog.
+        var redis = new InMemoryRedis(new TestClock()) { RunTransactionsTwice = false };
+        return Task.FromResult<Action<HostApplicationBuilder>>(builder => builder.Services.UseInMemoryRedis(redis));
+    }
+}

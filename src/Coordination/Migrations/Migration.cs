@@ -1,0 +1,169 @@
+using System.Text.Json;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Gives every record of a type the version and the indexes that this process declares.</summary>
+/// <remarks>
+/// The migration first makes each <see cref="TypeCatalog"/> refuse older writers. One complete scan then finds all
+/// records in an older form. No step relies on a lock or a time, so runs may overlap, stall or crash.
+/// </remarks>
+internal sealed class Migration(RedisStore store, RecordType type)
+{
+    private const int MaxReasonLength = 500;
+
+    private static readonly TransactionOptions s_options = new() { IsRepeatable = true };
+
+    private readonly string _key = $"{type.Name}:migration:{type.Layout.Tags[0]}";
+    private readonly string _changes = string.Join(',', type.Changes);
+
+    /// <summary>Returns the stored progress; null if there is none for the declaration of this process.</summary>
+    public async Task<MigrationProgress?> ReadProgressAsync(CancellationToken cancellationToken)
+        => Parse(await store.Storage.ReadAsync(_key, cancellationToken).ConfigureAwait(false));
+
+    /// <summary>Continues the migration for about the given time, and stores its progress.</summary>
+    public async Task ContinueAsync(TimeSpan period, CancellationToken cancellationToken)
+    {
+        var start = store.Clock.GetTimestamp();
+        var stored = await store.Storage.ReadAsync(_key, cancellationToken).ConfigureAwait(false);
+        var progress = await ResumeAsync(Parse(stored), cancellationToken).ConfigureAwait(false);
+        while (!progress.HasScanEnded)
+        {
+            await MigratePageAsync(progress, cancellationToken).ConfigureAwait(false);
+            if (store.Clock.GetElapsedTime(start) >= period)
+            {
+                break;
+            }
+        }
+
+        byte[]? json = null;
+        if (progress is { HasScanEnded: true, BlockingRecords: [], HasUnlistedRecords: false })
+        {
+            await FinishAsync(progress, cancellationToken).ConfigureAwait(false);
+        }
+        else
+        {
+            json = JsonSerializer.SerializeToUtf8Bytes(progress, MigrationJson.Default.MigrationProgress);
+        }
+
+        await store.TransactAsync(tx => SaveAsync((Transaction)tx), s_options, cancellationToken).ConfigureAwait(false);
+
+        async Task SaveAsync(Transaction tx)
+        {
+            // A run that has stalled must not replace the progress of a later one.
+            await tx.ReadStoredAsync(_key).ConfigureAwait(false);
+            tx.Use(_key);
+            if (tx.Commit.Reads[_key] == stored.Version)
+            {
+                tx.Write(_key, json, timeToLive: null);
+            }
+        }
+    }
+
+    private MigrationProgress? Parse(StoredValue stored)
+    {
+        if (stored.Value is not { } json)
+        {
+            return null;
+        }
+
+        var progress = JsonSerializer.Deserialize(json.Span, MigrationJson.Default.MigrationProgress)!;
+        return progress.Changes == _changes ? progress : null;
+    }
+
+    /// <summary>Retries the blocking records of the stored scan, or begins a new scan.</summary>
+    private async Task<MigrationProgress> ResumeAsync(MigrationProgress? progress, CancellationToken cancellationToken)
+    {
+        var servers = await store.Storage.IdentifyServersAsync(type.Layout, cancellationToken).ConfigureAwait(false);
+        if (progress?.Servers == servers)
+        {
+            var ids = progress.BlockingRecords.Select(record => record.Id);
+            progress.BlockingRecords = await MigrateAsync(ids, cancellationToken).ConfigureAwait(false);
+
+            var mustFindUnlistedRecords = progress is { HasScanEnded: true, HasUnlistedRecords: true }
+                && progress.BlockingRecords.Count < MigrationProgress.MaxBlockingRecords;
+            if (!mustFindUnlistedRecords)
+            {
+                return progress;
+            }
+        }
+
+        await RequireChangesAsync(cancellationToken).ConfigureAwait(false);
+        return new MigrationProgress(_changes, servers);
+    }
+
+    private async Task MigratePageAsync(MigrationProgress progress, CancellationToken cancellationToken)
+    {
+        var page = await store.Storage.ScanAsync(type.Layout, progress.Cursor, cancellationToken).ConfigureAwait(false);
+        var ids = page.Items.Select(type.IdIn).OfType<string>().ToList();
+        progress.Add(await MigrateAsync(ids, cancellationToken).ConfigureAwait(false));
+        progress.CheckedRecords += ids.Count;
+        progress.Cursor = page.Next;
+        progress.HasScanEnded = page.Next is null;
+    }
+
+    /// <summary>Migrates each record in a transaction of its own, and returns those that fail.</summary>
+    private async Task<List<BlockingRecord>> MigrateAsync(IEnumerable<string> ids, CancellationToken cancellationToken)
+    {
+        var failures = await Task.WhenAll(ids.Select(TryMigrateAsync)).ConfigureAwait(false);
+        return [.. failures.OfType<BlockingRecord>()];
+
+        async Task<BlockingRecord?> TryMigrateAsync(string id)
+        {
+            try
+            {
+                await store.TransactAsync(tx => ((Transaction)tx).MigrateAsync(type, id), s_options, cancellationToken)
+                    .ConfigureAwait(false);
+                return null;
+            }
+            catch (Exception e) when (e is not LeaseLostException && !RedisFailure.IsOutage(e))
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                return new BlockingRecord(id, e.Message[..Math.Min(e.Message.Length, MaxReasonLength)]);
+            }
+        }
+    }
+
+    /// <summary>Makes every partition refuse older writers, and returns the new version of each catalog.</summary>
+    private Task<string[]> RequireChangesAsync(CancellationToken cancellationToken)
+    {
+        return Task.WhenAll(type.Layout.Tags.Select(
+            tag => store.TransactAsync(tx => RequireAsync((Transaction)tx, tag), s_options, cancellationToken)));
+
+        async Task<string> RequireAsync(Transaction tx, string tag)
+        {
+            var key = TypeCatalog.KeyOf(type, tag);
+            var catalog = await tx.ReadCatalogAsync(type, tag).ConfigureAwait(false);
+            catalog.ThrowIfWriterIsOutdated();
+            tx.Write(key, catalog.AdvanceTo(ChangeStage.Required), timeToLive: null);
+            return tx.Commit.Writes[key].Stored.Version;
+        }
+    }
+
+    /// <summary>Marks the changes as finished, unless a failover or a moved slot may have hidden or reset a record.</summary>
+    private async Task FinishAsync(MigrationProgress progress, CancellationToken cancellationToken)
+    {
+        // A failover can also follow the check below. A replica with these new versions has all earlier writes too.
+        var versions = await RequireChangesAsync(cancellationToken).ConfigureAwait(false);
+        var servers = await store.Storage.IdentifyServersAsync(type.Layout, cancellationToken).ConfigureAwait(false);
+        if (servers != progress.Servers)
+        {
+            return;
+        }
+
+        foreach (var (tag, version) in type.Layout.Tags.Zip(versions))
+        {
+            await store.TransactAsync(tx => FinishAsync((Transaction)tx, tag, version), s_options, cancellationToken)
+                .ConfigureAwait(false);
+        }
+    }
+
+    private async Task FinishAsync(Transaction tx, string tag, string expectedVersion)
+    {
+        var key = TypeCatalog.KeyOf(type, tag);
+        var catalog = await tx.ReadCatalogAsync(type, tag).ConfigureAwait(false);
+        if (tx.Commit.Reads[key] == expectedVersion)
+        {
+            tx.Write(key, catalog.AdvanceTo(ChangeStage.Finished), timeToLive: null);
+        }
+    }
+}

@@ -1,0 +1,32 @@
+using System.Text.Json.Serialization;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The stored state of a migration, from which any instance can continue it.</summary>
+/// <param name="Changes">The <see cref="RecordType.Changes"/> of the code that runs the migration.</param>
+/// <param name="Servers">The result of <see cref="IStorage.IdentifyServersAsync"/> before the scan began.</param>
+internal sealed record MigrationProgress(string Changes, string Servers)
+{
+    public const int MaxBlockingRecords = 100;
+
+    public string? Cursor { get; set; }
+
+    public bool HasScanEnded { get; set; }
+
+    public long CheckedRecords { get; set; }
+
+    public List<BlockingRecord> BlockingRecords { get; set; } = [];
+
+    /// <summary>Gets or sets a value indicating whether the scan has found more blocking records than the list can hold.</summary>
+    public bool HasUnlistedRecords { get; set; }
+
+    public void Add(List<BlockingRecord> found)
+    {
+        var all = BlockingRecords.UnionBy(found, record => record.Id).ToList();
+        HasUnlistedRecords |= all.Count > MaxBlockingRecords;
+        BlockingRecords = [.. all.Take(MaxBlockingRecords)];
+    }
+}
+
+[JsonSerializable(typeof(MigrationProgress))]
+internal sealed partial class MigrationJson : JsonSerializerContext;

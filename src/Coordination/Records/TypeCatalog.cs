@@ -1,0 +1,113 @@
+using System.Text;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The stage of each <see cref="TypeChange"/> of one record type in one partition. Immutable.</summary>
+/// <remarks>
+/// Commits check the catalog's key, so a stalled instance cannot write by outdated rules. Until that key exists, the
+/// catalog consists of the <see cref="PartitionLayout.FirstChanges"/>, which need no migration.
+/// </remarks>
+internal sealed class TypeCatalog(RecordType type, StoredValue stored)
+{
+    private readonly Dictionary<TypeChange, ChangeStage> _stages = Parse(type, stored);
+
+    /// <summary>
+    /// Returns the catalog's key. It has the same prefix as the type's locks, so that one command can check it together
+    /// with a record's lock.
+    /// </summary>
+    public static string KeyOf(RecordType type, string tag) => $"lock:{type.Name}:{tag}:indexes";
+
+    /// <summary>Returns the changes that this process declares, and that have not reached a stage.</summary>
+    public IEnumerable<TypeChange> ChangesBefore(ChangeStage stage)
+        => type.Changes.Where(change => _stages.GetValueOrDefault(change) < stage);
+
+    /// <summary>Returns the value to store, so that each change of this process has at least the given stage.</summary>
+    public byte[] AdvanceTo(ChangeStage stage)
+    {
+        var stages = new Dictionary<TypeChange, ChangeStage>(_stages);
+        foreach (var change in ChangesBefore(stage))
+        {
+            stages[change] = stage;
+        }
+
+        return Encoding.UTF8.GetBytes(string.Join(',', stages.Select(entry => $"{entry.Key}={entry.Value}")));
+    }
+
+    public bool IsRemoved(string index)
+        => type.Options.RemovedIndexes.Contains(index) || _stages.ContainsKey(TypeChange.Remove(index));
+
+    public void ThrowIfIncomplete(RecordIndex index)
+    {
+        if (IsRemoved(index.Name))
+        {
+            throw new InvalidOperationException(DescribeRemoval(index.Name));
+        }
+
+        if (_stages.GetValueOrDefault(TypeChange.Add(index)) != ChangeStage.Finished)
+        {
+            throw new InvalidOperationException(
+                $"The index '{index.Name}' lacks records of '{type.Name}' until its migration has finished. "
+                + "The health check 'records' and IRecordMigrations show the progress.");
+        }
+    }
+
+    public void ThrowIfWriterIsOutdated()
+    {
+        if ((FindNewerVersion(ChangeStage.Required) ?? FindUndeclaredIndex()) is { } problem)
+        {
+            throw new InvalidOperationException($"Nothing was written. {problem}");
+        }
+    }
+
+    /// <summary>Describes how the declaration of this process is older than the data; returns null if it is not.</summary>
+    public string? FindOutdatedDeclaration()
+    {
+        if (type.Options.Indexes.Keys.FirstOrDefault(IsRemoved) is { } removed)
+        {
+            return DescribeRemoval(removed);
+        }
+
+        return FindNewerVersion(ChangeStage.Used) ?? (type.IsWriter ? FindUndeclaredIndex() : null);
+    }
+
+    private static Dictionary<TypeChange, ChangeStage> Parse(RecordType type, StoredValue stored)
+    {
+        var text = stored.Value is { } bytes ? Encoding.UTF8.GetString(bytes.Span) : type.Layout.FirstChanges;
+        var entries = text.Split(',', StringSplitOptions.RemoveEmptyEntries).Select(entry => entry.Split('='));
+        return entries.ToDictionary(
+            parts => new TypeChange(parts[0]),
+            parts => parts is [_, var stage] ? Enum.Parse<ChangeStage>(stage) : ChangeStage.Finished);
+    }
+
+    private IEnumerable<TypeChange> UndeclaredChanges(ChangeStage minStage)
+        => _stages.Keys.Where(change => !type.Changes.Contains(change) && _stages[change] >= minStage);
+
+    private string? FindNewerVersion(ChangeStage minStage)
+    {
+        var newest = UndeclaredChanges(minStage).MaxBy(change => change.Version);
+        if (newest is null || newest.Version <= type.Options.Version)
+        {
+            return null;
+        }
+
+        return $"Records of '{type.Name}' have {newest}, but this code has version {type.Options.Version}. "
+            + $"Deploy code with {newest} or higher.";
+    }
+
+    private string? FindUndeclaredIndex()
+    {
+        foreach (var change in UndeclaredChanges(ChangeStage.Required))
+        {
+            if (change.AddedIndex is { } name && !IsRemoved(name))
+            {
+                return $"This code cannot write '{type.Name}', because it does not declare the {change}. "
+                    + $"Deploy code that declares this index, or RemoveIndex(\"{name}\").";
+            }
+        }
+
+        return null;
+    }
+
+    private string DescribeRemoval(string index)
+        => $"Newer code has removed the index '{index}' of '{type.Name}'. Delete its declaration, or give it a new name.";
+}

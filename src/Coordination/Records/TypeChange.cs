@@ -1,0 +1,42 @@
+using System.Globalization;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>A declaration that must be applied to every record of a type: an index, its removal, or a version.</summary>
+/// <param name="Text">The stored form, which messages also show, such as <c>version 2</c>.</param>
+internal sealed record TypeChange(string Text)
+{
+    /// <summary>Gets the name of the index that the change adds; null for other changes.</summary>
+    public string? AddedIndex => Text.Split(' ', ':') is ["index", var name, ..] ? name : null;
+
+    /// <summary>Gets the version that the change introduces; 0 for other changes.</summary>
+    public int Version => Text.Split(' ') is ["version", var number] ? int.Parse(number, CultureInfo.InvariantCulture) : 0;
+
+    public static TypeChange Add(RecordIndex index) => new($"index {index.Label}");
+
+    public static TypeChange Remove(string index) => new($"removal of index {index}");
+
+    public static TypeChange[] AllOf(RecordDeclaration declaration)
+    {
+        var changes = declaration.Indexes.Values.Select(Add).Concat(declaration.RemovedIndexes.Select(Remove));
+        return declaration.Version == 1 ? [.. changes] : [.. changes, new($"version {declaration.Version}")];
+    }
+
+    public override string ToString() => Text;
+}
+
+/// <summary>Specifies how far a <see cref="TypeChange"/> has come in one partition. A stage never goes back.</summary>
+internal enum ChangeStage
+{
+    /// <summary>No record has the change.</summary>
+    None,
+
+    /// <summary>Some records may have the change. Code without it may still write.</summary>
+    Used,
+
+    /// <summary>The migration has started. Code that lacks the index or the version may no longer write.</summary>
+    Required,
+
+    /// <summary>Every record has the change.</summary>
+    Finished,
+}

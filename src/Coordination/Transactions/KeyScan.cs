@@ -1,0 +1,73 @@
+using System.Globalization;
+using AspireRedis.Coordination.Connection;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Finds the keys of a record type on one primary after another. Any process can continue from a cursor.</summary>
+internal sealed class KeyScan(RedisDeployment deployment, PartitionLayout layout)
+{
+    // A migration commits the records of a page together, and other writes wait meanwhile.
+    private const int KeysPerPage = 50;
+
+    private readonly RedisPrimary[] _primaries = [.. layout.Tags.Select(tag => deployment.PrimaryOf(tag)).Distinct()];
+
+    /// <inheritdoc cref="IStorage.ScanAsync"/>
+    public async Task<Page<string>> ReadPageAsync(string? cursor, CancellationToken cancellationToken)
+    {
+        // A cursor is the number of a primary, and the cursor of its SCAN.
+        var parts = (cursor ?? "0 0").Split(' ');
+        var number = int.Parse(parts[0], CultureInfo.InvariantCulture);
+        if (number >= _primaries.Length)
+        {
+            return new([], null);
+        }
+
+        var escaped = layout.Name.Select(character => char.IsAscii(character) ? $"\\{character}" : $"{character}");
+        object[] arguments = [parts[1], "MATCH", string.Concat(escaped) + ":{*", "COUNT", KeysPerPage, "TYPE", "string"];
+        try
+        {
+            var reply = await _primaries[number].RunAsync(
+                database => database.ExecuteAsync("SCAN", arguments, CommandFlags.DemandMaster),
+                repeatable: true,
+                cancellationToken).ConfigureAwait(false);
+            var next = (string)reply[0]!;
+            return new((string[])reply[1]!, next == "0" ? $"{number + 1} 0" : $"{number} {next}");
+        }
+        catch (RedisServerException e) when (e.Kind == RedisErrorKind.NoPermission)
+        {
+            throw new InvalidOperationException("The Redis user may not run SCAN. Add ListsKeys() to its rules.", e);
+        }
+    }
+
+    /// <inheritdoc cref="IStorage.IdentifyServersAsync"/>
+    public async Task<string> IdentifyServersAsync(CancellationToken cancellationToken)
+    {
+        List<string?> parts = [];
+        foreach (var primary in _primaries)
+        {
+            // A server gets a new replication id whenever it starts as a primary, or is promoted.
+            var (_, info) = await primary.InfoAsync("replication", cancellationToken).ConfigureAwait(false);
+            parts.Add(NodeFields.OfInfo(info).Find("master_replid"));
+            if (primary.Source is ClusterShard shard)
+            {
+                parts.AddRange(await ReadEpochAndSlotsAsync(shard, cancellationToken).ConfigureAwait(false));
+            }
+        }
+
+        return string.Join(' ', parts);
+    }
+
+    private static async Task<string[]> ReadEpochAndSlotsAsync(ClusterShard shard, CancellationToken cancellationToken)
+    {
+        const int EpochColumn = 6;
+        var nodes = await shard.ListNodesAsync(cancellationToken).ConfigureAwait(false);
+        var own = nodes.Split('\n').First(line => line.Contains("myself,", StringComparison.Ordinal));
+        if (own.EndsWith(']'))
+        {
+            throw new InvalidOperationException("The cluster is moving a slot. The migration continues afterwards.");
+        }
+
+        return own.Split(' ')[EpochColumn..];
+    }
+}
