@@ -32,7 +32,7 @@ public sealed class StatusRowTests
             await app.ShowsAsync("redis-locks", @"Unavailable \| Redis does not answer");
             await app.ShowsAsync(Packers, "Unavailable");
             await RunAsync(app, "redis-1", "unfreeze");
-            await app.ShowsAsync("redis-failovers", @"Running \| failovers 0");
+            await app.ShowsAsync("redis-failovers", @"Healthy \| failovers 0");
         });
 
     internal static async Task AssertRowsAsync(
@@ -47,7 +47,7 @@ public sealed class StatusRowTests
         var redis = await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
         using var service = CreateService(await app.GetConnectionStringAsync("redis", bound.Token));
         await service.StartAsync(bound.Token);
-        await app.ShowsAsync(Packers, $@"^{redis.ResourceId} \| Running \| lag 0, pending 0, dead letters 0");
+        await app.ShowsAsync(Packers, $@"^{redis.ResourceId} \| Healthy \| lag 0, pending 0, dead letters 0");
 
         await AssertWaitersAsync(app, service.Services.GetRequiredService<ILeaseProvider>());
 
@@ -55,18 +55,18 @@ public sealed class StatusRowTests
         var publisher = service.Services.GetRequiredService<IEventPublisher>();
         await publisher.PublishAsync(new Parcel("1"));
         await publisher.PublishAsync(new Parcel("2"));
-        await app.ShowsAsync(Packers, @"Paused \| lag 2, pending 0");
+        await app.ShowsAsync(Packers, @"Unhealthy Paused \| lag 2, pending 0");
         await RunAsync(app, Packers, "resume");
         await app.ShowsAsync(Packers, @"Dead letters \| lag 0 \(peak 2\), .*dead letters 2");
-        await app.ShowsAsync("redis-group-counters", @"Running \| .*dead letters 0");
+        await app.ShowsAsync("redis-group-counters", @"Healthy \| .*dead letters 0");
         await service.Services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Start("1", new Shipment("Oslo")));
         await app.ShowsAsync("redis-processes", @"Stuck \| running 0, waiting 0, undoing 0, stuck 1");
 
         service.Services.GetRequiredService<Tape>().IsInStock = true;
         await RunAsync(app, "redis-processes", "retry");
-        await app.ShowsAsync("redis-processes", @"Running \| running 0, waiting 0, undoing 0, stuck 0");
+        await app.ShowsAsync("redis-processes", @"Healthy \| running 0, waiting 0, undoing 0, stuck 0");
         await RunAsync(app, Packers, "requeue");
-        await app.ShowsAsync(Packers, @"Running \| lag 0.*pending 0.*dead letters 0");
+        await app.ShowsAsync(Packers, @"Healthy \| lag 0.*pending 0.*dead letters 0");
 
         await service.StopAsync();
         await app.ShowsAsync(Packers, "No running instance");
@@ -88,7 +88,7 @@ public sealed class StatusRowTests
         await busy.DisposeAsync();
         await quiet.DisposeAsync();
         await Task.WhenAll(waiters);
-        await app.ShowsAsync("redis-locks", @"Running \| waiters 0 \(peak 12\), most for busy");
+        await app.ShowsAsync("redis-locks", @"Healthy \| waiters 0 \(peak 12\), most for busy");
     }
 
     private static IHost CreateService(string? connectionString)

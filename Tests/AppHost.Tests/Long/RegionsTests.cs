@@ -90,7 +90,7 @@ public sealed class RegionsTests
 
         async Task RowsShowAsync(string activeOrders, int failovers)
         {
-            await app.ShowsAsync("redis-group-mailers", $@"^redis-regions \| Running \| lag 0.*{endpoints[activeOrders]}/operations/");
+            await app.ShowsAsync("redis-group-mailers", $@"^redis-regions \| Healthy \| lag 0.*{endpoints[activeOrders]}/operations/");
             await app.ShowsAsync("redis-failovers", $"failovers {failovers}");
         }
 

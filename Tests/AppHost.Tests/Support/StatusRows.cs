@@ -7,7 +7,7 @@ namespace AspireRedis.AppHost.Tests.Support;
 
 internal static class StatusRows
 {
-    /// <summary>Waits until a row, as <c>PARENT | STATE | FIGURES | LINK</c>, matches a regular expression.</summary>
+    /// <summary>Waits until a row, as <c>PARENT | HEALTH | FIGURES | LINK</c>, matches a regular expression.</summary>
     public static Task ShowsAsync(this DistributedApplication app, string row, string pattern) => Eventually.HoldsAsync(
         () =>
         {
@@ -15,7 +15,8 @@ internal static class StatusRows
             var shown = state.Snapshot;
             var parent = StartedAppHost.Property(shown, "resource.parentName");
             var figures = StartedAppHost.Property(shown, "resource.source");
-            var text = $"{parent} | {shown.State?.Text} | {figures} | {shown.Urls.FirstOrDefault()?.Url}";
+            var health = $"{shown.HealthStatus} {shown.HealthReports.Single().Description}".Trim();
+            var text = $"{parent} | {health} | {figures} | {shown.Urls.FirstOrDefault()?.Url}";
             Assert.True(Regex.IsMatch(text, pattern), text);
             return Task.CompletedTask;
         },

@@ -39,7 +39,7 @@ public sealed class TemplateTests(PackedPackages packages)
                     foreach (var row in new[] { "redis-locks", "redis-failovers", "redis-processes", "redis-group-expiry" })
                     {
                         await app.ResourceNotifications.WaitForResourceAsync(
-                            row, e => e.Snapshot.State?.Text == "Running" && e.Snapshot.Urls.Length == 1, timeout.Token);
+                            row, e => $"{e.Snapshot.HealthStatus}" == "Healthy" && e.Snapshot.Urls.Length == 1, timeout.Token);
                     }
                     await app.StopAsync(timeout.Token);
                 }

@@ -22,11 +22,7 @@ public sealed class DashboardTests(StartedAppHost host, Chromium chromium) : ICl
         await ShowsAsync("redis-failovers", "failovers 0");
         await ShowsAsync("redis-group-mailers", "lag 0");
 
-        await DisturbWorkerAsync("stop-consumer", async () =>
-        {
-            await ShowsAsync("redis-group-mailers", @"No running instance lag \d\d+");
-            await dashboard.ScreenshotAsync(new() { Path = Path.Combine(Repository.Root, "artifacts/page/stopped-consumer.png") });
-        });
+        await DisturbWorkerAsync("stop-consumer", () => ShowsAsync("redis-group-mailers", @"No running instance lag \d\d+"));
 
         var primary = StartedAppHost.Property(await host.ReplicatedAsync(), "redis.primary")!;
         await host.CommandAsync("redis", "crash-primary");

@@ -32,7 +32,7 @@ internal sealed class FailoverRow(string redis) : StatusRow($"{redis}-failovers"
 
         var (at, length) = _failovers.Last();
         Figures += $", last at {at.ToLocalTime():HH:mm:ss}";
-        Problem = DateTimeOffset.UtcNow - at < PeakPeriod ? Warning("New primary") : null;
+        Problem = DateTimeOffset.UtcNow - at < PeakPeriod ? "New primary" : null;
         if (length is not null)
         {
             Figures += string.Create(CultureInfo.InvariantCulture, $", took {length.Value.TotalSeconds:0.0} s");

@@ -62,24 +62,24 @@ internal sealed class GroupRow : StatusRow
 
         IsHidden = streams.Length == 0;
         Figures = $"lag {lag}, pending {pending}, dead letters {dead}{more}";
-        Problem = dead > 0 ? Error("Dead letters") : FindProblem(streams);
+        Problem = dead > 0 ? "Dead letters" : FindProblem(streams);
     }
 
-    private static ResourceStateSnapshot? FindProblem(ConsumerGroupStatus[] streams)
+    private static string? FindProblem(ConsumerGroupStatus[] streams)
     {
         if (streams.Any(status => status.Consumers == 0))
         {
-            return Error("No running instance");
+            return "No running instance";
         }
 
         if (streams.Any(status => status.IsPaused))
         {
-            return Warning("Paused");
+            return "Paused";
         }
 
         var isDelayed = streams.Any(
             status => status.Lag > MaxLag || status.OldestPendingAge > s_maxDelay || status.SilentFor > s_maxDelay);
-        return isDelayed ? Warning("Delayed") : null;
+        return isDelayed ? "Delayed" : null;
     }
 
     private static DeadLetterFilter FilterFor(ConsumerGroupStatus status) => new() { Groups = [status.Group] };

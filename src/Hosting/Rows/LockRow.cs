@@ -24,6 +24,6 @@ internal sealed class LockRow(string redis) : StatusRow($"{redis}-locks", "Lock 
 
         var count = WithPeak(waiters, _peak, mostContested?.Key);
         Figures = _peak.Name is null ? $"waiters {count}" : $"waiters {count}, most for {_peak.Name}";
-        Problem = waiters >= ManyWaiters ? Warning("Many waiters") : null;
+        Problem = waiters >= ManyWaiters ? "Many waiters" : null;
     }
 }

@@ -33,7 +33,7 @@ internal sealed class ProcessRow : StatusRow
 
         IsHidden = _stores.Length == 0;
         Figures = $"running {running}, waiting {waiting}, undoing {undoing}, stuck {stuck}";
-        Problem = stuck > 0 ? Error("Stuck") : FindProblem(reports);
+        Problem = stuck > 0 ? "Stuck" : FindProblem(reports);
 
         async Task<long> CountAsync(ProcessStatus status)
         {
@@ -43,10 +43,10 @@ internal sealed class ProcessRow : StatusRow
     }
 
     // Only the services know the time limits of their steps, so only they can find overdue processes.
-    private static ResourceStateSnapshot? FindProblem(List<InstanceReport> reports)
+    private static string? FindProblem(List<InstanceReport> reports)
     {
         var checks = reports.Where(report => report.IsRunning).SelectMany(report => report.FailedChecks);
-        return checks.Any(check => check.Name == "processes") ? Warning("Failed health check") : null;
+        return checks.Any(check => check.Name == "processes") ? "Failed health check" : null;
     }
 
     private async Task<ExecuteCommandResult> RetryStuckAsync(CancellationToken token)

@@ -1,5 +1,6 @@
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Coordination.Diagnostics;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Hosting.Rows;
 
@@ -18,14 +19,14 @@ internal abstract class StatusRow(string name, string type, string icon, string 
 
     protected string Figures { get; set; } = "";
 
-    /// <summary>Gets or sets the reason why the row needs attention, and its colour; null if there is none.</summary>
-    protected ResourceStateSnapshot? Problem { get; set; }
+    /// <summary>Gets or sets the reason why the row needs attention; null if there is none.</summary>
+    protected string? Problem { get; set; }
 
     /// <summary>Replaces the figures with an error, because outdated figures would look healthy.</summary>
     public void ShowFailure(string reason)
     {
         Figures = reason;
-        Problem = Error("Unavailable");
+        Problem = "Unavailable";
     }
 
     public async Task PublishAsync(ResourceNotificationService notifications, string parentId, string? pageUrl)
@@ -39,25 +40,24 @@ internal abstract class StatusRow(string name, string type, string icon, string 
         _published = content;
         var link = new UrlSnapshot("operations", $"{pageUrl}#{view}", IsInternal: false)
         {
-            DisplayProperties = new(Problem?.Text ?? "Details", 0),
+            DisplayProperties = new(Problem ?? "Details", 0),
         };
-        await notifications.PublishUpdateAsync(this, snapshot => snapshot with
+
+        // The first page takes the colour from the health. It shows any custom state in grey.
+        var status = Problem is null ? HealthStatus.Healthy : HealthStatus.Unhealthy;
+        var health = new HealthReportSnapshot(type, status, Problem, ExceptionText: null);
+        await notifications.PublishUpdateAsync(this, snapshot => snapshot.WithHealthReports([health]) with
         {
             ResourceType = type,
             IconName = icon,
             IsHidden = IsHidden,
-            State = Problem ?? KnownResourceStates.Running,
+            State = KnownResourceStates.Running,
             Urls = pageUrl is null ? [] : [link],
 
             // The source is the only property that the first page shows as text.
             Properties = [new("resource.parentName", parentId), new(CustomResourceKnownProperties.Source, Figures)],
         });
     }
-
-    protected static ResourceStateSnapshot Error(string text) => new(text, KnownResourceStateStyles.Error);
-
-    // With KnownResourceStateStyles.Warn, the dashboard shows a grey dot.
-    protected static ResourceStateSnapshot Warning(string text) => new(text, "warning");
 
     /// <summary>Records a value, and returns it as text. Adds the recent peak if that is higher.</summary>
     protected static string WithPeak(long value, RecentPeak peak, string? name = null)
@@ -66,5 +66,5 @@ internal abstract class StatusRow(string name, string type, string icon, string 
         return peak.Value > value ? $"{value} (peak {peak.Value})" : $"{value}";
     }
 
-    private sealed record Content(string Figures, ResourceStateSnapshot? Problem, string? PageUrl, bool IsHidden);
+    private sealed record Content(string Figures, string? Problem, string? PageUrl, bool IsHidden);
 }
