@@ -3,7 +3,6 @@ using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.ServiceDefaults;
-using Microsoft.AspNetCore.Http.HttpResults;
 using Microsoft.AspNetCore.Mvc;
 
 namespace AspireRedis.Orders.Placing;
