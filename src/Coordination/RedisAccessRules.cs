@@ -12,11 +12,12 @@ namespace AspireRedis.Coordination;
 public sealed class RedisAccessRules
 {
     // StackExchange.Redis sends TTL instead of PTTL while it does not know the server, as after a failover.
-    private const string Strings = "+type +exists +get +mget +getrange +set +del +ttl +pttl +pexpire";
+    private const string Strings = "+type +exists +get +mget +getrange +set +setnx +del +ttl +pttl +pexpire";
     private const string Hashes = "+hget +hmget +hgetall +hvals +hset +hdel +hincrby";
     private const string SortedSets = "+zadd +zrem +zcard +zcount +zrange +zrangebyscore +zrank +zscore";
     private const string Lists = "+rpush +lpop +lpos +lindex +lrange +lrem";
     private const string Messages = "+subscribe +unsubscribe +publish";
+    private const string Leases = $"{Strings} {Hashes} {SortedSets} {Lists} {Messages}";
     private const string Streams
         = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers "
         + "+xack +xinfo|stream +rename +xgroup|create +unlink";
@@ -28,6 +29,8 @@ public sealed class RedisAccessRules
     private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +role +info "
         + "+cluster|nodes +asking +time +wait +multi +exec +discard (~* +eval +evalsha) (%R~redis:* +get +pttl) "
         + $"(~{UserKeys.Reporters} +sadd +smembers) (%R~{UserKeys.Reporters}:* +hvals)";
+
+    private static readonly string[] s_reservedNames = ["commit", "fence", "group", "handled", "idempotency", "redis"];
 
     // The keys and channels that each list of commands applies to.
     private readonly (string Commands, string Pattern)[] _grants;
@@ -114,7 +117,7 @@ public sealed class RedisAccessRules
     /// <param name="prefixes">The beginnings of the lock names, such as <c>inventory_lock:</c>.</param>
     public RedisAccessRules Locks(params string[] prefixes)
         => With(
-            $"{Strings} {Hashes} {SortedSets} {Lists} {Messages}",
+            Leases,
             prefixes,
             prefix => [$"~{prefix}*", $"~{{{prefix}*", "&*lease-wake:*"]).WithFences(prefixes);
 
@@ -149,15 +152,15 @@ public sealed class RedisAccessRules
     {
         var rules = With($"{Strings} {SortedSets}", names, RecordsOf)
             .Locks([.. names.SelectMany(LocksOf)])
-            .Locks("lock:recurring-job-*:{default}:indexes");
+            .With("+get +setnx", ["state", "declaration"], type => [$"~recurring-job-{type}:partitions"])
+            .With(Leases, ["state", "declaration"], type => [$"%R~lock:recurring-job-{type}:{{default}}:indexes"]);
         return names.Aggregate(rules, (all, name) => all.Handles(JobDefinition.GroupOf(name), JobDefinition.StreamOf(name)));
 
         static string[] RecordsOf(string name) =>
         [
-            $"~recurring-job-*:{{default}}:{name}*",
+            $"~recurring-job-*:{{default}}:{name}",
+            $"~recurring-job-*:{{default}}:{name}:*",
             $"~index:recurring-job-*:{{default}}:{name}:*",
-            "~recurring-job-state:partitions",
-            "~recurring-job-declaration:partitions",
         ];
 
         static string[] LocksOf(string name) =>
@@ -204,6 +207,13 @@ public sealed class RedisAccessRules
         {
             throw new ArgumentException(
                 "A name in an ACL rule must not be empty, or contain a space or a parenthesis.",
+                nameof(names));
+        }
+
+        if (Array.Find(names, name => s_reservedNames.Contains(name.TrimEnd(':'))) is { } reserved)
+        {
+            throw new ArgumentException(
+                $"A rule for '{reserved}' would cover the keys that the library stores for other services. Choose another name.",
                 nameof(names));
         }
 

@@ -87,6 +87,23 @@ public sealed class ServiceIsolationTests
         Assert.Equal(1, await ReportsOf(page).ForgetAsync("Retired", default));
     }
 
+    [Theory]
+    [InlineData("recurring-job-state:{default}:report-tenant:north")]
+    [InlineData("recurring-job-state:partitions")]
+    [InlineData("lock:recurring-job-state:{default}:indexes")]
+    public async Task Service_with_a_job_cannot_change_the_keys_that_other_jobs_need(string key)
+    {
+        await using var servers = await OwnServers.StartAsync();
+        await using var other = await StartAsync(servers, new RedisAccessRules("other").Jobs("report"));
+
+        await RefusedAsync(other.Database.StringSetAsync(key, "forged"));
+        await RefusedAsync(other.Database.ExecuteAsync("DEL", key));
+    }
+
+    [Fact]
+    public void Rule_that_would_cover_the_receipts_of_other_services_is_refused()
+        => Assert.Throws<ArgumentException>(() => new RedisAccessRules("git").Records("commit"));
+
     private static InstanceReports ReportsOf(TestHost host) => host.Get<DeploymentRoot>().Redis.Instances;
 
     private static async Task RefusedAsync(Task command)

@@ -12,7 +12,7 @@ internal static class SecuritySnippets
             .Records("order")
             .Publishes("events:order-paid")
             .Handles("payments", "events:order-placed")
-            .Locks("lock:");
+            .Locks("invoice-lock:");
         Console.WriteLine($"ACL SETUSER orders on >{password} {rules}");
         #endregion
     }

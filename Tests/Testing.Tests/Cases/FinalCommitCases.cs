@@ -312,6 +312,27 @@ public abstract class FinalCommitCases : TestHosts
     }
 
     [Fact]
+    public async Task Handler_that_has_lost_its_event_cannot_commit_in_another_partition()
+    {
+        var started = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var failure = new TaskCompletionSource<Exception?>(TaskCreationOptions.RunContinuationsAsynchronously);
+        OnEvent = async (_, context, token) =>
+        {
+            started.SetResult();
+            await Record.ExceptionAsync(() => Task.Delay(Timeout.Infinite, token));
+            failure.SetResult(await Record.ExceptionAsync(() => CreditAsync(context)));
+        };
+        await StartBankAsync(isElsewhere: true);
+        await Events.PublishAsync(new Credited("ann"));
+        await started.Task.WaitAsync(TimeSpan.FromSeconds(30));
+
+        await Groups.RestartAsync(Stream, "bank", StartPosition.End);
+
+        Assert.IsAssignableFrom<OperationCanceledException>(await failure.Task.WaitAsync(TimeSpan.FromSeconds(30)));
+        Assert.Null(await BalanceAsync());
+    }
+
+    [Fact]
     public void Commit_partition_must_follow_from_a_property_of_the_event()
     {
         var options = new ConsumerGroupOptions();

@@ -113,7 +113,8 @@ public sealed class IdempotencyOptions
 
         var claimHashes = CallerClaims
             .SelectMany(user.FindAll)
-            .Select(claim => Fingerprint.Of(claim.Type, claim.Issuer, claim.Value));
+            .Select(claim => Fingerprint.Of(claim.Type, claim.Issuer, claim.Value))
+            .Order(StringComparer.Ordinal);
         return Fingerprint.Of(claimHashes);
     }
 }

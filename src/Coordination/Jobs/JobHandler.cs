@@ -138,6 +138,13 @@ internal sealed class JobHandler
     private async Task<bool> IsObsoleteAsync(JobEvent due, CancellationToken cancellationToken)
     {
         var state = await Store.GetAsync(_job, due.Argument, cancellationToken).ConfigureAwait(false);
+        if (state?.EventTag == due.Tag)
+        {
+            return false;
+        }
+
+        // If a failover undid the change after this event was acknowledged, the job would have no event left.
+        state = await Store.GetDurableAsync(_job, due.Argument, cancellationToken).ConfigureAwait(false);
         return state?.EventTag != due.Tag;
     }
 

@@ -43,6 +43,10 @@ internal sealed class JobStore(
         return state?.Identify(job.Name, argument);
     }
 
+    /// <summary>Returns a job once the replicas have its state.</summary>
+    public Task<RecurringJobState?> GetDurableAsync(JobDefinition job, string? argument, CancellationToken cancellationToken)
+        => store.TransactAsync(tx => tx.GetAsync<RecurringJobState>(job.IdOf(argument)), cancellationToken: cancellationToken);
+
     public async Task<Page<RecurringJobStatus>> ListAsync(JobDefinition job, string? cursor, CancellationToken cancellationToken)
     {
         var after = cursor is null ? null : IndexEntry.FromCursor(cursor);

@@ -136,6 +136,25 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         Assert.Equal(runs, _runs);
     }
 
+    [Fact]
+    public async Task Order_of_the_configured_claims_does_not_change_the_caller()
+    {
+        var first = await StartAsync(app => Map(app, "sub", "tid"));
+        var second = await StartAsync(app => Map(app, "tid", "sub"));
+
+        Assert.Equal(await PostAsync(first), await PostAsync(second));
+
+        void Map(WebApplication app, params string[] claims)
+        {
+            app.Use((context, next) =>
+            {
+                context.User = new(new ClaimsIdentity([new Claim("sub", "1"), new Claim("tid", "a")], "test"));
+                return next(context);
+            });
+            app.MapPost("/", () => ++_runs).RequireIdempotencyKey(key => key.CallerClaims = claims);
+        }
+    }
+
     [Theory]
     [InlineData(false, 422)]
     [InlineData(true, 200)]

@@ -14,7 +14,7 @@ internal sealed record CommitPartition(string Description, Func<Delivery, string
 internal sealed class CommitPartitions(IMarkStore store, string stream, ConsumerGroupOptions options)
 {
     private const string Remedy = "With another CommitIn, events could take effect twice. Restore the earlier "
-        + "declaration, or restart the group with IConsumerGroups.RestartAsync. Give a job a new name instead.";
+        + "declaration. To change it, let the group catch up, and call IConsumerGroups.RestartAsync; see docs/once.md. Give a job a new name instead.";
 
     private readonly ConcurrentDictionary<(EventType Type, long Epoch), PartitionLayout> _layouts = [];
 

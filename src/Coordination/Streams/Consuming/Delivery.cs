@@ -18,6 +18,7 @@ internal sealed class Delivery : UnitOfWork
 
     private readonly GroupContext _group;
     private readonly QueuedEvent _queued;
+    private CancellationToken _handlerToken;
 
     private Delivery(GroupContext group, EventRun run, QueuedEvent queued, EventContext context)
         : base(RemedyForWrite)
@@ -75,6 +76,7 @@ internal sealed class Delivery : UnitOfWork
     public async Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
+        _handlerToken = cancellationToken;
         try
         {
             await handlerAsync(this, cancellationToken).ConfigureAwait(false);
@@ -159,6 +161,12 @@ internal sealed class Delivery : UnitOfWork
 
         failure?.Throw();
         await CheckCommitPartitionAsync(isCommitting: true, CancellationToken.None).ConfigureAwait(false);
+        if (Mark.Partition != HashTag.Of(Context.Stream))
+        {
+            // In another partition, Redis cannot check whether this instance has lost the event.
+            _handlerToken.ThrowIfCancellationRequested();
+        }
+
         Mark.Write(tx, IsGivingUp ? Context.EntryId : Mark.Handled);
         return true;
     }

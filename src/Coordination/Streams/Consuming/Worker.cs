@@ -237,7 +237,9 @@ internal sealed class Worker(GroupContext group, Action wake)
     {
         if (decision.Outcome == EntryOutcome.Interrupted)
         {
-            group.Failures.Report(run.Part, Work, failure, LogLevel.Warning);
+            // The success of another event ends an outage, but does not repair a declaration.
+            var work = failure is CommitPartitionChangedException ? "commit" : Work;
+            group.Failures.Report(run.Part, work, failure, LogLevel.Warning);
         }
 
         if (!decision.BlamesEvent)
