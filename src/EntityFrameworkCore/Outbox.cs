@@ -123,6 +123,13 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
             var scope = services.CreateAsyncScope();
             await using var disposal = scope.ConfigureAwait(false);
             var database = (DbContext)scope.ServiceProvider.GetRequiredService(ContextType);
+            if (database.Database.CurrentTransaction is not null)
+            {
+                throw new InvalidOperationException(
+                    $"A new {ContextType.Name} already has a transaction, which would undo the work of the outbox's relay. "
+                    + "Begin the transaction where you use the context, not in its constructor or registration.");
+            }
+
             return await work(database, timeout.Token).ConfigureAwait(false);
         }
     }
@@ -143,12 +150,17 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     /// </summary>
     public Task<OutboxStatus> ReadStatusAsync(CancellationToken cancellationToken) => UseAsync(async (database, token) =>
     {
+        // SQLite reports the full path of its file only while the connection is open.
+        await database.Database.OpenConnectionAsync(token).ConfigureAwait(false);
+        var relayedTable = TableOf(database);
+        await database.Database.CloseConnectionAsync().ConfigureAwait(false);
+
         var rows = database.AllRows<OutboxEvent>();
         var failed = await rows.CountAsync(row => row.RetryAt != null, token).ConfigureAwait(false);
         var oldest = await rows.OrderBy(row => row.Id).Select(row => (long?)row.EnqueuedAt)
             .FirstOrDefaultAsync(token).ConfigureAwait(false);
         var lag = Now - oldest ?? 0;
-        var unreadTable = _writtenTables.Keys.FirstOrDefault(table => table != TableOf(database));
+        var unreadTable = _writtenTables.Keys.FirstOrDefault(table => table != relayedTable);
         return new OutboxStatus(TimeSpan.FromMilliseconds(Math.Max(0, lag)), failed, unreadTable);
     }, cancellationToken);
 
@@ -177,7 +189,12 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     private static string TableOf(DbContext database)
     {
         var table = database.Set<OutboxEvent>().EntityType.GetSchemaQualifiedTableName();
-        return $"{database.Database.GetDbConnection().Database}.{table}";
+        var connection = database.Database.GetDbConnection();
+
+        // Every SQLite database has the name "main".
+        var isSqlite = database.Database.ProviderName == "Microsoft.EntityFrameworkCore.Sqlite";
+        var location = isSqlite ? connection.DataSource : connection.Database;
+        return $"{location}.{table}";
     }
 
     private static Channel<bool> CreateSignal()

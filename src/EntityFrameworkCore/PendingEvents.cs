@@ -25,15 +25,24 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
     // The transaction that was open when the last row was added; null if there was none.
     private object? _addedIn;
 
+    // The first transaction that this context has started since the last row was added.
+    private Guid? _startedAfterAdding;
+
+    // The transaction in which a failed SaveChanges may have left events without their data.
+    private object? _partlySavedIn;
+
     // Each context has its own id for a shared transaction. This is the id in the context that started it.
     private Guid? _sharedTransaction;
     private ConnectionEvents? _connection;
     private UnsavedEventGuard? _guard;
     private bool _hasFailed;
+    private bool _isSaveRolledBack;
 
     public Outbox Outbox { get; } = options.FindExtension<OutboxOptionsExtension>()!.Outbox;
 
     public bool HasUnsaved => _unsaved.Any(IsAdded);
+
+    public bool IsPartlySaved => _partlySavedIn is not null && _partlySavedIn == _database.Database.CurrentTransaction;
 
     public DbTransaction? DbTransaction => _database.Database.CurrentTransaction?.GetDbTransaction();
 
@@ -65,11 +74,13 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
 
     public static InvalidOperationException CreateUnsavedException() => new(
         "Nothing was committed, because the transaction has events that are not saved. "
-        + "Call SaveChanges first, on each context that has published an event.");
+        + "Call SaveChanges first, on each context that has published an event. "
+        + "If SaveChanges has failed and could not return to a savepoint, repeat the whole transaction.");
 
     public void Add(OutboxEvent row)
     {
-        if (_hasFailed || HasTransactionEnded)
+        var hasLaterTransactionEnded = _startedAfterAdding is { } id && id != _database.Database.CurrentTransaction?.TransactionId;
+        if (_hasFailed || HasTransactionEnded || hasLaterTransactionEnded)
         {
             ThrowIfAnyRowRemains();
         }
@@ -79,6 +90,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
             RemoveFinishedRows();
         }
 
+        GuardAmbientTransaction();
         var entry = _database.Add(row);
         if (!entry.Property(added => added.Id).IsTemporary)
         {
@@ -91,8 +103,8 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         _rows.Add(row);
         _unsaved.Add(row);
         JoinConnection(hasTransaction: DbTransaction is not null);
-        GuardAmbientTransaction();
         _addedIn = OpenTransaction;
+        _startedAfterAdding = null;
         _hasFailed = false;
         _lockedIn = null;
         if (_database.Database.AutoTransactionBehavior == AutoTransactionBehavior.WhenNeeded)
@@ -114,7 +126,18 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         _connection?.Contexts.Remove(this);
         _connection = ConnectionEvents.Of(_database);
         _connection.Contexts.Add(this);
+        if (!IsPartlySaved)
+        {
+            _partlySavedIn = null;
+        }
+
         _sharedTransaction = hasTransaction ? _connection.LatestTransaction : null;
+    }
+
+    public void OnTransactionStarted(Guid id)
+    {
+        _startedAfterAdding ??= id;
+        JoinConnection(hasTransaction: true);
     }
 
     /// <summary>Notes that a command of <c>SaveChanges</c> is about to run.</summary>
@@ -139,6 +162,8 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
 
         _lockedIn = OpenTransaction ?? throw new InvalidOperationException(
             "Events need a transaction, but AutoTransactionBehavior prevents it. Begin a transaction first.");
+        _isSaveRolledBack = false;
+        GuardAmbientTransaction();
         _unsaved.Clear();
         Outbox.NoteTableOf(_database);
         ConnectionEvents.Of(_database).WrittenOutboxes.Add(Outbox);
@@ -153,17 +178,25 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
     public void OnSaveAborted()
     {
         _unsaved.UnionWith(_rows.Where(IsAdded));
+        if (_lockedIn is not null && !_isSaveRolledBack && HasUnsaved)
+        {
+            PreventCommit(_lockedIn);
+        }
+
         _hasFailed = true;
         _lockedIn = null;
     }
 
     /// <summary>Treats the unsaved events like those of a transaction that has ended.</summary>
-    public void OnRolledBackToSavepoint()
+    public void OnRolledBack()
     {
+        _isSaveRolledBack = true;
+
         // A failing SaveChanges returns to a savepoint of its own, and may be repeated.
         if (_lockedIn is null)
         {
             _addedIn = new object();
+            _partlySavedIn = null;
         }
     }
 
@@ -185,7 +218,8 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
     /// <summary>Ends one use of the context, which is disposed or returns to its pool.</summary>
     public void Dispose()
     {
-        if (_unsaved.Count > 0 && _sharedTransaction is not null)
+        var isIncomplete = _unsaved.Count > 0 || _partlySavedIn is not null;
+        if (isIncomplete && _sharedTransaction is not null)
         {
             _connection!.IncompleteTransaction = _sharedTransaction;
         }
@@ -194,6 +228,20 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         _rows.Clear();
         _connection?.Contexts.Remove(this);
         _connection = null;
+        _guard = null;
+        _partlySavedIn = null;
+        _lockedIn = null;
+    }
+
+    private void PreventCommit(object transaction)
+    {
+        if (transaction is IDbContextTransaction)
+        {
+            _partlySavedIn = transaction;
+            return;
+        }
+
+        // The guard stays enlisted, and no later SaveChanges can mark it as saved.
         _guard = null;
     }
 

@@ -17,6 +17,10 @@ internal sealed class TransactionInterceptor<TContext> : IDbTransactionIntercept
     public DbTransaction TransactionStarted(DbConnection connection, TransactionEndEventData eventData, DbTransaction result)
     {
         ConnectionEvents.Of(eventData.Context!).LatestTransaction = eventData.TransactionId;
+
+        // Npgsql reuses the object, so a context that has joined the previous transaction would not notice its end.
+        NoteRollback(result, eventData);
+        PendingEvents.Find(eventData.Context)?.OnTransactionStarted(eventData.TransactionId);
         return result;
     }
 
@@ -36,7 +40,7 @@ internal sealed class TransactionInterceptor<TContext> : IDbTransactionIntercept
 
         var connection = ConnectionEvents.Of(eventData.Context!);
         var hasLostEvents = connection.IncompleteTransaction == eventData.TransactionId;
-        if (hasLostEvents || connection.ContextsIn(transaction).Any(events => events.HasUnsaved))
+        if (hasLostEvents || connection.ContextsIn(transaction).Any(events => events.HasUnsaved || events.IsPartlySaved))
         {
             throw PendingEvents.CreateUnsavedException();
         }
@@ -48,12 +52,7 @@ internal sealed class TransactionInterceptor<TContext> : IDbTransactionIntercept
         => ConnectionEvents.Of(eventData.Context!).WakeRelays();
 
     public void RolledBackToSavepoint(DbTransaction transaction, TransactionEventData eventData)
-    {
-        foreach (var events in ConnectionEvents.Of(eventData.Context!).ContextsIn(transaction))
-        {
-            events.OnRolledBackToSavepoint();
-        }
-    }
+        => NoteRollback(transaction, eventData);
 
     public ValueTask<DbTransaction> TransactionStartedAsync(
         DbConnection connection, TransactionEndEventData eventData, DbTransaction result, CancellationToken cancellationToken)
@@ -79,5 +78,13 @@ internal sealed class TransactionInterceptor<TContext> : IDbTransactionIntercept
     {
         RolledBackToSavepoint(transaction, eventData);
         return Task.CompletedTask;
+    }
+
+    private static void NoteRollback(DbTransaction transaction, TransactionEventData eventData)
+    {
+        foreach (var events in ConnectionEvents.Of(eventData.Context!).ContextsIn(transaction))
+        {
+            events.OnRolledBack();
+        }
     }
 }

@@ -142,6 +142,67 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         Assert.Single(await app.ReadAsync(ledger => ledger.Inbox));
     }
 
+    [DatabaseFact]
+    public async Task Save_that_fails_without_a_savepoint_blocks_only_its_transaction()
+    {
+        var app = await StartAsync();
+        await using var ledger = app.Open();
+        ledger.Database.AutoSavepointsEnabled = false;
+        await using (var transaction = await ledger.Database.BeginTransactionAsync())
+        {
+            ledger.Update(new Counter { Id = "missing" });
+            ledger.Publish(new Numbered("a", 1));
+            await Assert.ThrowsAsync<DbUpdateConcurrencyException>(() => ledger.SaveChangesAsync());
+            ledger.ChangeTracker.Clear();
+            ledger.Publish(new Numbered("a", 2));
+            await ledger.SaveChangesAsync();
+
+            Assert.Throws<InvalidOperationException>(transaction.Commit);
+        }
+
+        ledger.Publish(new Numbered("a", 3));
+        await ledger.SaveChangesAsync();
+
+        await app.OutboxIsEmptyAsync();
+        Assert.Equal([3], app.Numbers);
+    }
+
+    [DatabaseFact]
+    public async Task Publishing_again_is_rejected_if_the_first_event_preceded_a_rolled_back_transaction()
+    {
+        var app = await StartAsync();
+        await using var ledger = app.Open();
+        ledger.Publish(new Numbered("a", 1));
+
+        await ledger.Database.BeginTransactionAsync();
+        await ledger.Database.RollbackTransactionAsync();
+
+        Assert.Throws<InvalidOperationException>(() => ledger.Publish(new Numbered("a", 1)));
+    }
+
+    [DatabaseFact]
+    public async Task Unsaved_event_of_a_shared_transaction_is_rejected_in_the_next_one()
+    {
+        var app = await StartAsync();
+        await using var billing = OpenBilling(app);
+        await using var ledger = OpenWithoutPool(app);
+        await billing.Database.OpenConnectionAsync();
+        await using (await billing.Database.BeginTransactionAsync())
+        {
+            await JoinAsync(ledger, billing);
+            ledger.Publish(new Numbered("a", 1));
+        }
+
+        await using var next = await billing.Database.BeginTransactionAsync();
+
+        // With SQLite, EF Core already rejects the first of these calls.
+        Assert.Throws<InvalidOperationException>(() =>
+        {
+            ledger.Database.UseTransaction(next.GetDbTransaction());
+            ledger.Publish(new Numbered("a", 2));
+        });
+    }
+
     private static Ledger OpenWithoutPool(App app) => new(app.Get<DbContextOptions<Ledger>>());
 
     private static Billing OpenBilling(App app) => app.Get<IDbContextFactory<Billing>>().CreateDbContext();

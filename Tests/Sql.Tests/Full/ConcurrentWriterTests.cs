@@ -222,6 +222,28 @@ public sealed class ConcurrentWriterTests(PostgresFixture postgres)
     }
 
     [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Ambient_transaction_is_aborted_after_a_conflict_in_a_save_with_events()
+    {
+        var app = await StartAsync();
+
+        await Assert.ThrowsAsync<TransactionAbortedException>(async () =>
+        {
+            using var scope = new TransactionScope(TransactionScopeAsyncFlowOption.Enabled);
+            await using var ledger = app.Open();
+            ledger.Update(new Counter { Id = "missing" });
+            ledger.Publish(new Numbered("a", 1));
+            await Assert.ThrowsAsync<DbUpdateConcurrencyException>(() => ledger.SaveChangesAsync());
+            ledger.ChangeTracker.Clear();
+            ledger.Publish(new Numbered("a", 2));
+            await ledger.SaveChangesAsync();
+            scope.Complete();
+        });
+
+        await app.OutboxIsEmptyAsync();
+        Assert.Empty(app.Numbers);
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
     public async Task Stalled_handler_commits_nothing_after_its_duplicate()
     {
         var stalled = new TestSignal("the first handler stalls");

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using AspireRedis.Testing;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using StackExchange.Redis;
 
@@ -232,6 +233,29 @@ public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(T
         var health = await app.HealthAsync();
         Assert.Equal(HealthStatus.Degraded, health.Status);
         Assert.Contains("north.redis_outbox", health.Description, StringComparison.Ordinal);
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Relay_refuses_a_context_that_is_created_with_a_transaction()
+    {
+        Action<Ledger>? prepare = null;
+        var app = await StartAsync(new App
+        {
+            Configure = redis => redis.Services.AddScoped(provider =>
+            {
+                var ledger = provider.GetRequiredService<IDbContextFactory<Ledger>>().CreateDbContext();
+                prepare?.Invoke(ledger);
+                return ledger;
+            }),
+        });
+        prepare = ledger => ledger.Database.BeginTransaction();
+
+        await app.PublishAsync(1);
+
+        await Eventually.TrueAsync(() => app.Problems.Any(), "the relay reports the context");
+        var health = await app.HealthAsync();
+        Assert.Equal(HealthStatus.Degraded, health.Status);
+        Assert.Contains("already has a transaction", health.Description, StringComparison.Ordinal);
     }
 
     private static string Documented(string start)
