@@ -50,12 +50,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [availability, cluster, fairness, glue, locks, orders, orders-peer, outbox, regions, schedules, streams, transactions]
+        suite: [availability, backlog, cluster, fairness, glue, locks, migration, orders, orders-peer, outbox, processes, regions,
+          schedules, streams, transactions]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-dotnet@v4
         with:
           global-json-file: global.json
       # The runner already has Node.js, for the comparisons with npm packages.
-      - run: eng/setup ${{ contains(fromJSON('["orders-peer", "outbox", "transactions"]'), matrix.suite) && '--postgres' || '' }}
+      - run: eng/setup ${{ contains(fromJSON('["orders-peer", "outbox", "processes", "transactions"]'), matrix.suite) && '--postgres' || '' }}
       - run: dotnet run -c Release --project Benchmarks -- ${{ matrix.suite }} --quick
