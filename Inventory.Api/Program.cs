@@ -29,7 +29,7 @@ redis.Partition(partitions.Products)
     .Record<ProductSales>();
 // The sales figures can be rebuilt from these events.
 redis.ConfigureEvent<ItemsSold>(options => options.RetentionPeriod = TimeSpan.FromDays(400));
-// Each overdue reservation has an event every minute, so delete the handled ones soon to save memory.
+// Each overdue reservation produces an event every minute, so delete handled events soon to save memory.
 redis.ConfigureEvent<ReservationOverdue>(options => options.RetentionPeriod = TimeSpan.FromMinutes(1));
 redis.AddBatchHandler<OrderPaid, Settlement>("stock")
     .AddHandler<ReservationPaid, Settlement>("stock")

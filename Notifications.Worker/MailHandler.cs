@@ -50,7 +50,7 @@ internal sealed class MailHandler(
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested)
         {
-            // This is not a final commit, because each of its failures would send the email again.
+            // This is not a final commit, because a failed final commit retries the handler, which would send the email again.
             // MailedAt is only used for display.
             logger.LogWarning("Could not store the time of the email about order {OrderId}: {Reason}", orderId, e.Message);
         }

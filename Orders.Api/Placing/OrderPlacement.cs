@@ -63,7 +63,7 @@ internal static class OrderPlacement
             await store.TransactAsync(tx => tx.GetAsync<Order>("any"), options);
         }
 
-        // 2. A request has the same id even after its key has expired. It must then not reserve its items again.
+        // 2. A repeated request keeps its id even after its idempotency key has expired. It must not reserve the items again.
         var orderId = request.Id;
         var level = options.Durability ?? await store.GetDefaultDurabilityAsync();
         if (await store.GetAsync<Order>(orderId) is not null)

@@ -123,7 +123,7 @@ public sealed class RedisAccessRules
 
     /// <summary>
     /// Allows acquiring leases with Redlock. Create the user on each lock node. If transactions use these leases, the
-    /// user of the data needs this rule too.
+    /// Redis user that runs them needs this rule too.
     /// </summary>
     /// <inheritdoc cref="Locks" path="/param"/>
     public RedisAccessRules Redlocks(params string[] prefixes)

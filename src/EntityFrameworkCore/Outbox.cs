@@ -60,8 +60,8 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     /// sent, so it is validated and serialized as usual.
     /// </summary>
     /// <param name="write">The function that makes the call.</param>
-    /// <param name="published">The event that the function publishes; otherwise, null.</param>
-    /// <param name="processId">The process that the function addresses; otherwise, null.</param>
+    /// <param name="published">The event that the function publishes; null if it publishes none.</param>
+    /// <param name="processId">The id of the process that the function starts, signals or cancels; null if there is none.</param>
     public OutboxEvent CreateRow(Action<IRedisTransaction> write, object? published, string? processId)
     {
         var transaction = new Transaction(Store, new Commit(), new ReadCache(_ => throw new NotSupportedException()));
@@ -92,7 +92,7 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
         return known.Partitions == content.Partitions ? known : new PartitionLayout(content.Stream, content.Partitions);
     });
 
-    /// <summary>Logs a problem of the relay. Repetitions within a minute have the level Debug.</summary>
+    /// <summary>Logs a problem of the relay. Repetitions within a minute are logged at Debug level.</summary>
     public void LogFailure(LogLevel level, Exception failure, string problem)
     {
         lock (_nextLogTimes)

@@ -144,7 +144,7 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
         return rows;
     }
 
-    /// <summary>Reads the first rows of a query, except for the streams that still have a batch.</summary>
+    /// <summary>Reads the first rows of a query, skipping streams whose previous batch is still in progress.</summary>
     private Task<List<OutboxEvent>> ReadAsync(Func<DbContext, IQueryable<OutboxEvent>> query, CancellationToken stopping)
     {
         var busyStreams = outbox.Batches.ConvertAll(batch => batch.Stream);
@@ -209,7 +209,7 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
 
     private Task<int> PostponeAsync(DbContext database, List<OutboxEvent> rows, string error, CancellationToken token)
     {
-        // Waiting as long as the rows have existed doubles the delay with each attempt.
+        // The delay equals the age of the newest row, so it doubles with each attempt.
         var now = outbox.Now;
         var delay = Math.Clamp(now - rows.Max(row => row.EnqueuedAt), MinRetryMilliseconds, MaxRetryMilliseconds);
         var retryAt = (now + delay) / 1000 * 1000;

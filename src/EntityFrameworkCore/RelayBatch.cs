@@ -62,7 +62,7 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
         }
     }
 
-    /// <summary>Publishes rows together. If Redis refuses them, it halves them until it has found the cause.</summary>
+    /// <summary>Publishes rows together. If Redis refuses them, splits them in half repeatedly to find the rows at fault.</summary>
     private async Task PublishAsync(IEnumerable<ParsedRow> candidates)
     {
         var rows = candidates.Where(row => !IsBlocked(row.Stored)).ToArray();

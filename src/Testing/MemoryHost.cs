@@ -35,7 +35,7 @@ internal sealed class MemoryJobClock(MemoryState state) : IJobClock
 {
     public Task<DateTimeOffset> NowAsync(CancellationToken cancellationToken)
     {
-        // Like Redis, this returns whole milliseconds. The index of overdue jobs has no finer times.
+        // Like Redis, this returns whole milliseconds. The index of overdue jobs has only millisecond precision.
         var milliseconds = state.Clock.GetUtcNow().ToUnixTimeMilliseconds();
         return Task.FromResult(DateTimeOffset.FromUnixTimeMilliseconds(milliseconds));
     }

@@ -4,7 +4,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Full;
 
-/// <summary>Checks that a service cannot disturb a service with another Redis user.</summary>
+/// <summary>Checks that services with different Redis users cannot interfere with each other.</summary>
 public sealed class ServiceIsolationTests
 {
     [Theory]

@@ -183,7 +183,7 @@ public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(T
         await app.Redis.AdvanceAsync(TimeSpan.FromSeconds(1));
         Assert.Single(app.Problems);
 
-        // No relay may read these rows until both the retries and a new row are due.
+        // Stop the relay, so that the next one finds the due retries and a new row at the same time.
         await StopAppsAsync();
         var writer = await StartAsync(new App { OutboxName = "other" });
         await writer.ExecuteAsync(RepairContent);

@@ -443,7 +443,7 @@ public abstract class FairnessCases : TestHosts
 
     protected int CountOf(string account) => Deliveries.Count(delivery => delivery.Event.AccountId == account);
 
-    /// <summary>Publishes events without keys, and lets an instance read them that does not know their type.</summary>
+    /// <summary>Publishes events without keys, and lets an instance that does not know their type read them.</summary>
     private async Task PublishToOldInstanceAsync(int count)
     {
         await StartAsync();

@@ -10,7 +10,8 @@ using Microsoft.Extensions.Hosting;
 namespace AspireRedis.Testing.Tests.Cases;
 
 /// <summary>
-/// Runs generated handlers, jobs and endpoints, with other code in each attempt, and compares their effects with the <see cref="Model"/>.
+/// Runs generated handlers, jobs and endpoints, with different code in each attempt,
+/// and compares their effects with the <see cref="Model"/>.
 /// Attempts crash and stall, commits and replies get lost, dead letters are requeued, and duplicates arrive late.
 /// </summary>
 /// <remarks>To search further, set <c>ONCE_SEED</c> to the first seed, such as 1000.</remarks>

@@ -54,7 +54,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         await migration.ContinueAsync(TimeSpan.Zero, default);
         await migration.ContinueAsync(TimeSpan.Zero, default);
 
-        // Each server scans its keys in another order, so the stored cursor would skip some.
+        // Each server scans its keys in a different order, so the stored cursor would skip some.
         _connectionString = topology.ConnectionStringOf(topology.Nodes.Single(node => node != topology.Primary));
         await SendAsync(_connectionString, "REPLICAOF", "NO", "ONE");
         await SendAsync(_connectionString, "CONFIG", "SET", "min-replicas-to-write", 0);

@@ -36,7 +36,7 @@ public interface IIdempotentRequest
     /// response. Or the response is a stream of events, is larger than 1 MB, or cannot be sent. Nothing was committed.
     /// </exception>
     /// <exception cref="PartitionException">
-    /// The function used another partition than that of the key; see <see cref="IdempotencyOptions.Partitions"/>.
+    /// The function used a partition other than the key's; see <see cref="IdempotencyOptions.Partitions"/>.
     /// </exception>
     Task<CommitResult<TResult>> CommitAsync<TResult>(
         Func<IRedisTransaction, Task<TResult>> transaction,

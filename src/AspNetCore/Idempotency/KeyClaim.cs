@@ -78,7 +78,10 @@ internal sealed class KeyClaim(
         return null;
     }
 
-    /// <summary>Makes the final commit. Returns the response to send, which is that of another attempt if it was first.</summary>
+    /// <summary>
+    /// Makes the final commit. Returns the response to send, which is another attempt's response if that attempt committed
+    /// first.
+    /// </summary>
     public async Task<IResult> CommitAsync(
         UnitOfWork work,
         Func<IRawTransaction, Task<StoredResponse>> function,
@@ -172,7 +175,10 @@ internal sealed class KeyClaim(
 
     private bool HasOtherContent(KeyState state) => state.Key is { } key && key.Fingerprint != _request.Fingerprint;
 
-    /// <summary>Returns the response that an earlier request has determined, once it is durable; null if there is none.</summary>
+    /// <summary>
+    /// Returns an earlier request's response once it is durable, or an error if the key was reused for other content;
+    /// otherwise, null.
+    /// </summary>
     private async Task<IResult?> FindResponseAsync(KeyState state, CancellationToken cancellationToken)
     {
         if (HasOtherContent(state))
@@ -185,7 +191,7 @@ internal sealed class KeyClaim(
             return null;
         }
 
-        // The first commit may have failed to reach its durability. This one only reads, but waits for the same servers.
+        // The first commit may not be durable yet. This transaction only reads, but waits for the same servers.
         var transaction = new TransactionOptions { Durability = seen.Durability };
         var durable = await store.TransactAsync(work: null, ReadAsync, transaction, cancellationToken).ConfigureAwait(false);
         if (HasOtherContent(durable) || durable.Request?.Response is not { } response)
@@ -237,7 +243,7 @@ internal sealed class KeyClaim(
         IdempotencyJson.Write(tx, RequestKey, new StoredRequest(Attempt: null, response), period);
     }
 
-    /// <summary>Lets the next attempt start. With a freed key, the client may also correct its request.</summary>
+    /// <summary>Lets the next attempt start. If the key is freed too, the client may also correct its request.</summary>
     private void Release(IRawTransaction tx, bool freesKey)
     {
         tx.Write(RequestKey, value: null, timeToLive: null);

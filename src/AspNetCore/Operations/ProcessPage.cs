@@ -11,7 +11,10 @@ internal sealed class ProcessPage(Lazy<DeploymentRoot> root, OperatorPageOptions
 {
     private readonly FieldMask _mask = new(options.HiddenFields);
 
-    /// <summary>Returns one process if the query has an id. Otherwise, returns the counts and a page of one status.</summary>
+    /// <summary>
+    /// Returns one process if the query has an id. Otherwise, returns the process counts and a page of the processes with the
+    /// requested status.
+    /// </summary>
     public async Task<object> GetAsync(HttpContext context)
     {
         var query = context.Request.Query;

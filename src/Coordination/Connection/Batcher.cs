@@ -13,7 +13,9 @@ internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<List<T
     private readonly Lock _lock = new();
     private readonly Dictionary<TKey, Queue<TItem>> _queues = [];
 
-    /// <summary>Gets the maximum number of items in a batch. A script with the default number blocks Redis for about 2 ms.</summary>
+    /// <summary>
+    /// Gets the maximum number of items in a batch. With the default, the script for a full batch blocks Redis for about 2 ms.
+    /// </summary>
     public int MaxItems { get; init; } = 128;
 
     /// <summary>Gets the time after which a batch no longer delays the next one, for example during a failover.</summary>

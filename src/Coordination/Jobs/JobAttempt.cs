@@ -57,7 +57,7 @@ internal sealed class JobAttempt(
 
     private async Task CallAsync(Delivery _, CancellationToken cancellationToken)
     {
-        // On the caller's thread, a job that blocks could not be reported for ignoring its cancellation.
+        // Leave the caller's thread, so that the caller can report a job that blocks and ignores cancellation.
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         delivery.Enter();
         var scope = ScopedLease.CreateScope(environment.Scopes, lease);

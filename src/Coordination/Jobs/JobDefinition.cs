@@ -1,7 +1,7 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>The arguments of one call to <c>AddRecurringJob</c>.</summary>
-/// <remarks>A job of this library has an <c>Instance</c>, which runs instead of a new object of the class.</remarks>
+/// <remarks>The library's own jobs set <c>Instance</c>. Each run then uses that object instead of creating one.</remarks>
 internal sealed record JobDefinition(
     string Name,
     Type Class,

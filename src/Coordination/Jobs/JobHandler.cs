@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Handles the <see cref="JobEvent"/> of each job with one name: calls the job, and records its history.</summary>
+/// <summary>Handles the <see cref="JobEvent"/> of all jobs that share a name: calls the job, and records its history.</summary>
 /// <remarks>The queue decides when and where a run starts, whether it is repeated, and when it is given up.</remarks>
 internal sealed class JobHandler
 {
@@ -65,7 +65,7 @@ internal sealed class JobHandler
         }
     }
 
-    /// <summary>Returns the exception by which the queue decides on a retry; null if the event needs none.</summary>
+    /// <summary>Returns the exception that the queue uses to decide whether to retry; null if no retry is needed.</summary>
     private async Task<Exception?> TryRunAsync(Delivery delivery, CancellationToken interrupted)
     {
         var due = JobEvent.Parse(delivery.Context.EventId);
@@ -111,7 +111,7 @@ internal sealed class JobHandler
             : new RetryLaterException(result.RetryDelay(_job.Options));
     }
 
-    /// <summary>Ends an occurrence that the queue has given up, or whose final commit it has found after a crash.</summary>
+    /// <summary>Ends an occurrence when the queue gives up on it, or finds that a crashed attempt already made the final commit.</summary>
     private async Task<DeliveryDecision> FinishAsync(QueuedEvent queued, DeliveryDecision decision, CancellationToken interrupted)
     {
         var due = JobEvent.Parse(queued.Field(StreamFields.RawEventId) ?? "");

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Reads and changes the records of jobs, and reports the occurrences that a change has dropped.</summary>
 /// <remarks>
-/// Each change also updates the job's timer, so a job with an occurrence ahead always has one current event in the
+/// Each change also updates the job's timer, so a job with an upcoming occurrence always has one valid event in the
 /// queue. Each job name has two indexes: all its jobs, and the times at which they are overdue.
 /// </remarks>
 internal sealed class JobStore(
@@ -27,7 +27,7 @@ internal sealed class JobStore(
         "{report}",
         "Occurrences of recurring jobs that were given up, and series of skipped occurrences.");
 
-    /// <summary>Returns the job that replaces the stored one. In both places, null means that there is no job.</summary>
+    /// <summary>Returns the job that replaces the stored one. In the argument and the result, null means that there is no job.</summary>
     private delegate RecurringJobState? JobChange(RecurringJobState? state, DateTimeOffset now);
 
     public IReadOnlyList<JobDefinition> Jobs { get; } = [.. jobs];

@@ -216,7 +216,7 @@ internal sealed class RecurringJobState
     {
         if (open.Token != 0)
         {
-            // The time of the crash is unknown. Only a time limit shows for how long the run may have been alive.
+            // The time of the crash is unknown. If the job has a time limit, assume that the run lasted that long.
             var runTime = options.TimeLimit == Timeout.InfiniteTimeSpan ? TimeSpan.Zero : options.TimeLimit;
             var crash = new AttemptResult(RecurringJobOutcome.Interrupted, new TimeoutException(Crashed));
             End(open.Token, crash, options, open.StartedAt + runTime + options.Lease.Ttl);
@@ -306,7 +306,7 @@ internal sealed class OpenOccurrence
 
     public DateTimeOffset StartedAt { get; set; }
 
-    /// <summary>Gets or sets the time by which the queue should start the next attempt; null during one.</summary>
+    /// <summary>Gets or sets the time by which the queue should start the next attempt; null while an attempt is running.</summary>
     public DateTimeOffset? RetryAt { get; set; }
 
     public int Interruptions { get; set; }

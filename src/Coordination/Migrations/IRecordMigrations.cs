@@ -44,6 +44,6 @@ public enum MigrationState
     /// <summary>Some records need a repair, or the migration's job has failed or is paused.</summary>
     Blocked,
 
-    /// <summary>This instance needs other code or settings, usually because newer code has changed the type.</summary>
+    /// <summary>This instance's code or configuration must be updated, usually because newer code has changed the type.</summary>
     Outdated,
 }

@@ -2,10 +2,10 @@ using System.Text.Json;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Gives every record of a type the version and the indexes that this process declares.</summary>
+/// <summary>Gives every record of a type the version and the indexes that this instance declares.</summary>
 /// <remarks>
 /// The migration first makes each <see cref="TypeCatalog"/> refuse older writers. One complete scan then finds all
-/// records in an older form. No step relies on a lock or a time, so runs may overlap, stall or crash.
+/// records that still need migrating. No step relies on locks or timing, so runs may overlap, stall or crash.
 /// </remarks>
 internal sealed class Migration(RedisStore store, RecordType type)
 {
@@ -16,7 +16,7 @@ internal sealed class Migration(RedisStore store, RecordType type)
     private readonly string _key = $"{type.Name}:migration:{type.Layout.Tags[0]}";
     private readonly string _changes = string.Join(',', type.Changes);
 
-    /// <summary>Returns the stored progress; null if there is none for the declaration of this process.</summary>
+    /// <summary>Returns the stored progress; null if there is none for this instance's declaration.</summary>
     public async Task<MigrationProgress?> ReadProgressAsync(CancellationToken cancellationToken)
         => Parse(await store.Storage.ReadAsync(_key, cancellationToken).ConfigureAwait(false));
 
@@ -139,10 +139,11 @@ internal sealed class Migration(RedisStore store, RecordType type)
         }
     }
 
-    /// <summary>Marks the changes as finished, unless a failover or a moved slot may have hidden or reset a record.</summary>
+    /// <summary>Marks the changes as finished, unless a failover or a moved slot may have left a record unmigrated.</summary>
     private async Task FinishAsync(MigrationProgress progress, CancellationToken cancellationToken)
     {
-        // A failover can also follow the check below. A replica with these new versions has all earlier writes too.
+        // Redis may still fail over after the check below, so rewrite the catalogs first.
+        // If the promoted replica has the new catalog versions, it also has all earlier writes.
         var versions = await RequireChangesAsync(cancellationToken).ConfigureAwait(false);
         var servers = await store.Storage.IdentifyServersAsync(type.Layout, cancellationToken).ConfigureAwait(false);
         if (servers != progress.Servers)

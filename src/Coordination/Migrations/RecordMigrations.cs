@@ -36,7 +36,7 @@ internal sealed class RecordMigrations(
         .Where(type => type.Changes.Count > 0)
         .Select(type => new JobDefinition(JobNameOf(type.Name), GetType(), Cron: null, new(), Instance: this));
 
-    // The Redis user may have no access to a type that is only declared. The types of this library never change.
+    // The Redis user may have no access to a type that is declared but unused. The types of this library never change.
     private IEnumerable<RecordType> Types => store.Records.All
         .Where(type => type.IsUsed || type.IsWriter)
         .Where(type => type.Schema.Json.Type.Assembly != GetType().Assembly);
@@ -183,7 +183,7 @@ internal sealed class RecordMigrations(
     {
         var instances = await listWritersAsync(cancellationToken).ConfigureAwait(false);
 
-        // An instance that has not written the type yet will probably do so if another one of its service does.
+        // If one instance of a service writes the type, its other instances will probably write it too.
         var writingServices = instances
             .Append(DescribeInstance())
             .Where(instance => instance.Changes.ContainsKey(type.Name))

@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination;
 /// <param name="partitions">The partitions; null for the default partition.</param>
 /// <param name="type">The class whose name is stored with the partitions; null if there is none.</param>
 /// <param name="isNamed">true if the application has chosen the name, so that other classes may share it.</param>
-/// <param name="changes">The indexes, removed indexes and version that this process declares for a record type.</param>
+/// <param name="changes">The indexes, removed indexes and version that this instance declares for a record type.</param>
 internal sealed class PartitionLayout(
     string name,
     Partitions? partitions,
@@ -45,7 +45,7 @@ internal sealed class PartitionLayout(
     public string Text => type is null ? Description : $"{Description}\t{type}\t{changes}".TrimEnd('\t');
 
     /// <summary>
-    /// Gets the changes declared by the first process that wrote the type. Call <see cref="EnsureAsync"/> first.
+    /// Gets the changes declared by the first instance that wrote the type. Call <see cref="EnsureAsync"/> first.
     /// </summary>
     public string FirstChanges => _storedChanges ?? changes;
 

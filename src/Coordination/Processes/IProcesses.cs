@@ -11,13 +11,15 @@ public interface IProcesses
     Task<ProcessInfo<T>?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class;
 
-    /// <summary>Returns a process now and after its changes, until it has ended. If it does not exist, waits for its start.</summary>
-    /// <remarks>The method reads the process at least twice a second, so it can miss short steps. It outlasts outages.</remarks>
+    /// <summary>
+    /// Yields a snapshot of a process now and when it changes, until it ends. If it does not exist, waits for its start.
+    /// </summary>
+    /// <remarks>The method reads the process at least twice a second, so it can miss short steps. It resumes after an outage.</remarks>
     /// <inheritdoc cref="GetAsync"/>
     IAsyncEnumerable<ProcessInfo<T>> WatchAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class;
 
-    /// <summary>Returns up to 50 processes with a status. Those with the latest due time or change come first.</summary>
+    /// <summary>Returns up to 50 processes with the given status. Those with the latest due time or change come first.</summary>
     /// <typeparam name="T">The state of the process.</typeparam>
     /// <param name="status">The status.</param>
     /// <param name="stepName">The name of the current step; null for any step.</param>
@@ -31,7 +33,7 @@ public interface IProcesses
         where T : class;
 
     /// <summary>Requests the next attempt of a step or an undo now. A stuck process gets all its attempts again.</summary>
-    /// <param name="process">The process as you have read it. If it has left that step or undo, nothing happens.</param>
+    /// <param name="process">A snapshot of the process. If the process has since left that step or undo, nothing happens.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     Task RetryAsync(ProcessInfo process, CancellationToken cancellationToken = default);
 

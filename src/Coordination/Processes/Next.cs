@@ -72,7 +72,7 @@ public sealed record Next<T>
     /// <summary>Does the same as <see cref="Next.Continue"/>.</summary>
     public static implicit operator Next<T>(T state) => Next.Continue(state);
 
-    /// <summary>Returns a result with which the process waits before it continues.</summary>
+    /// <summary>Returns a result that makes the process wait before it continues.</summary>
     /// <param name="delay">The time to wait, up to ten years. If it is not positive, the process continues at once.</param>
     public Next<T> After(TimeSpan delay)
     {

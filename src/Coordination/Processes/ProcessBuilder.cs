@@ -42,8 +42,8 @@ public sealed class ProcessBuilder<T>
     /// <typeparam name="TSignal">The type of the signal. In a hierarchy, this is the base type.</typeparam>
     /// <param name="name">The name of the step. Running processes store it, so it must not change.</param>
     /// <param name="timeout">The longest wait, up to ten years.</param>
-    /// <param name="onSignal">Returns the new state, or any other result of a step; null to keep the state.</param>
-    /// <param name="onTimeout">Returns the result if no signal arrives in time; null to undo the process.</param>
+    /// <param name="onSignal">A function that returns the new state or another step result; null to leave the state unchanged.</param>
+    /// <param name="onTimeout">A function that returns the result if no signal arrives in time; null to undo the process.</param>
     /// <param name="configure">Configures the step; null for the defaults.</param>
     /// <inheritdoc cref="Step" path="/exception"/>
     public ProcessBuilder<T> WaitFor<TSignal>(

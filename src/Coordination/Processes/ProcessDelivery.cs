@@ -177,7 +177,7 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
 
         async Task<Next> CallAsync()
         {
-            // On the caller's thread, a step that blocks could prevent its own timeout.
+            // Leave the caller's thread, so that a step that blocks can still time out.
             await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
             return await step.CallAsync(scope, state, context, token).ConfigureAwait(false);
         }

@@ -16,7 +16,7 @@ public static class ProcessExtensions
         transaction.Defer(process.Store.KeyOf(id), () => process.StartAsync<T>(transaction, start));
     }
 
-    /// <summary>Sends a signal to a process, which keeps it until a wait takes it.</summary>
+    /// <summary>Sends a signal to a process, which keeps it until a <c>WaitFor</c> step consumes it.</summary>
     /// <param name="tx">The transaction.</param>
     /// <param name="id">The id of the process.</param>
     /// <param name="signal">The signal.</param>

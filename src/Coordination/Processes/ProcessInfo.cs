@@ -18,7 +18,7 @@ public enum ProcessStatus
     /// <summary>The process needs an operator, usually because an undo keeps failing.</summary>
     Stuck,
 
-    /// <summary>The process has ended with success.</summary>
+    /// <summary>The process has completed successfully.</summary>
     Completed,
 
     /// <summary>The process has ended, and its steps are undone.</summary>
@@ -69,7 +69,7 @@ public class ProcessInfo
     /// <summary>Gets the time of the next attempt, the end of a wait, or the deletion; null if no timer is set.</summary>
     public DateTimeOffset? DueAt => Record.DueAt;
 
-    /// <summary>Gets the name of the signal type that the process waits for; otherwise, null.</summary>
+    /// <summary>Gets the name of the signal type that the process waits for; null if there is none.</summary>
     public string? AwaitedSignal => Record.AwaitedSignal;
 
     /// <summary>Gets the last error of the current step or undo; null if there is none.</summary>

@@ -46,7 +46,7 @@ internal sealed class ProcessRecord
     /// <summary>Gets or sets the steps to undo, oldest first.</summary>
     public List<PendingUndo> Undos { get; set; } = [];
 
-    /// <summary>Gets or sets the signals that no wait has taken yet, oldest first.</summary>
+    /// <summary>Gets or sets the signals that no <c>WaitFor</c> step has consumed yet, oldest first.</summary>
     public List<ProcessPayload> Signals { get; set; } = [];
 
     public List<string> SignalIds { get; set; } = [];

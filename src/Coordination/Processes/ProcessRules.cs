@@ -25,7 +25,10 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         Enter(FindFollowingStep());
     }
 
-    /// <summary>Continues a process that has no step: a service without the steps has started it, or all steps are done.</summary>
+    /// <summary>
+    /// Enters the first step if the process was started by a service that declares no steps. Otherwise, all steps are done, so
+    /// this completes the process.
+    /// </summary>
     public void BeginOrComplete()
     {
         if (process.Plan.Count == 0 && FindFollowingStep() is { } first)
@@ -65,7 +68,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         Note("Done.");
         var following = ChooseStep(next);
 
-        // If the last step has an undo, the end needs its own delivery, which a queued cancellation precedes.
+        // If the last step has an undo, complete the process in a separate delivery, so that a queued cancellation runs first.
         if (following is null && !step.HasUndo && next.Delay <= TimeSpan.Zero)
         {
             End(ProcessStatus.Completed);
@@ -177,7 +180,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
 
     public void Retry(int visit)
     {
-        // A delivery would end the wait for a signal like its timeout.
+        // Do not retry a wait for a signal, because the new delivery would be treated as a timeout.
         var awaitsSignal = process is { Status: ProcessStatus.Waiting, AwaitedSignal: not null } && process.DueAt > now;
         if (!IsAt(visit) || awaitsSignal)
         {
@@ -234,7 +237,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         return remaining.FirstOrDefault(name => definition.Find(name) is not { Options.IsRetired: true });
     }
 
-    /// <summary>Inserts each step that the plan lacks behind its declared predecessor.</summary>
+    /// <summary>Inserts each missing step into the plan, after the step that is declared before it.</summary>
     /// <remarks>Unknown steps stay in the plan. Otherwise, an old instance would pass over the steps of a new release.</remarks>
     private void AddNewSteps()
     {

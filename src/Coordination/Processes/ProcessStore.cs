@@ -1,7 +1,7 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>Stores the processes of one type. It needs none of the application's classes. Safe for concurrent use.</summary>
-/// <remarks>Each process is in two sorted sets: that of its status, and that of its status and step.</remarks>
+/// <remarks>Each process is in two sorted sets: one for its status, and one for its status and step.</remarks>
 internal sealed class ProcessStore(RedisStore store, ProcessType type)
 {
     private const int PageSize = 50;
@@ -78,7 +78,7 @@ internal sealed class ProcessStore(RedisStore store, ProcessType type)
         Index(tx, ListsOf(id, process), id, time: null);
     }
 
-    /// <summary>Counts the processes with a status, optionally only at one step, or only those that were due before a time.</summary>
+    /// <summary>Counts the processes with the given status, optionally filtered by step or due time.</summary>
     public async Task<long> CountAsync(
         ProcessStatus status,
         string? step = null,

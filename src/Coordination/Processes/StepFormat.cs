@@ -1,6 +1,6 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>Names the code that a process needs, so that its message can wait like an event of an unknown type.</summary>
+/// <summary>Identifies the step or undo that a process needs, so that its message can wait like an event of an unknown type.</summary>
 internal static class StepFormat
 {
     public static EventFormat Of(string process, string step, bool isUndo)

@@ -11,7 +11,7 @@ public sealed class StepOptions
     /// </summary>
     public int MaxAttempts { get; set; } = 10;
 
-    /// <summary>Gets or sets the number of failed attempts of the undo after which the process is stuck. Default 10.</summary>
+    /// <summary>Gets or sets how many times the undo may fail before the process is stuck. Default 10.</summary>
     public int MaxUndoAttempts { get; set; } = 10;
 
     /// <summary>Gets or sets the time after which an attempt has failed, and its token is cancelled. Default 5 min.</summary>

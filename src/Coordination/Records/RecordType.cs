@@ -53,10 +53,12 @@ internal sealed class RecordType
 
     public IReadOnlyList<TypeChange> Changes { get; }
 
-    /// <summary>Gets or sets a value indicating whether this process has read or written the type.</summary>
+    /// <summary>Gets or sets a value indicating whether this instance has read or written the type.</summary>
     public bool IsUsed { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether this process has tried to write the type, or may migrate it.</summary>
+    /// <summary>
+    /// Gets or sets a value indicating whether this instance has tried to write records of this type, or may migrate them.
+    /// </summary>
     public bool IsWriter { get; set; }
 
     public PartitionLayout Layout { get; }

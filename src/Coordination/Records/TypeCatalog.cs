@@ -17,11 +17,11 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
     /// </summary>
     public static string KeyOf(RecordType type, string tag) => $"lock:{type.Name}:{tag}:indexes";
 
-    /// <summary>Returns the changes that this process declares, and that have not reached a stage.</summary>
+    /// <summary>Returns this instance's declared changes that have not yet reached the given stage.</summary>
     public IEnumerable<TypeChange> ChangesBefore(ChangeStage stage)
         => type.Changes.Where(change => _stages.GetValueOrDefault(change) < stage);
 
-    /// <summary>Returns the value to store, so that each change of this process has at least the given stage.</summary>
+    /// <summary>Returns the serialized catalog, with each of this instance's changes advanced to at least the given stage.</summary>
     public byte[] AdvanceTo(ChangeStage stage)
     {
         var stages = new Dictionary<TypeChange, ChangeStage>(_stages);
@@ -59,7 +59,7 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
         }
     }
 
-    /// <summary>Describes how the declaration of this process is older than the data; returns null if it is not.</summary>
+    /// <summary>Returns the reason why this instance's declaration is outdated; null if it is up to date.</summary>
     public string? FindOutdatedDeclaration()
     {
         if (type.Options.Indexes.Keys.FirstOrDefault(IsRemoved) is { } removed)

@@ -3,7 +3,7 @@ using System.Globalization;
 namespace AspireRedis.Coordination;
 
 /// <summary>A declaration that must be applied to every record of a type: an index, its removal, or a version.</summary>
-/// <param name="Text">The stored form, which messages also show, such as <c>version 2</c>.</param>
+/// <param name="Text">The change as text, such as <c>version 2</c>. It is stored in Redis and shown in messages.</param>
 internal sealed record TypeChange(string Text)
 {
     /// <summary>Gets the name of the index that the change adds; null for other changes.</summary>
@@ -28,15 +28,15 @@ internal sealed record TypeChange(string Text)
 /// <summary>Specifies how far a <see cref="TypeChange"/> has come in one partition. A stage never goes back.</summary>
 internal enum ChangeStage
 {
-    /// <summary>No record has the change.</summary>
+    /// <summary>The change has not been applied to any record.</summary>
     None,
 
-    /// <summary>Some records may have the change. Code without it may still write.</summary>
+    /// <summary>The change may have been applied to some records. Code that does not declare it may still write.</summary>
     Used,
 
     /// <summary>The migration has started. Code that lacks the index or the version may no longer write.</summary>
     Required,
 
-    /// <summary>Every record has the change.</summary>
+    /// <summary>The change has been applied to every record.</summary>
     Finished,
 }

@@ -28,7 +28,9 @@ public abstract record AttemptContext
     /// <param name="options">The locks, the durability and the timeout; null for the defaults.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. A cancelled call may still take effect.</param>
     /// <returns>true if this call committed; false if the work was already handled, in which case nothing changed.</returns>
-    /// <exception cref="PartitionException">The function has used another partition than that of the event, or the declared one.</exception>
+    /// <exception cref="PartitionException">
+    /// The function used a partition other than the declared one (by default, the event's).
+    /// </exception>
     /// <exception cref="InvalidOperationException">The attempt has ended, or has already called this method.</exception>
     [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
     public Task<bool> CommitAsync(

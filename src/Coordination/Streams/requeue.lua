@@ -16,7 +16,7 @@ for i = ARGV[2] and 2 or 15, #source, 2 do
     fields[#fields + 1] = source[i + 1]
   end
 end
--- An event without an id is identified by its first entry, so that its commits do not repeat.
+-- If the event has no id, derive one from its original entry id, so that a handler cannot commit it a second time.
 if not may_have_id and letter[2][4] then
   fields[#fields + 1] = 'event_id'
   fields[#fields + 1] = KEYS[2] .. ':' .. letter[2][4]

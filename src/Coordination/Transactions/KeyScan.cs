@@ -4,7 +4,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Finds the keys of a record type on one primary after another. Any process can continue from a cursor.</summary>
+/// <summary>Finds the keys of a record type on one primary after another. Any instance can continue from a cursor.</summary>
 internal sealed class KeyScan(RedisDeployment deployment, PartitionLayout layout)
 {
     // A migration commits the records of a page together, and other writes wait meanwhile.

@@ -71,7 +71,7 @@ internal sealed partial class Transaction
         return count;
     }
 
-    /// <summary>Returns a record as the folds of this process compute it.</summary>
+    /// <summary>Returns a record as computed by this instance's folds.</summary>
     private async ValueTask<StoredRecord?> ReplayIfNeededAsync(RecordType type, string id, StoredRecord? stored)
     {
         if (!type.NeedsReplay(stored))

@@ -127,7 +127,7 @@ internal sealed partial class Transaction
     /// <summary>Throws if a write would undo a migration. Otherwise, notes in the catalog which changes the write uses.</summary>
     private async ValueTask CheckCatalogAsync(RecordWrite write)
     {
-        // A record names its own index entries, so any code can delete it.
+        // A record stores a list of its index entries, so even older code can delete it.
         if (write.Json is null)
         {
             return;
@@ -158,7 +158,7 @@ internal sealed partial class Transaction
     {
         var type = write.Type;
 
-        // If the record was stored with this process's declaration, no newer migration has reached it yet. That
+        // If the record was stored with this instance's declaration, no newer migration has reached it yet. That
         // migration will still see this write, so the catalog needs no check.
         var hasOwnShape = earlier is not null && type.IsCurrent(earlier);
         if (!hasOwnShape)

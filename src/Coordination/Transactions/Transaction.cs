@@ -93,7 +93,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         WriteRecord(new RecordWrite(type, id, Json: null, Timeout.InfiniteTimeSpan));
     }
 
-    /// <summary>Stores a record with the version and the indexes of this process, unless it has them.</summary>
+    /// <summary>Rewrites a record with the version and indexes that this instance declares, unless it is up to date.</summary>
     public async Task MigrateAsync(RecordType type, string id)
     {
         var key = type.KeyOf(id);
@@ -189,7 +189,10 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         }
     }
 
-    /// <summary>Makes a change after the function has returned. A synchronous method can thus depend on a stored value.</summary>
+    /// <summary>
+    /// Defers a change until the transaction's function has returned. This lets a synchronous method make a change that depends
+    /// on a value in Redis.
+    /// </summary>
     public void Defer(string key, Func<Task> changeAsync)
     {
         lock (_lock)

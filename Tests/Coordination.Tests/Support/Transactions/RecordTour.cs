@@ -39,7 +39,7 @@ internal static class RecordTour
 
     private static RedisCoordinationBuilder Declare(RedisCoordinationBuilder app, string name, int factor)
     {
-        // With the default name of the service, the migration would wait for the hosts of other tests.
+        // Use a separate service name. Otherwise, the migration would wait for the hosts of other tests.
         app.Services.AddSingleton<IHostEnvironment>(new HostingEnvironment { ApplicationName = name });
         return app.Named(name, new Partitions("tenants", 8)).Record<Account>(record => record
             .Version(factor)

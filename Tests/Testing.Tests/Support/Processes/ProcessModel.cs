@@ -26,7 +26,8 @@ internal sealed record UndoJournal(string[] Keys);
 /// <summary>Chooses what happens to one process, and checks its end.</summary>
 /// <remarks>
 /// Each release has the <see cref="CommonSteps"/> in an order of its own. It also adds a step, and retires an earlier
-/// added one. Whether a process runs those depends on timing, so the model checks only their undos, and that they do not repeat.
+/// added one. Timing determines whether a process runs the added steps.
+/// The model therefore checks only that they succeed at most once and are undone correctly.
 /// </remarks>
 internal sealed class ProcessModel(string id, string[] order, Random random)
 {

@@ -10,14 +10,14 @@ public enum MigrationFault
 {
     None,
 
-    /// <summary>A commit does not check whether a migration has started since its process read the catalog.</summary>
+    /// <summary>A commit does not check whether a migration has started since the instance read the catalog.</summary>
     UncheckedCatalog,
 
-    /// <summary>A migration takes the commits that a crash has lost for applied.</summary>
+    /// <summary>A migration treats commits that were lost in a crash as applied.</summary>
     IgnoredCrash,
 }
 
-/// <summary>A process of a release. Its host never starts, so it runs no job, and other instances do not wait for it.</summary>
+/// <summary>An instance that runs one release. Its host never starts, so it runs no job, and other instances do not wait for it.</summary>
 internal sealed class ReleaseInstance : IAsyncDisposable
 {
     private readonly IHost _host;

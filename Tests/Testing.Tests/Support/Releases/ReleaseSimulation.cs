@@ -125,7 +125,7 @@ internal sealed class ReleaseSimulation(int seed, Action<HostApplicationBuilder>
             return;
         }
 
-        // The remedy is to deploy the newest release. Removed indexes and added properties must refuse nothing.
+        // The remedy is to deploy the newest release. Removed indexes and added properties must not cause a write to be refused.
         var newer = _writers.Skip(_writers.IndexOf(instance)).Select(writer => writer.Release);
         var lacksIndex = newer.SelectMany(release => release.Indexes).Except(instance.Release.Indexes).Any();
         var lacksVersion = _writers[^1].Release.Classes.Count > instance.Release.Classes.Count;

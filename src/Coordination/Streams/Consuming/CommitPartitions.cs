@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 internal sealed record CommitPartition(string Description, Func<Delivery, string> TagOf);
 
 /// <summary>
-/// Refuses a changed <see cref="CommitPartition"/>, with which an instance would miss the marks of earlier commits. The
+/// Refuses a changed <see cref="CommitPartition"/>, because the instance would look for earlier marks in the wrong place. The
 /// first final commit stores the declaration in Redis. Safe for concurrent use.
 /// </summary>
 internal sealed class CommitPartitions(IMarkStore store, string stream, ConsumerGroupOptions options)
@@ -18,7 +18,7 @@ internal sealed class CommitPartitions(IMarkStore store, string stream, Consumer
 
     private readonly ConcurrentDictionary<(EventType Type, long Epoch), PartitionLayout> _layouts = [];
 
-    /// <exception cref="CommitPartitionChangedException">Redis has another declaration.</exception>
+    /// <exception cref="CommitPartitionChangedException">A different declaration is stored in Redis.</exception>
     public async Task CheckAsync(EventType type, long epoch, bool isCommitting, CancellationToken cancellationToken)
     {
         var layout = _layouts.GetOrAdd((type, epoch), CreateLayout);

@@ -222,7 +222,10 @@ internal sealed class Consumer
         }
     }
 
-    /// <summary>Returns one busy partition's share of the workers that are free, or will probably be free soon.</summary>
+    /// <summary>
+    /// Divides the available workers evenly among the busy partitions, and returns the number for each. Workers that will
+    /// probably finish soon count as available.
+    /// </summary>
     private int WorkersForEachBacklog()
     {
         var available = FreeWorkers + _working.Keys.Count(run => run.Age < s_longRun);

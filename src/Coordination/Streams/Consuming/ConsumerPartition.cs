@@ -64,7 +64,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
     private bool HasNews => Now >= _dueAt || _runs.Values.Any(run => run.NeedsReport);
 
     /// <summary>Returns the number of workers that must stay free for this partition until its current call returns.</summary>
-    /// <remarks>Without the share, faster partitions would take each worker that becomes free during a slow call.</remarks>
+    /// <remarks>Without this reservation, faster partitions would take each worker that becomes free during a slow call.</remarks>
     public int ReservedWorkers(int share)
     {
         if (_call is null || Now >= _call.OverdueAt)
@@ -224,7 +224,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
         }
     }
 
-    /// <summary>Makes heartbeats rare while no instance has an event that another might have to take over.</summary>
+    /// <summary>Sends heartbeats less often while no instance has an event that another might have to take over.</summary>
     private void PlanIdleHeartbeat(ExchangeReply reply)
     {
         if (group.Options.IdleInterval is not { } idleInterval || _isStopping)

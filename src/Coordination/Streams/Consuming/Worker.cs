@@ -237,7 +237,7 @@ internal sealed class Worker(GroupContext group, Action wake)
     {
         if (decision.Outcome == EntryOutcome.Interrupted)
         {
-            // The success of another event ends an outage, but does not repair a declaration.
+            // Report a changed commit partition separately, so that the success of another event does not clear this failure.
             var work = failure is CommitPartitionChangedException ? "commit" : Work;
             group.Failures.Report(run.Part, work, failure, LogLevel.Warning);
         }

@@ -113,7 +113,7 @@ internal sealed class RedisQueue(
         }
     }
 
-    /// <summary>Lets the marks of acknowledged events expire that the script cannot reach.</summary>
+    /// <summary>Sets the expiry of acknowledged events' marks in other partitions, which the script cannot access.</summary>
     /// <remarks>Another shard must not delay this one, so nothing waits for the calls. After a failure, the marks expire later.</remarks>
     private void ExpireMarksInOtherPartitions(StreamPart own, ExchangeRequest request, ExchangeReply reply)
     {

@@ -70,7 +70,7 @@ local function classify(entry)
 
   local treatment = event_type and (settings.types[event_type] or settings.otherTypes) or settings.withoutType
   if treatment == 'skipped' or (only_for and only_for ~= group) then return nil end
-  -- An unknown type may be ordered, and its order could not be restored later.
+  -- Keep events of an unknown type in order. The type may require it, and the order cannot be restored later.
   return tenant or '', lane or (treatment == 'unordered' and '' or SHARED_LANE)
 end
 
@@ -161,7 +161,7 @@ local function load_entries(run, entries)
   end
 end
 
--- Takes unordered events out of the shared lane. They are there if an instance did not know their type.
+-- Takes unordered events out of the shared lane. An instance puts them in that lane when it does not know their type.
 local function leave_shared_lane(run, entries)
   local had_lane, keeps_lane = false, false
   for i, lane in ipairs(run.lanes) do
