@@ -25,7 +25,7 @@ jobs:
         with:
           global-json-file: global.json
       # The container tests do not download their images. They use the runner's engine, whose address is in DOCKER_HOST.
-      - run: docker pull redis:8.0 && docker pull redis:8.6
+      - run: docker pull redis:8.0 && docker pull redis:8.10
       - run: ${{ github.event_name == 'schedule' && './test --long' || '.ci/run' }}
         env:
           DOCKER_HOST: unix:///var/run/docker.sock
