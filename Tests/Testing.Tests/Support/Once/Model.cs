@@ -81,6 +81,7 @@ internal static class Model
     private static bool MayThrow(Scenario scenario, Call call) => call.Kind == CallKind.Commit && call.Failure switch
     {
         nameof(CrashException) => true,
+        nameof(OperationCanceledException) => call.Attempt == scenario.StalledAttempt,
         nameof(PartitionException) => call.Partition != scenario.Partition,
         nameof(InvalidOperationException)
             => OthersBefore(scenario, call).Any(other => other.Attempt == call.Attempt && other.Kind == CallKind.Commit),

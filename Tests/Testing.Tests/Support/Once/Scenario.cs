@@ -39,7 +39,7 @@ internal sealed class Scenario
     private int _time;
     private int _started;
     private int _ended;
-    private bool _hasStalled;
+    private int _stalledAttempt;
 
     public Scenario(int seed)
     {
@@ -63,6 +63,9 @@ internal sealed class Scenario
 
     /// <summary>Gets the numbers of the attempts that have returned without an exception.</summary>
     public ConcurrentQueue<int> Returns { get; } = [];
+
+    /// <summary>Gets the number of the attempt that another one has overtaken; 0 if there is none.</summary>
+    public int StalledAttempt => Volatile.Read(ref _stalledAttempt);
 
     public int EndedAttempts => Volatile.Read(ref _ended);
 
@@ -92,7 +95,9 @@ internal sealed class Scenario
             Statement.Repeatable write => CallAsync(CallKind.Repeatable, write.Partition),
             Statement.Undeclared write => CallAsync(CallKind.Undeclared, write.Partition),
             Statement.Crash => Task.FromException(new CrashException()),
-            Statement.Stall => Interlocked.Exchange(ref _hasStalled, true) ? Task.CompletedTask : attempt.RunDuplicateAsync(),
+            Statement.Stall => Interlocked.CompareExchange(ref _stalledAttempt, number, 0) != 0
+                ? Task.CompletedTask
+                : attempt.RunDuplicateAsync(),
             Statement.Branch branch => BranchAsync(branch),
             Statement.Catch guarded => Record.ExceptionAsync(() => RunAsync(guarded.Body)),
             Statement.Sequence sequence => RunInOrderAsync(sequence.Parts),
