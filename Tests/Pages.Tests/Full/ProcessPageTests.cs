@@ -36,8 +36,9 @@ public sealed class ProcessPageTests(Chromium chromium) : IClassFixture<Chromium
         await tab.PressAsync(tab.Button("Retry now"));
         await tab.ShowsAsync("Attempt 2 of 6 failed: IOException: The hotel has refused [hidden].");
         await tab.PressAsync(tab.Button("Cancel the process"));
-        await tab.PressAsync(tab.Button("Undo it"));
+        await tab.PressAsync(tab.Button("Undo its steps"));
         await tab.ShowsAsync("Stuck undo of hotel");
+        await tab.ShowsAsync("Idempotency key of hotel: ");
         await tab.AssertAccessibleAsync();
         await tab.TakePictureAsync("process");
 
@@ -49,7 +50,7 @@ public sealed class ProcessPageTests(Chromium chromium) : IClassFixture<Chromium
         await tab.PressAsync(tab.Link("trip-7"));
         await tab.PressAsync(tab.Button("Skip the undo of hotel"));
         await tab.PressAsync(tab.Button("Skip it"));
-        await tab.ShowsAsync("Undone kept until");
+        await tab.ShowsAsync("Undone 1 skipped by an operator, kept until");
         await travel.StopAsync();
     }
 

@@ -70,6 +70,7 @@ internal sealed class ProcessPage(Lazy<DeploymentRoot> root, OperatorPageOptions
         process.ChangedAt,
         process.DueAt,
         process.Record.Visit,
+        process.Record.Skipped,
         process.Record.IsUndoing,
     };
 
@@ -87,6 +88,7 @@ internal sealed class ProcessPage(Lazy<DeploymentRoot> root, OperatorPageOptions
         return new
         {
             Process = Summarize(process),
+            IdempotencyKey = process.Step is null ? null : process.Record.CreateContext(id, signal: null).IdempotencyKey,
             Error = Redact(process.Error),
             UndoReason = Redact(process.UndoReason),
             Timeline = process.Timeline.Select(entry => entry with { Text = Redact(entry.Text)! }),

@@ -26,6 +26,9 @@ internal sealed class ProcessRecord
     /// <summary>Gets or sets the random text from which the idempotency keys are derived.</summary>
     public string? Seed { get; set; }
 
+    /// <summary>Gets or sets the number of steps and undos that an operator has skipped.</summary>
+    public int Skipped { get; set; }
+
     public int Failures { get; set; }
 
     public int MaxAttempts { get; set; }

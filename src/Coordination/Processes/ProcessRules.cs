@@ -118,6 +118,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
 
         RememberUndo(hasSucceeded: false);
         NoteError(heading, error);
+        Note("Stuck. An operator must retry or skip.");
         process.Status = ProcessStatus.Stuck;
         process.DueAt = null;
     }
@@ -201,6 +202,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         if (IsAt(visit) && process.Step is not null)
         {
             Note(process.IsUndoing ? "An operator has skipped the undo." : "An operator has skipped the step.");
+            process.Skipped++;
             Leave();
         }
     }

@@ -64,13 +64,14 @@ async function list(selection, state, signal) {
 }
 
 async function details({ name, id }, overview, signal) {
-  const { process, error, undoReason, timeline, state } = await get("processes", { name, id }, signal);
+  const { process, idempotencyKey, error, undoReason, timeline, state } = await get("processes", { name, id }, signal);
   const title = h("h1", `Process ${name} ${id}`);
   if (!process) return [title, h("p.card.empty", "This process has not started, or was deleted after its retention period.")];
   const traceOf = ({ traceId }) => traceId && overview.traceUrl
     && [" ", h("a", { href: overview.traceUrl + traceId, target: "_blank", rel: "noreferrer" }, "Trace")];
   return [title, h("p", positionOf(process)),
     h("div", undoReason && h("p", `Reason for the undo: ${undoReason}`), error && h("p.banner.bad", error)),
+    h("div", idempotencyKey && h("p", `Idempotency key of ${process.step}: ${idempotencyKey}`)),
     h("div.actions", overview.mayAct && !process.hasEnded && actionsOf(name, process)),
     h("h2", "Timeline"),
     table(["Time", "Step", "What happened"],
@@ -79,22 +80,23 @@ async function details({ name, id }, overview, signal) {
 }
 
 /** Describes a process as in "hotel, attempt 4 of 6, next at 12:03". */
-function positionOf({ status, hasEnded, step, isUndoing, attempt, maxAttempts, awaitedSignal, dueAt }) {
+function positionOf({ status, hasEnded, step, isUndoing, attempt, maxAttempts, awaitedSignal, dueAt, skipped }) {
   const due = hasEnded ? "kept until" : status === "Waiting" && awaitedSignal ? "timeout at" : "next at";
   const parts = [
     step && (isUndoing ? `undo of ${step}` : step),
     awaitedSignal && `needs the signal ${awaitedSignal}`,
     maxAttempts && `attempt ${attempt} of ${maxAttempts}`,
+    skipped && `${skipped} skipped by an operator`,
     dueAt && `${due} ${exactTime(dueAt)}`];
   return [badge(tones[status], status), " ", parts.filter(Boolean).join(", ")];
 }
 
 function actionsOf(name, { id, visit, status, step, isUndoing, awaitedSignal }) {
-  const send = action => act(`processes/${action}`, { name, id, visit }, "The request is queued. A running attempt ends first.");
+  const send = action => act(`processes/${action}`, { name, id, visit }, `The request to ${action} ${id} is queued.`);
   const subject = isUndoing ? `the undo of ${step}` : step;
   const skip = async () => await confirmed(`Skip ${subject}?`,
     "The process continues without it. If its work is needed, do it by hand.", "Skip it") && send("skip");
-  const cancel = async () => await confirmed(`Cancel ${id}?`, "Its steps are undone in reverse.", "Undo it") && send("cancel");
+  const cancel = async () => await confirmed(`Cancel ${id}?`, "Its steps are undone in reverse.", "Undo its steps") && send("cancel");
   return [
     !(status === "Waiting" && awaitedSignal) && button("Retry now", () => send("retry"), { tone: "primary" }),
     step && button(`Skip ${subject}`, skip),
