@@ -258,6 +258,14 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
         var instance = _services!.Deployment(null).Reporter.Describe().Id;
         var reports = deployment.UserKeys.Reports;
         await deployment.RunAsync(reports, database => database.HashDeleteAsync(reports, instance), repeatable: true);
+        var others = await deployment.RunAsync(reports, database => database.HashValuesAsync(reports), repeatable: true);
+        if (others.Length == 0)
+        {
+            // A service's user lacks the permission for this. Its name then stays in the set, which does no harm.
+            var user = deployment.UserKeys.User;
+            Task removing = deployment.RunAsync(reports, database => database.SetRemoveAsync(UserKeys.Reporters, user), repeatable: true);
+            await removing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
 
         foreach (var primary in deployment.Primaries)
         {
