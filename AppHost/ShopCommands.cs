@@ -56,6 +56,13 @@ internal static class ShopCommands
         async Task<string> DisturbAsync(ExecuteCommandContext context, string begin, string end)
         {
             var commands = context.Services.GetRequiredService<ResourceCommandService>();
+
+            // Otherwise, the worker would not start again while a Redis server is down, for example after "Crash primary".
+            foreach (var wait in worker.Resource.Annotations.OfType<WaitAnnotation>().ToList())
+            {
+                worker.Resource.Annotations.Remove(wait);
+            }
+
             try
             {
                 isSlow = true;

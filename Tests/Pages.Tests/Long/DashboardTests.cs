@@ -22,11 +22,13 @@ public sealed class DashboardTests(StartedAppHost host, Chromium chromium) : ICl
         await ShowsAsync("redis-failovers", "failovers 0");
         await ShowsAsync("redis-group-mailers", "lag 0");
 
-        await DisturbWorkerAsync("stop-consumer", () => ShowsAsync("redis-group-mailers", @"No running instance lag \d\d+"));
-
         var primary = StartedAppHost.Property(await host.ReplicatedAsync(), "redis.primary")!;
         await host.CommandAsync("redis", "crash-primary");
         await ShowsAsync("redis-failovers", @"failovers 1, last at [\d:]{8}, took [1-9]\d*\.\d s");
+
+        // The worker must also start again while the crashed server is down.
+        await DisturbWorkerAsync("stop-consumer", () => ShowsAsync("redis-group-mailers", @"No running instance lag \d\d+"));
+
         await host.CommandAsync(primary, "start");
         await host.ShownAsync(primary, s => s.ResourceType == "Redis replica" && StartedAppHost.Property(s, "redis.link") == "up");
         await host.ReplicatedAsync();
