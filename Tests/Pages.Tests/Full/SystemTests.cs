@@ -64,14 +64,15 @@ public sealed class SystemTests
         await using var admin = await StartAsync(servers.ConnectionString);
         await using var mine = await admin.Get<ILeaseProvider>().AcquireAsync("mine:1");
         await using var foreign = await admin.Get<ILeaseProvider>().AcquireAsync("foreign:1");
-        await AllowAsync(Mails, Orders);
+        await AllowAsync(Mails, Orders, "events:card-charged");
         await using var host = await StartAsync($"{servers.ConnectionString},user=page,password=secret");
         await AllowAsync(Mails);
 
-        var streams = (await host.QueryAsync("overview")).GetProperty("streams");
+        var overview = await host.QueryAsync("overview");
 
-        Assert.Contains("NOPERM", streams[0].Text("error"), StringComparison.Ordinal);
-        Assert.Equal("mailers", streams[1].GetProperty("groups")[0].Text("group"));
+        var streams = overview.GetProperty("streams").EnumerateArray().ToDictionary(stream => stream.Text("name")!);
+        Assert.Contains("NOPERM", streams[Orders].Text("error"), StringComparison.Ordinal);
+        Assert.Equal("mailers", streams[Mails].GetProperty("groups")[0].Text("group"));
         Assert.Equal("mine:1:{default}", Assert.Single(await host.ListAsync("locks?")).GetProperty("status").Text("resource"));
 
         async Task AllowAsync(params string[] names)
