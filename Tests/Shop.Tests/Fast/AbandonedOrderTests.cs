@@ -1,5 +1,6 @@
 using System.Net;
 using AspireRedis.Contracts;
+using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Shop.Tests.Fast;
 
@@ -34,6 +35,11 @@ public sealed class AbandonedOrderTests
         await shop.PlaceOrderAsync(declined);
     }
 
-    private static Task WaitForNextDayAsync(ShopSystem shop)
-        => shop.Memory.AdvanceAsync(TimeSpan.FromDays(1) - shop.Memory.Clock.GetUtcNow().TimeOfDay);
+    // AdvanceAsync would run the shop's jobs for each minute.
+    private static async Task WaitForNextDayAsync(ShopSystem shop)
+    {
+        var clock = (FakeTimeProvider)shop.Memory.Clock;
+        await shop.WaitUntilSettledAsync();
+        clock.Advance(TimeSpan.FromDays(1) - clock.GetUtcNow().TimeOfDay);
+    }
 }
