@@ -35,6 +35,7 @@ internal sealed class KeyClaim(
     private readonly long _attempt = Random.Shared.NextInt64();
     private readonly long _startedAt = clock.GetTimestamp();
     private StoredKey _request = request;
+    private Change.Write[] _claimWrites = [];
     private Task _renewal = Task.CompletedTask;
     private ITimer? _timer;
     private bool _mayBeHeld;
@@ -100,8 +101,11 @@ internal sealed class KeyClaim(
 
         async Task<KeyState?> RunAsync(IRawTransaction tx)
         {
-            tx.Prefetch(_key);
-            tx.Prefetch(RequestKey);
+            foreach (var write in _claimWrites)
+            {
+                tx.Assume(write.Key, write.Stored);
+            }
+
             var responding = function(tx);
             var failure = await TransactionFunction.TryRunAsync(() => responding).ConfigureAwait(false);
             var state = await ReadAsync(tx).ConfigureAwait(false);
@@ -146,8 +150,8 @@ internal sealed class KeyClaim(
         {
             if (expectsNewKey)
             {
-                tx.AssumeMissing(_key);
-                tx.AssumeMissing(RequestKey);
+                tx.Assume(_key, StoredValue.Missing);
+                tx.Assume(RequestKey, StoredValue.Missing);
             }
 
             var state = await ReadAsync(tx).ConfigureAwait(false);
@@ -158,6 +162,7 @@ internal sealed class KeyClaim(
                 _request = state.Key ?? _request;
                 IdempotencyJson.Write(tx, _key, _request, options.RetentionPeriod);
                 IdempotencyJson.Write(tx, RequestKey, new StoredRequest(_attempt, Response: null), s_timeToLive);
+                _claimWrites = [.. ((Transaction)tx).Commit.Writes.Values];
             }
 
             return state;

@@ -31,8 +31,8 @@ internal interface IRawTransaction : IRedisTransaction
     /// <exception cref="PartitionException">The transaction has already used another partition.</exception>
     void Use(string key, string? remedy = null);
 
-    /// <summary>Lets the first run skip the read of a key. If the key does exist, the function runs again.</summary>
-    void AssumeMissing(string key);
+    /// <summary>Lets the first run use a value instead of reading it. If Redis has another one, the function runs again.</summary>
+    void Assume(string key, StoredValue value);
 
     /// <summary>Starts to read a key, to save a round trip later.</summary>
     void Prefetch(string key);

@@ -181,14 +181,6 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         }
     }
 
-    public void AssumeMissing(string key)
-    {
-        if (commit.IsFirstRun)
-        {
-            cache.Set(key, StoredValue.Missing);
-        }
-    }
-
     /// <summary>
     /// Defers a change until the transaction's function has returned. This lets a synchronous method make a change that depends
     /// on a value in Redis.
@@ -205,7 +197,6 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         Prefetch(key);
     }
 
-    /// <summary>Lets the first run use a value that was read earlier. This is safe, because the commit checks its version.</summary>
     public void Assume(string key, StoredValue value)
     {
         if (commit.IsFirstRun && cache.Find(key) is null)

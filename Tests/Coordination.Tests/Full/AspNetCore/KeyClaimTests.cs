@@ -37,12 +37,12 @@ public sealed class KeyClaimTests
 
         var reply = app.PostAsync("/?id=counted", "2");
 
-        await UntilSentAsync("commit, read, read, read");
+        await UntilSentAsync("commit, read");
         reads.SetResult();
-        await UntilSentAsync("commit, read, read, read, commit, WAIT");
+        await UntilSentAsync("commit, read, commit, WAIT");
         commit.SetResult();
         Assert.Equal("200 ", await reply);
-        Assert.Equal("commit, read, read, read, commit, WAIT", Sent());
+        Assert.Equal("commit, read, commit, WAIT", Sent());
 
         string Sent() => string.Join(", ", commands.SelectMany(Describe));
 
