@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
 using AspireRedis.LocalServers;
 
@@ -179,6 +180,20 @@ public abstract class HistoryCases : TestHosts
     }
 
     [Fact]
+    public async Task Appending_and_replaying_both_ignore_the_properties_that_are_not_stored()
+    {
+        await StartAsync(redis => redis.Record<Score>(record => record
+            .StartsWith<Scored>(scored => new(scored.Points + scored.Bonus) { Bonus = 100 })
+            .Fold<Scored>((score, scored) => new(score.Points + score.Bonus + scored.Points))));
+
+        await Store.TransactAsync(tx => tx.AppendAsync<Score>("ann", new Scored(1) { Bonus = 10 }));
+        await Store.TransactAsync(tx => tx.AppendAsync<Score>("ann", new Scored(2)));
+
+        Assert.Equal(new Score(3), await Store.GetAsync<Score>("ann"));
+        Assert.Equal(new Score(3), await Store.GetAtVersionAsync<Score>("ann", 2));
+    }
+
+    [Fact]
     public async Task Deleting_a_record_deletes_its_history()
     {
         await StartAsync(redis => Declare(redis));
@@ -243,6 +258,18 @@ public abstract class HistoryCases : TestHosts
     }
 
     public abstract record Unlisted(long Amount);
+
+    public sealed record Score(long Points)
+    {
+        [JsonIgnore]
+        public long Bonus { get; init; }
+    }
+
+    public sealed record Scored(long Points)
+    {
+        [JsonIgnore]
+        public long Bonus { get; init; }
+    }
 
     public sealed record LabelledAccount(long Balance, string? Label = null);
 

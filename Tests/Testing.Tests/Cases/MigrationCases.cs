@@ -49,6 +49,44 @@ public abstract class MigrationCases : TestHosts
         await UntilFinishedAsync(reader);
     }
 
+    [Fact]
+    public async Task New_version_waits_while_the_class_of_another_service_lacks_a_property()
+    {
+        var old = await DeployAsync<Member>();
+        await SetAsync(old, "ann");
+        await ReportAsync(old);
+        var reader = await DeployAsync<Contact>(AsContact, "reader");
+        var owner = await DeployAsync<NamedContact>(AsNamedContact);
+        await old.StopAsync();
+
+        await UntilAsync(reader, MigrationState.Waiting, "declares other properties");
+        await reader.StopAsync();
+        await DeployAsync<NamedContact>(AsNamedContact, "reader");
+
+        await UntilFinishedAsync(owner);
+        Assert.Equal(new NamedContact("ann", "ANN"), await owner.Store().GetAsync<NamedContact>("ann"));
+
+        static void AsNamedContact(RecordBuilder<NamedContact> record)
+            => record.Version(2).Upcast<Member>(1, member => new(member.Email, member.Email.ToUpperInvariant()));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Service_without_the_folds_migrates_an_index_and_keeps_the_history(bool removes)
+    {
+        var owner = await DeployAsync<Member>(record => record.StartsWith<Audited>(audited => new(audited.Note)));
+        await owner.Store().TransactAsync(tx => tx.AppendAsync<Member>("ann", new Audited("ann")));
+        await ReportAsync(owner);
+        var reader = await DeployAsync<Member>(removes ? record => record.RemoveIndex("email") : WithEmail, "reader");
+
+        Assert.Empty(await reader.Store().MigrateAsync<Member>());
+
+        await AssertFoundAsync(reader, removes ? [] : ["ann"]);
+        await Assert.ThrowsAsync<InvalidOperationException>(() => SetAsync(reader, "ann", "other"));
+        Assert.Single(await owner.Store().ReadHistoryAsync<Member>("ann").ToListAsync());
+    }
+
     [Theory]
     [InlineData(Repair.Change, true)]
     [InlineData(Repair.Change, false)]
@@ -425,4 +463,6 @@ public abstract class MigrationCases : TestHosts
     public sealed record Member(string Email);
 
     public sealed record Contact(string Address = "");
+
+    public sealed record NamedContact(string Address, string Name = "");
 }

@@ -15,6 +15,24 @@ public sealed class RedisHistoryTests(RedisFixture redis) : HistoryCases, IClass
         await connection.GetServers()[0].FlushAllDatabasesAsync();
     }
 
+    [Fact]
+    public async Task Erasure_deletes_an_event_that_another_program_has_written_without_a_type()
+    {
+        const string Key = Stream + ":{default}";
+        await StartAsync();
+        await Events.PublishAsync(new Credited("ann"));
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(RedisConnectionString.Parse(redis.ConnectionString));
+        var database = connection.GetDatabase();
+        var published = Assert.Single(await database.StreamRangeAsync(Key));
+        await database.StreamAddAsync(Key, Array.FindAll(published.Values, field => field.Name != "event_type"));
+        var unrelated = await database.StreamAddAsync(Key, "field", "value");
+
+        var erased = await Get<IConsumerGroups>().EraseAsync<Credited>(credited => credited.AccountId == "ann");
+
+        Assert.Equal(new ErasedEvents(2, 0), erased);
+        Assert.Equal(unrelated, Assert.Single(await database.StreamRangeAsync(Key)).Id);
+    }
+
     protected override void Connect(HostApplicationBuilder builder)
         => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
 

@@ -47,7 +47,7 @@ internal sealed class RecordMigrations(
     {
         var changes = Types.Where(type => type.IsWriter).ToDictionary(
             type => type.Name,
-            type => type.Changes.Select(change => change.Text).ToArray());
+            type => type.Changes.Select(change => change.Text).Append(type.PropertyChecksum).ToArray());
         var service = host?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
         return new RecordWriter(service, $"{Environment.MachineName}-{Environment.ProcessId}", changes);
     }
@@ -149,7 +149,7 @@ internal sealed class RecordMigrations(
             return new(type.Name, MigrationState.Outdated, problem);
         }
 
-        var unfinished = catalogs.SelectMany(catalog => catalog.ChangesBefore(ChangeStage.Finished));
+        var unfinished = catalogs.SelectMany(catalog => catalog.ChangesBefore(ChangeStage.Finished)).ToList();
         var changes = unfinished.Select(change => change.Text).Distinct().ToList();
         if (changes.Count == 0)
         {
@@ -160,6 +160,15 @@ internal sealed class RecordMigrations(
         if (await FindWriterWithoutAsync(type, changes, cancellationToken).ConfigureAwait(false) is { } writer)
         {
             var reason = $"{subject} waits for {writer.Service} on {writer.Process}. Upgrade or stop that instance.";
+            return new(type.Name, MigrationState.Waiting, reason);
+        }
+
+        // Any writer may run the job. One whose class has fewer properties would convert the records without the others.
+        if (unfinished.Exists(change => change.Version > 0)
+            && await FindWriterWithoutAsync(type, [type.PropertyChecksum], cancellationToken).ConfigureAwait(false) is { } other)
+        {
+            var reason = $"{subject} waits, because {other.Service} on {other.Process} declares other properties for this "
+                + "version. Declare all properties in every service.";
             return new(type.Name, MigrationState.Waiting, reason);
         }
 

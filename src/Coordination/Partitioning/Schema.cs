@@ -11,6 +11,7 @@ internal sealed class Schema
 {
     private readonly HashSet<Type> _checked = [];
     private readonly StringBuilder _description = new();
+    private readonly List<string> _propertyNames = [];
 
     /// <param name="type">The type of a record or an event.</param>
     /// <param name="options">The result of <see cref="StoredJson.From"/>.</param>
@@ -28,6 +29,13 @@ internal sealed class Schema
     /// Gets a text that differs between two versions of the type if they may store different properties.
     /// </summary>
     public string Description { get; }
+
+    /// <summary>Gets the sorted JSON names of the stored properties, including those of nested objects.</summary>
+    public IEnumerable<string> PropertyNames => _propertyNames.Order(StringComparer.Ordinal);
+
+    /// <summary>Returns a value as it would be read after it was stored.</summary>
+    /// <exception cref="InvalidOperationException">JSON cannot restore the value.</exception>
+    public object RoundTrip(object value) => Deserialize(SerializeChecked(value));
 
     public byte[] Serialize(object value) => JsonSerializer.SerializeToUtf8Bytes(value, Json);
 
@@ -127,6 +135,7 @@ internal sealed class Schema
     private void CheckProperty(JsonPropertyInfo property, string path)
     {
         _description.Append(property.Name).Append(':');
+        _propertyNames.Add(property.Name);
         if (property.AssociatedParameter is { IsMemberInitializer: true } && StoredJson.HasDefaultAttribute(property))
         {
             throw CreateSchemaException(

@@ -110,7 +110,8 @@ internal sealed class RecordFold
         {
             try
             {
-                state = Apply(state, entry.Event, events);
+                // When the events were appended, each fold got a state that was read from JSON.
+                state = type.Schema.RoundTrip(Apply(state, entry.Event, events));
             }
             catch (Exception e)
             {

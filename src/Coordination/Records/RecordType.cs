@@ -45,6 +45,7 @@ internal sealed class RecordType
         var history = options.Fold is null ? "" : "#";
         Shape = HashOf($"{options.Version} {Schema.Description} {indexes}{history}");
         _shapeWithUnknown = HashOf(Shape);
+        PropertyChecksum = HashOf(string.Join(' ', Schema.PropertyNames));
     }
 
     public string Name { get; }
@@ -67,6 +68,9 @@ internal sealed class RecordType
 
     /// <summary>Gets the <see cref="StoredRecord.Shape"/> of records that have no unknown properties.</summary>
     public string Shape { get; }
+
+    /// <summary>Gets a text that is equal for classes whose stored properties have the same names.</summary>
+    public string PropertyChecksum { get; }
 
     /// <summary>Gets the cached <see cref="TypeCatalog"/> of each partition, by hash tag.</summary>
     public ConcurrentDictionary<string, StoredValue> Catalogs { get; } = new(StringComparer.Ordinal);
@@ -227,7 +231,10 @@ internal sealed class RecordType
             return null;
         }
 
-        var record = new StoredRecord(Shape, Options.Version, memberships, write.Json);
+        // Code may overwrite a record of its own shape without reading it, and would then overlook the history.
+        var hasUnknownHistory = write.HistoryVersion > 0 && Options.Fold is null;
+        var shape = hasUnknownHistory ? _shapeWithUnknown : Shape;
+        var record = new StoredRecord(shape, Options.Version, memberships, write.Json);
         if (earlier is not null && earlier.Shape != Shape && !write.IsReplacement && !NeedsReplay(earlier))
         {
             record = KeepUnknown(KeyOf(write.Id), earlier, record);

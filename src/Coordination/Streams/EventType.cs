@@ -134,6 +134,9 @@ internal sealed class EventType
         return known;
     }
 
+    /// <inheritdoc cref="Schema.RoundTrip"/>
+    public object RoundTrip(object value) => _schema.RoundTrip(value);
+
     public bool CanRead(EventFormat format) => EncodingOf(format.Version)?.Knows(format.Subtype) == true;
 
     /// <exception cref="StreamDecodeException">The entry has no valid schema version.</exception>

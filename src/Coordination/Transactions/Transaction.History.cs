@@ -29,8 +29,11 @@ internal sealed partial class Transaction
             }
 
             var state = own is null ? type.Read<object>(key, earlier) : type.Schema.Deserialize(own.Json);
-            var json = type.Serialize(fold.Apply(state, message, store.Events));
-            var fields = PublishEntry(EventTypeOf(message), message, headers: null, eventId: null);
+            var eventType = EventTypeOf(message);
+
+            // The fold must get the same event as in a later replay.
+            var json = type.Serialize(fold.Apply(state, eventType.RoundTrip(message), store.Events));
+            var fields = PublishEntry(eventType, message, headers: null, eventId: null);
 
             version++;
             Write(RecordFold.AddressOf(type, id, version), RecordFold.Encode(fields), timeToLive: null);

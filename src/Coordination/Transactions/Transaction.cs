@@ -105,7 +105,17 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
 
         var current = await ReplayIfNeededAsync(type, id, earlier).ConfigureAwait(false);
         var json = type.Serialize(type.Read(key, current!));
-        var eventCount = type.Options.Fold is null ? 0 : CountEvents(key, earlier);
+        long eventCount = 0;
+        if (type.Options.Fold is not null)
+        {
+            eventCount = CountEvents(key, earlier);
+        }
+        else if (earlier.Version == type.Options.Version)
+        {
+            // Only the indexes change, so a service that does not declare the folds can keep the history.
+            eventCount = Memberships.Of(earlier).Version;
+        }
+
         WriteRecord(new RecordWrite(type, id, json, TimeToLive: null) { HistoryVersion = eventCount });
     }
 

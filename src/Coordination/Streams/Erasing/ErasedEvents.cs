@@ -32,10 +32,16 @@ internal sealed class ErasureSearch<TEvent>(EventType type, Func<TEvent, bool> p
 
     public bool Matches(NameValueEntry[] fields)
     {
+        // Handlers also get the entries that another program has written without a type.
+        var name = StreamFields.Find(fields, StreamFields.RawEventType);
+        if (!name.IsNull && name != type.Name)
+        {
+            return false;
+        }
+
         try
         {
-            var isOfType = StreamFields.Find(fields, StreamFields.RawEventType) == type.Name;
-            if (isOfType && type.Decode(fields) is TEvent found && predicate(found))
+            if (type.Decode(fields) is TEvent found && predicate(found))
             {
                 Found++;
                 return true;
@@ -43,7 +49,10 @@ internal sealed class ErasureSearch<TEvent>(EventType type, Func<TEvent, bool> p
         }
         catch (StreamDecodeException)
         {
-            Found++;
+            if (!name.IsNull)
+            {
+                Found++;
+            }
         }
 
         return false;
