@@ -4,8 +4,8 @@ using System.Net.Sockets;
 namespace AspireRedis.Topology;
 
 /// <summary>
-/// Finds free TCP ports on the loopback interface. A port stays reserved until the process ends. Other processes that use this class
-/// respect the reservation. Safe for concurrent use.
+/// Finds free TCP ports on the loopback interface. A port stays reserved until it is released or the process ends. Other processes
+/// that use this class respect the reservation. Safe for concurrent use.
 /// </summary>
 internal static class PortAllocator
 {
@@ -20,7 +20,7 @@ internal static class PortAllocator
     // frees the UDP port when the process ends, even after a crash.
     private static readonly Dictionary<int, Socket> s_reserved = [];
 
-    /// <summary>Returns a free port, but never the same one twice in a process.</summary>
+    /// <summary>Reserves a free port, and returns it.</summary>
     /// <exception cref="InvalidOperationException">No free port was found.</exception>
     public static int Next()
     {
@@ -54,6 +54,15 @@ internal static class PortAllocator
         }
 
         return Next();
+    }
+
+    public static void Release(int port)
+    {
+        lock (s_lock)
+        {
+            s_reserved.Remove(port, out var reservation);
+            reservation?.Dispose();
+        }
     }
 
     private static bool IsFree(int port)

@@ -121,12 +121,20 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
 
     public Task CleanUpAsync(RedisDeploymentResource deployment)
     {
+        if (deployment.KeepsData)
+        {
+            // A test can start the application again in the same process, and the nodes then need their earlier ports.
+            foreach (var port in _reservedPorts)
+            {
+                PortAllocator.Release(port);
+            }
+
+            return Task.CompletedTask;
+        }
+
         try
         {
-            if (!deployment.KeepsData)
-            {
-                Directory.Delete(_dataDirectory, recursive: true);
-            }
+            Directory.Delete(_dataDirectory, recursive: true);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
