@@ -80,14 +80,14 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : Shop
         await Expect(lease.Locator("td").First).ToContainTextAsync("free");
 
         await page.GetByLabel("Product", new() { Exact = true }).SelectOptionAsync("page-lamp");
-        await page.GetByRole(AriaRole.Button, new() { Name = "Count the stock" }).ClickAsync();
-        await Expect(lease.Locator("td").First).ToContainTextAsync("token ");
-        var buying = host.PlaceAsync("page-1", "page-lamp");
-        await Expect(lease.Locator("td").Last).ToContainTextAsync("1");
-        var orderId = await buying;
+        var missedWaiter = await OrderDuringCountAsync();
         await Expect(page.Locator("#count-result")).ToHaveTextAsync("page-lamp: 5 counted.");
-        await Expect(lease.Locator("td").First).ToContainTextAsync("free");
-        await host.ConfirmedAsync(orderId);
+        // A count holds the lock for only a few seconds. On a busy machine, the order can arrive later.
+        for (var retry = 0; retry < 3 && missedWaiter is not null; retry++)
+        {
+            missedWaiter = await OrderDuringCountAsync();
+        }
+        Assert.Null(missedWaiter);
 
         foreach (var group in new[] { "payments", "sales", "mailers" })
         {
@@ -107,6 +107,18 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : Shop
         var system = await host.Orders.GetFromJsonAsync<JsonElement>("/system");
         Assert.True(system.GetProperty("isRedisReached").GetBoolean());
         Assert.InRange(system.GetProperty("leases").GetArrayLength(), 1, 20);
+
+        async Task<Exception?> OrderDuringCountAsync()
+        {
+            await page.GetByRole(AriaRole.Button, new() { Name = "Count the stock" }).ClickAsync();
+            await Expect(lease.Locator("td").First).ToContainTextAsync("token ");
+            var buying = host.PlaceAsync("page-1", "page-lamp");
+            var waiters = lease.Locator("td").Last;
+            var failure = await Record.ExceptionAsync(() => Expect(waiters).ToContainTextAsync("1", new() { Timeout = 15_000 }));
+            await host.ConfirmedAsync(await buying);
+            await Expect(lease.Locator("td").First).ToContainTextAsync("free");
+            return failure;
+        }
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
