@@ -39,7 +39,7 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
         .Handles("mailers", "email_stream")
         .Channels("order-changed"));
 
-    /// <summary>Gets all services. To add one, add it here and in AppHost.cs.</summary>
+    /// <summary>Gets all services. A new service must be listed both here and in AppHost.cs.</summary>
     public static IReadOnlyList<ShopService> All { get; } =
     [
         Inventory,

@@ -82,7 +82,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : Shop
         await page.GetByLabel("Product", new() { Exact = true }).SelectOptionAsync("page-lamp");
         var missedWaiter = await OrderDuringCountAsync();
         await Expect(page.Locator("#count-result")).ToHaveTextAsync("page-lamp: 5 counted.");
-        // A count holds the lock for only a few seconds. On a busy machine, the order can arrive later.
+        // Counting the stock holds the lock for only 5 s. On a busy machine, the order can arrive later.
         for (var retry = 0; retry < 3 && missedWaiter is not null; retry++)
         {
             missedWaiter = await OrderDuringCountAsync();

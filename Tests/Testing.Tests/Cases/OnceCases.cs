@@ -20,7 +20,7 @@ public abstract partial class OnceCases : IAsyncLifetime
     private const int Count = 100;
     private const string Group = "generated";
 
-    // Some commits are thus in the partition of their event, and some are not.
+    // The stream is in the partition of one of the two ledgers, so only some commits are in their event's partition.
     private static readonly string s_stream = $"events:requested:{Ledger.Partitions.TagOf(Ledger.PartitionKeys[0])}";
     private static readonly int s_firstSeed = int.TryParse(Environment.GetEnvironmentVariable("ONCE_SEED"), out var seed) ? seed : 0;
 

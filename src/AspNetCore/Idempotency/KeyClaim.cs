@@ -4,7 +4,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 
-/// <summary>One attempt's hold on an idempotency key, from its claim to its final commit.</summary>
+/// <summary>Claims an idempotency key for one attempt of a request, and stores the response in the final commit.</summary>
 /// <remarks>
 /// The claim only makes duplicates wait, so it waits for no replica. The final commit does not depend on it: that commit
 /// stores the response unless there is one already.

@@ -68,7 +68,7 @@ internal class UnitOfWork(string remedy)
     }
 
     /// <summary>Refuses a later final commit, and waits for one that is still running.</summary>
-    /// <remarks>Otherwise, that commit could be lost, or be applied after an <c>IGiveUpHandler</c> has run.</remarks>
+    /// <remarks>Without the wait, the running commit could fail unnoticed, or follow an <c>IGiveUpHandler</c>.</remarks>
     public async Task EndAsync()
     {
         lock (_lock)

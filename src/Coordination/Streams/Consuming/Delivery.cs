@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <summary>One call of a handler.</summary>
 /// <remarks>
 /// No commit acknowledges the event. The entry stays pending until the commit is durable, so a failover cannot let a later event with the
-/// same ordering key overtake it. Only the acknowledgement lets the <see cref="Mark"/> expire.
+/// same ordering key overtake it. Only the acknowledgement shortens the lifetime of the <see cref="Mark"/>.
 /// </remarks>
 internal sealed class Delivery : UnitOfWork
 {

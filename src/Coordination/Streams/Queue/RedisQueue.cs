@@ -114,7 +114,7 @@ internal sealed class RedisQueue(
     }
 
     /// <summary>Sets the expiry of acknowledged events' marks in other partitions, which the script cannot access.</summary>
-    /// <remarks>Another shard must not delay this one, so nothing waits for the calls. After a failure, the marks expire later.</remarks>
+    /// <remarks>The calls are not awaited, so that a slow shard cannot delay the consumer. If one fails, its marks stay longer.</remarks>
     private void ExpireMarksInOtherPartitions(StreamPart own, ExchangeRequest request, ExchangeReply reply)
     {
         if (group.Options.CommitPartitions.Count == 0)
