@@ -57,8 +57,8 @@ END {
         for (id in time) if (slowest == "" || time[id] > time[slowest]) slowest = id
         if (slowest == "") break
         mark = " "
-        if (name[slowest] ~ /\.Fast\./ && time[slowest] > 10) mark = "*"
-        if (name[slowest] ~ /\.Full\./ && time[slowest] > 30) mark = "*"
+        if (slowest ~ /\/fast\.trx/ && time[slowest] > 10) mark = "*"
+        if (slowest ~ /\/full\./ && time[slowest] > 30) mark = "*"
         printf "  %s %7.1f s   %s\n", mark, time[slowest], name[slowest]
         delete time[slowest]
     }

@@ -40,7 +40,7 @@ jobs:
         with:
           global-json-file: global.json
       # The runner has Docker and can pull the official images. Only root can read the secrets of a deployment.
-      - run: sudo --preserve-env env "PATH=$PATH" COMPOSE_TESTS=1 ./test --filter Long.Deployment
+      - run: sudo --preserve-env env "PATH=$PATH" COMPOSE_TESTS=1 ./test --filter Shop.Tests.Deployment
 
   # Only checks that each suite still runs. The figures of a shared runner mean little.
   benchmarks:

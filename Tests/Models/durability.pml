@@ -1,6 +1,6 @@
 /*
  * A write at level Replica, on one primary with two replicas. The model follows ReplicaAckPolicy.cs, and checks that the current
- * primary has the write once it is acknowledged. docs/guarantees.md states the assumptions, which are marked "Assumption" here.
+ * primary has the write once it is acknowledged. docs/reference/guarantees.md states the assumptions, which are marked "Assumption" here.
  *
  * Splits, freezes, broken links and restarts happen any number of times.
  *

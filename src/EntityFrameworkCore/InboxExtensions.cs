@@ -1,11 +1,11 @@
 using System.Data.Common;
-using AspireRedis.Coordination.Streams.Consuming;
+using AspireRedis.Coordination.Queue;
 using AspireRedis.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Lets a handler commit its work in a SQL database, once for each event. See docs/sql.md.</summary>
+/// <summary>Lets a handler commit its work in a SQL database, once for each event. See docs/guides/sql.md.</summary>
 public static class InboxExtensions
 {
     // Only used to detect misuse: publishing outside CommitAsync, or committing inside its function.

@@ -8,7 +8,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Provides the two calls that set up an outbox and an inbox. See docs/sql.md.</summary>
+/// <summary>Provides the two calls that set up an outbox and an inbox. See docs/guides/sql.md.</summary>
 public static class OutboxBuilderExtensions
 {
     /// <summary>

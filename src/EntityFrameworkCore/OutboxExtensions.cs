@@ -3,7 +3,7 @@ using Microsoft.EntityFrameworkCore;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Adds events and timers to the outbox of a <see cref="DbContext"/>. See docs/sql.md.</summary>
+/// <summary>Adds events and timers to the outbox of a <see cref="DbContext"/>. See docs/guides/sql.md.</summary>
 /// <remarks>
 /// <c>SaveChanges</c> stores them like any other entity, and they reach Redis if and only if their transaction commits.
 /// No method calls Redis or the database. Like the context, they are not safe for concurrent use.

@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 

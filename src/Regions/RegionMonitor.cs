@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Net;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
-using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,5 +1,5 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Regions;
 

@@ -248,7 +248,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
         var voters = replies.Count - empty;
         if (voters < Majority)
         {
-            var advice = empty == 0 ? "" : $" {empty} more are empty; see 'Replace a witness' in docs/runbooks.md.";
+            var advice = empty == 0 ? "" : $" {empty} more are empty; see 'Replace a witness' in docs/guides/runbooks.md.";
             throw new RegionException(
                 $"Only {voters} of {Count} witnesses are available, but at least {Majority} are necessary.{advice}");
         }

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
-using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
 
 namespace AspireRedis.Regions;

@@ -6,7 +6,7 @@ namespace AspireRedis.Testing;
 /// <summary>
 /// Keeps the data of one deployment in memory. A test uses it to wait for work, to read events, and to provoke faults.
 /// </summary>
-/// <remarks>Add it to a host with <c>UseInMemoryRedis</c>; see docs/testing.md. Safe for concurrent use.</remarks>
+/// <remarks>Add it to a host with <c>UseInMemoryRedis</c>; see docs/guides/testing.md. Safe for concurrent use.</remarks>
 public sealed class InMemoryRedis
 {
     /// <summary>Initializes an empty deployment.</summary>

@@ -1,5 +1,5 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams.Consuming;
+using AspireRedis.Coordination.Queue;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Testing;

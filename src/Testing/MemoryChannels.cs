@@ -1,6 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Testing;

@@ -1,5 +1,5 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Testing;
 
@@ -190,7 +190,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
         string key,
         CancellationToken cancellationToken = default)
     {
-        KeyBacklog.Validate(key);
+        FairnessKeys.Validate(key);
         return ChangeIfFoundAsync(stream, group, found => found.TenantOf(key).IsPaused = true, cancellationToken);
     }
 
@@ -200,7 +200,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
         string key,
         CancellationToken cancellationToken = default)
     {
-        KeyBacklog.Validate(key);
+        FairnessKeys.Validate(key);
         return ChangeIfFoundAsync(stream, group, found => found.ResumeTenant(key), cancellationToken);
     }
 
@@ -210,7 +210,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
         string key,
         CancellationToken cancellationToken = default)
     {
-        KeyBacklog.Validate(key);
+        FairnessKeys.Validate(key);
         return state.CallAsync(Delete, cancellationToken);
 
         long Delete()

@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Streams.Consuming;
+using AspireRedis.Coordination.Queue;
 
 namespace AspireRedis.Testing;
 

@@ -7,7 +7,7 @@ namespace AspireRedis.Chaos.Faults;
 /// <summary>Injects the faults in which a failover or a restart could discard acknowledged writes.</summary>
 /// <remarks>
 /// During each failover, the Sentinels or the cluster can reach a server that has all acknowledged writes, as
-/// docs/guarantees.md assumes.
+/// docs/reference/guarantees.md assumes.
 /// </remarks>
 /// <param name="shop">The shop under test.</param>
 /// <param name="actions">The actions of the fault.</param>

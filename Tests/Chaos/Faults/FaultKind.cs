@@ -104,7 +104,8 @@ internal enum FaultKind
     RollServices,
 
     /// <summary>
-    /// Restarts the replicas, switches over, and restarts the old primary, as described in docs/operation.md. Because this is not a fault,
+    /// Restarts the replicas, switches over, and restarts the old primary, as described in docs/guides/operation.md.
+    /// Because this is not a fault,
     /// it runs only if requested.
     /// </summary>
     RollServers,

@@ -6,7 +6,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Chaos.Faults;
 
-/// <summary>Restarts the servers in a Sentinel deployment one after another, as described in docs/operation.md.</summary>
+/// <summary>Restarts the servers in a Sentinel deployment one after another, as described in docs/guides/operation.md.</summary>
 internal sealed class ServerRoll(LocalRedis redis, FaultActions actions)
 {
     private const int Priority = 100;

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
-using AspireRedis.Coordination.Streams.Consuming;
-using AspireRedis.Coordination.Streams.Queue;
+using AspireRedis.Coordination.Queue;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -51,7 +50,7 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
     /// <summary>Gets the time by which each reply of the first partition is delayed.</summary>
     public TimeSpan Latency { get; init; }
 
-    public Streams.Consuming.Consumer Consumer { get; }
+    public Coordination.Queue.Consumer Consumer { get; }
 
     public IReadOnlyCollection<Delivered<T>> Received => _received;
 

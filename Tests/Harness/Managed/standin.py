@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Imitates a managed Redis service on loopback: real servers behind a small RESP proxy. docs/managed-redis.md lists the services.
+"""Imitates a managed Redis service on loopback: real servers behind a small RESP proxy. docs/guides/managed-redis.md lists the services.
 
     standin.py PROFILE FOLDER PORT...      needs 12 free ports, and ends when its standard input is closed
 

@@ -4,7 +4,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/availability.md.</summary>
+/// <summary>Contains the code from docs/guides/availability.md.</summary>
 internal static class AvailabilitySnippets
 {
     public static async Task RunAsync(string connectionString, ILogger<PlannedSwitchover> logger)

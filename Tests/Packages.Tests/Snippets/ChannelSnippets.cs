@@ -3,7 +3,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/channels.md.</summary>
+/// <summary>Contains the code from docs/guides/channels.md.</summary>
 internal static class ChannelSnippets
 {
     public static async Task UseAsync(IHostApplicationBuilder builder, IChannels channels)

@@ -4,7 +4,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/cluster.md.</summary>
+/// <summary>Contains the code from docs/guides/cluster.md.</summary>
 internal static class ClusterSnippets
 {
     public static async Task ConnectAsync()

@@ -5,7 +5,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from README.md and docs/get-started.md that is not in a sample.</summary>
+/// <summary>Contains the code from README.md and docs/tutorial/get-started.md that is not in a sample.</summary>
 internal static class GetStartedSnippets
 {
     public static async Task LockAsync(ISupplier supplier, IDatabase database)

@@ -5,7 +5,7 @@ using AspireRedis.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from src/Hosting/README.md and docs/cluster.md that is not in a sample.</summary>
+/// <summary>Contains the code from src/Hosting/README.md and docs/guides/cluster.md that is not in a sample.</summary>
 internal static class HostingSnippets
 {
     public static void Options(IDistributedApplicationBuilder builder, IResourceBuilder<DotnetProjectResource> api)

@@ -6,7 +6,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/locks.md.</summary>
+/// <summary>Contains the code from docs/guides/locks.md.</summary>
 internal static class LeaseSnippets
 {
     public static void Redlock(IHostApplicationBuilder builder)

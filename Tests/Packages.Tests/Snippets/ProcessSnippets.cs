@@ -2,7 +2,7 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/processes.md.</summary>
+/// <summary>Contains the code from docs/guides/processes.md.</summary>
 internal static class ProcessSnippets
 {
     public static async Task DeclareAsync(RedisCoordinationBuilder redis, IRedisStore store)

@@ -8,7 +8,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/rate-limits.md.</summary>
+/// <summary>Contains the code from docs/guides/rate-limits.md.</summary>
 internal static class RateLimitSnippets
 {
     public static void Middleware(WebApplicationBuilder builder)

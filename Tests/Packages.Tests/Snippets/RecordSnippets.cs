@@ -4,7 +4,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/records.md.</summary>
+/// <summary>Contains the code from docs/guides/records.md.</summary>
 internal static class RecordSnippets
 {
     #region member

@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Mvc;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/requests.md.</summary>
+/// <summary>Contains the code from docs/guides/requests.md.</summary>
 internal static class RequestSnippets
 {
     public interface IGateway

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/schedules.md.</summary>
+/// <summary>Contains the code from docs/guides/schedules.md.</summary>
 internal static class ScheduleSnippets
 {
     public static async Task ScheduleAsync(IRedisStore store, Order order)

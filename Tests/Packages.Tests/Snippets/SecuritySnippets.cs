@@ -2,7 +2,7 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/security.md.</summary>
+/// <summary>Contains the code from docs/guides/security.md.</summary>
 internal static class SecuritySnippets
 {
     public static void Print(string password)

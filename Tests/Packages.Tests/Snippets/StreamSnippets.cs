@@ -3,7 +3,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/streams.md and docs/once.md.</summary>
+/// <summary>Contains the code from docs/guides/streams.md and docs/explanation/once.md.</summary>
 internal static class StreamSnippets
 {
     public static async Task PublishAsync(IHostApplicationBuilder builder, IEventPublisher events, OrderPlaced placed)

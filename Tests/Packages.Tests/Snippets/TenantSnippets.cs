@@ -6,7 +6,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/tenants.md.</summary>
+/// <summary>Contains the code from docs/guides/tenants.md.</summary>
 internal static class TenantSnippets
 {
     public static async Task UseAsync(IHostApplicationBuilder builder, IEventPublisher events, Uri url)

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/transactions.md.</summary>
+/// <summary>Contains the code from docs/guides/transactions.md.</summary>
 internal static class TransactionSnippets
 {
     #region transfer

@@ -91,7 +91,7 @@ public sealed class Bank(IHost host, HistoryLog log) : IAsyncDisposable
         return entry.Kind;
     }
 
-    /// <summary>Returns the outcome that docs/transactions.md promises for an exception.</summary>
+    /// <summary>Returns the outcome that docs/guides/transactions.md promises for an exception.</summary>
     private static HistoryEventKind PromiseOf(Exception exception) => exception switch
     {
         CoordinationException { Outcome: WriteOutcome.NotDurable } => HistoryEventKind.NotDurable,

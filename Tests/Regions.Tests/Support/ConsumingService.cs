@@ -19,7 +19,7 @@ internal sealed class ConsumingService : IEventHandler<ConsumingService.Happened
     {
         _client = client;
         _services = new ServiceCollection().AddSingleton(client.Redis).AddSingleton(this)
-            .AddSingleton(log.CreateLogger<Coordination.Streams.Consuming.Consumer>())
+            .AddSingleton(log.CreateLogger<Coordination.Queue.Consumer>())
             .AddRedisCoordinationCore().Configure(options => options.Durability = Durability.Memory)
             .AddHandler<Happened, ConsumingService>("all", group => group.MinIdle = TimeSpan.FromSeconds(1))
             .Services.BuildServiceProvider();

@@ -1,3 +1,5 @@
+using AspireRedis.Shop.Tests.Topologies;
+
 namespace AspireRedis.Shop.Tests.Support;
 
 /// <summary>A shop on a Redis Cluster with three primaries, each with one replica.</summary>

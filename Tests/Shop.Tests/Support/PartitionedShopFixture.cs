@@ -1,3 +1,5 @@
+using AspireRedis.Shop.Tests.Topologies;
+
 namespace AspireRedis.Shop.Tests.Support;
 
 /// <summary>A shop with partitions on a Sentinel deployment.</summary>

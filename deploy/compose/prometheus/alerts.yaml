@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No service can reach a Redis primary.
-          runbook: docs/runbooks.md#no-primary
+          runbook: docs/guides/runbooks.md#no-primary
 
       # A single server has neither Sentinels nor replicas, and does not raise this alert.
       - alert: RedisNoFailover
@@ -21,7 +21,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: If the primary failed now, no replica would replace it.
-          runbook: docs/runbooks.md#no-failover
+          runbook: docs/guides/runbooks.md#no-failover
 
       - alert: RedisReplicaMissing
         expr: >
@@ -31,7 +31,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The primary has only one replica, or a replica is more than 10 s behind.
-          runbook: docs/runbooks.md#replica-missing
+          runbook: docs/guides/runbooks.md#replica-missing
 
       - alert: RedisMemoryLow
         expr: max without (job, instance) (redis_memory_used_bytes / redis_maxmemory_bytes) > 0.8
@@ -39,7 +39,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Redis uses more than 80% of its memory.
-          runbook: docs/runbooks.md#memory-low
+          runbook: docs/guides/runbooks.md#memory-low
 
       - alert: RedisDiskLow
         expr: >
@@ -49,7 +49,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A Redis disk has less than 1 GiB or twice the size of the data left, or the primary cannot write to it.
-          runbook: docs/runbooks.md#disk-low
+          runbook: docs/guides/runbooks.md#disk-low
 
       - alert: RedisBackupOld
         expr: >
@@ -60,7 +60,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The last backup is more than an hour old, or there is none.
-          runbook: docs/runbooks.md#backup-old
+          runbook: docs/guides/runbooks.md#backup-old
 
       - alert: StreamLag
         expr: >
@@ -71,14 +71,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The consumer group {{ $labels.messaging_consumer_group_name }} is behind, or has stopped.
-          runbook: docs/runbooks.md#stream-lag
+          runbook: docs/guides/runbooks.md#stream-lag
 
       - alert: StreamDeadLetters
         expr: max by (messaging_destination_name) (redis_stream_dead_letters) > 0
         labels: {severity: warning}
         annotations:
           summary: The stream {{ $labels.messaging_destination_name }} has dead letters.
-          runbook: docs/runbooks.md#dead-letters
+          runbook: docs/guides/runbooks.md#dead-letters
 
       # The alerts for regions need the metrics of both regions in one Prometheus.
       - alert: RegionNotActive
@@ -87,14 +87,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No region accepts writes.
-          runbook: docs/runbooks.md#no-active-region
+          runbook: docs/guides/runbooks.md#no-active-region
 
       - alert: RegionAgentFailing
         expr: increase(redis_region_agent_successes_total[1m]) == 0
         labels: {severity: critical}
         annotations:
           summary: The agent {{ $labels.instance }} of {{ $labels.redis_region }} has not done its job for a minute.
-          runbook: docs/runbooks.md#agent-failing
+          runbook: docs/guides/runbooks.md#agent-failing
 
       # Every agent reports the witnesses. The range also finds a region whose processes have all stopped.
       - alert: RegionAgentMissing
@@ -105,7 +105,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No agent of {{ $labels.redis_region }} is running.
-          runbook: docs/runbooks.md#agent-missing
+          runbook: docs/guides/runbooks.md#agent-missing
 
       - alert: RegionWitnessMissing
         expr: max by (redis_region) (redis_region_witnesses_missing) > 0
@@ -113,7 +113,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A witness cannot vote for {{ $labels.redis_region }}.
-          runbook: docs/runbooks.md#witness-missing
+          runbook: docs/guides/runbooks.md#witness-missing
 
       - alert: ShopServiceMissing
         expr: max by (job) (up{job=~"orders-api|inventory-api|notifications-worker|proxy"}) == 0
@@ -121,4 +121,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No instance of {{ $labels.job }} answers.
-          runbook: docs/runbooks.md#service-missing
+          runbook: docs/guides/runbooks.md#service-missing

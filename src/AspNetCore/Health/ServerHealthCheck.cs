@@ -70,7 +70,7 @@ internal sealed class ServerHealthCheck(
         if (primary.FailedVerdict is { } verdict)
         {
             yield return $"Durable writes fail, because they wait for {verdict.DescribeAwaited()}. "
-                + "See docs/runbooks.md, section 'Replica missing'.";
+                + "See docs/guides/runbooks.md, section 'Replica missing'.";
         }
 
         foreach (var view in primary.Follower?.RecentViews() ?? [])

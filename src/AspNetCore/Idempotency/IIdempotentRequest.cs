@@ -1,7 +1,7 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>The current request of an endpoint with <c>RequireIdempotencyKey</c>. This is a scoped service.</summary>
-/// <remarks>See docs/requests.md. Safe for concurrent use.</remarks>
+/// <remarks>See docs/guides/requests.md. Safe for concurrent use.</remarks>
 public interface IIdempotentRequest
 {
     /// <summary>

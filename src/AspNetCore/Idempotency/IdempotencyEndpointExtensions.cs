@@ -10,7 +10,7 @@ public static class IdempotencyEndpointExtensions
     /// Requires the header <c>Idempotency-Key</c>, and gives each repeated request the response of the first.
     /// </summary>
     /// <remarks>
-    /// This follows the IETF draft "The Idempotency-Key HTTP Header Field"; see docs/requests.md. The endpoint makes
+    /// This follows the IETF draft "The Idempotency-Key HTTP Header Field"; see docs/guides/requests.md. The endpoint makes
     /// its changes with <see cref="IIdempotentRequest.CommitAsync"/>. GET, HEAD and OPTIONS requests are not affected.
     /// </remarks>
     /// <param name="builder">

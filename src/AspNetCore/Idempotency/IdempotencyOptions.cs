@@ -1,6 +1,6 @@
 using System.Security.Claims;
 using AspireRedis.AspNetCore.Idempotency;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.Coordination;

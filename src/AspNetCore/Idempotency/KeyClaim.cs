@@ -1,5 +1,5 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Idempotency;
@@ -219,7 +219,7 @@ internal sealed class KeyClaim(
         return isSameRequest && state.Request?.Response is null;
     }
 
-    /// <summary>Stores a response for as long as docs/requests.md promises.</summary>
+    /// <summary>Stores a response for as long as docs/guides/requests.md promises.</summary>
     private void Store(IRawTransaction tx, StoredResponse response, bool isHeld)
     {
         var isRefusal = response.Status >= 400 && !tx.HasChanges;

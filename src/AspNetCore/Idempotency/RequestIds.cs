@@ -4,7 +4,7 @@ using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 

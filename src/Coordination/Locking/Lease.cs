@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 

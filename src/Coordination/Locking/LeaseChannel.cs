@@ -1,6 +1,6 @@
 using System.Globalization;
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
-using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

@@ -3,7 +3,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.CompilerServices;
 using System.Text;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

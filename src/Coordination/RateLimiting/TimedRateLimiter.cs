@@ -1,5 +1,5 @@
 using System.Buffers.Binary;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

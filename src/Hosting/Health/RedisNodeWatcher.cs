@@ -1,7 +1,7 @@
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
-using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging;

@@ -1,7 +1,7 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 using AspireRedis.Hosting.Commands;
 
 namespace AspireRedis.Hosting.Rows;

@@ -1,5 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Hosting.Rows;

@@ -1,8 +1,8 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
-using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Hosting.Health;
 using AspireRedis.Hosting.Resources;
 using Microsoft.Extensions.Configuration;

@@ -1,5 +1,5 @@
 using System.Net;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
@@ -293,7 +293,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
             {
                 _logger.LogError(
                     "Could not read the state of the cluster: {Refusal}. "
-                    + "The user needs permission for CLUSTER NODES, TIME and INFO, see docs/cluster.md.",
+                    + "The user needs permission for CLUSTER NODES, TIME and INFO, see docs/guides/cluster.md.",
                     text);
             }
 

@@ -1,5 +1,5 @@
 using System.Net;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Connection;

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Net;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Connection;
 /// </summary>
 internal static partial class PermissionDenied
 {
-    private const string SeeDocs = "See docs/security.md.";
+    private const string SeeDocs = "See docs/guides/security.md.";
 
     public static bool Is(Exception exception)
     {

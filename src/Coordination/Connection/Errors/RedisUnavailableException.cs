@@ -30,7 +30,7 @@ public sealed class RedisUnavailableException : CoordinationException
             if (RedisFailure.IsSlotMoving(cause))
             {
                 // The client's own message would blame the network.
-                return "Its slot is moving to another shard. Try again after the move; see docs/cluster.md.";
+                return "Its slot is moving to another shard. Try again after the move; see docs/guides/cluster.md.";
             }
         }
 

@@ -1,5 +1,5 @@
 using System.Net.Sockets;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 using StackExchange.Redis.Configuration;

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
@@ -453,7 +453,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         if (PermissionDenied.Is(refusal))
         {
             text += "; the user needs permission for ROLE on the servers and for SENTINEL on the Sentinels, "
-                + "see docs/security.md";
+                + "see docs/guides/security.md";
         }
 
         _refusal = text;

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
-using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

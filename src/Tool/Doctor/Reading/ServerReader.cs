@@ -27,7 +27,7 @@ internal static class ServerReader
         "timeout",
     ];
 
-    // StackExchange.Redis tries these commands and keys when it connects, but works without them (docs/security.md).
+    // StackExchange.Redis tries these commands and keys when it connects, but works without them (docs/guides/security.md).
     private static readonly string[] s_optional =
         ["config", "info", "cluster", "command", "client", "__Booksleeve_TieBreak", "__Booksleeve_MasterChanged"];
 

@@ -25,7 +25,7 @@ internal static class AccessRules
             "unrestricted-service",
             Severity.Warning,
             "A bug in this service, or an attacker who controls it, can delete all data and change settings.",
-            "create a user for each service with the permissions in docs/security.md",
+            "create a user for each service with the permissions in docs/guides/security.md",
             deployment =>
                 from server in deployment.Servers
                 from service in server.UnrestrictedServices
@@ -34,7 +34,7 @@ internal static class AccessRules
             "missing-permission",
             Severity.Warning,
             "A service needs this permission.",
-            "ACL SETUSER USER RULE on all servers (docs/security.md), then ACL LOG RESET",
+            "ACL SETUSER USER RULE on all servers (docs/guides/security.md), then ACL LOG RESET",
             deployment =>
                 from server in deployment.Servers
                 from permission in server.MissingPermissions

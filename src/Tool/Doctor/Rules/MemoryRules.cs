@@ -16,13 +16,13 @@ internal static class MemoryRules
             Severity.Error,
             "When memory is full, Redis deletes leases, events and orders instead of rejecting writes.",
             "CONFIG SET maxmemory-policy noeviction; "
-            + "with a managed service, change its eviction policy (docs/managed-redis.md)",
+            + "with a managed service, change its eviction policy (docs/guides/managed-redis.md)",
             Rule.Shared(ServerRule.Eviction)),
         new(
             "low-memory",
             Severity.Warning,
             "When memory is full, Redis rejects writes.",
-            "delete old events (docs/streams.md#delete-old-events), or raise maxmemory",
+            "delete old events (docs/guides/streams.md#delete-old-events), or raise maxmemory",
             Rule.Shared(ServerRule.Memory)),
         new(
             "no-maxmemory",

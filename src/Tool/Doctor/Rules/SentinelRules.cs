@@ -62,7 +62,7 @@ internal static class SentinelRules
             Severity.Warning,
             "After a failover, this server can return with a higher offset than the replicas that have every durable "
             + "write. Sentinel would prefer it in a second failover.",
-            "keep replica-priority at 0 on each primary until it is a replica in sync; see docs/availability.md",
+            "keep replica-priority at 0 on each primary until it is a replica in sync; see docs/guides/availability.md",
             ServersOfSentinels(
                 s => s.IsPrimary && s.Number("replica-priority") > 0,
                 _ => "it is a primary, and its replica-priority is not 0")),

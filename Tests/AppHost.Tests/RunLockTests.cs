@@ -1,0 +1,28 @@
+using System.Diagnostics;
+using AspireRedis.Harness;
+using Xunit;
+
+namespace AspireRedis.AppHost.Tests;
+
+/// <summary>Tests the message when the AppHost is started again while another run uses the same folder.</summary>
+public sealed class RunLockTests
+{
+    [Fact]
+    public async Task Second_AppHost_refuses_to_start_while_the_first_is_running()
+    {
+        using var directory = new TemporaryDirectory();
+        await File.WriteAllTextAsync(Path.Combine(directory.Path, "state"), $"running {Environment.ProcessId}\n");
+        using var held = new FileStream(Path.Combine(directory.Path, "lock"), FileMode.Create, FileAccess.ReadWrite, FileShare.None);
+        using var second = Process.Start(new ProcessStartInfo(Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",
+            [BuiltProject.Path("AppHost"), "--no-dashboard", "--Redis:Mode=executable", $"--Run:Directory={directory.Path}"])
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        })!;
+
+        var error = await second.StandardError.ReadToEndAsync().WaitAsync(StartedAppHost.Bound);
+        Assert.Equal(
+            $"AppHost: error: The shop is already running. To stop it, press Ctrl+C in its terminal or run 'kill {Environment.ProcessId}'.",
+            error.Trim());
+    }
+}

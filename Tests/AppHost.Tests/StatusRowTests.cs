@@ -1,0 +1,140 @@
+using Aspire.Hosting;
+using Aspire.Hosting.ApplicationModel;
+using Aspire.Hosting.Testing;
+using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Xunit;
+
+namespace AspireRedis.AppHost.Tests;
+
+/// <summary>Tests the rows below a Redis resource, with a service in the test's own process.</summary>
+public sealed class StatusRowTests
+{
+    // Aspire would not accept this name for a resource in the model.
+    private const string Packers = "redis-group-packers_v1.2";
+
+    [Fact]
+    public Task Rows_of_a_cluster_show_waiters_groups_and_a_failover() => AssertRowsAsync(
+        builder => builder.AddRedisCluster("redis").WithNodeTimeout(TimeSpan.FromSeconds(2)),
+        async app =>
+        {
+            await RunAsync(app, "redis-shard-2-1", "crash");
+            await app.ShowsAsync("redis-failovers", @"failovers 1, last at [\d:]{8}, took [1-9]\d*\.\d s");
+        });
+
+    [Fact]
+    public Task Rows_of_a_server_show_waiters_groups_and_an_outage() => AssertRowsAsync(
+        builder => builder.AddRedisServer("redis"),
+        async app =>
+        {
+            await RunAsync(app, "redis-1", "freeze");
+            await app.ShowsAsync("redis-locks", @"Unavailable \| Redis does not answer");
+            await app.ShowsAsync(Packers, "Unavailable");
+            await RunAsync(app, "redis-1", "unfreeze");
+            await app.ShowsAsync("redis-failovers", @"Healthy \| failovers 0");
+        });
+
+    internal static async Task AssertRowsAsync(
+        Action<IDistributedApplicationBuilder> addRedis,
+        Func<DistributedApplication, Task> checkMoreAsync)
+    {
+        using var bound = new CancellationTokenSource(StartedAppHost.Bound);
+        var builder = OwnModel.Create("executable");
+        addRedis(builder);
+        await using var app = builder.Build();
+        await app.StartAsync(bound.Token);
+        var redis = await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
+        using var service = CreateService(await app.GetConnectionStringAsync("redis", bound.Token));
+        await service.StartAsync(bound.Token);
+        await app.ShowsAsync(Packers, $@"^{redis.ResourceId} \| Healthy \| lag 0, pending 0, dead letters 0");
+
+        await AssertWaitersAsync(app, service.Services.GetRequiredService<ILeaseProvider>());
+
+        await RunAsync(app, Packers, "pause");
+        var publisher = service.Services.GetRequiredService<IEventPublisher>();
+        await publisher.PublishAsync(new Parcel("1"));
+        await publisher.PublishAsync(new Parcel("2"));
+        await app.ShowsAsync(Packers, @"Unhealthy Paused \| lag 2, pending 0");
+        await RunAsync(app, Packers, "resume");
+        await app.ShowsAsync(Packers, @"Dead letters \| lag 0 \(peak 2\), .*dead letters 2");
+        await app.ShowsAsync("redis-group-counters", @"Healthy \| .*dead letters 0");
+        await service.Services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Start("1", new Shipment("Oslo")));
+        await app.ShowsAsync("redis-processes", @"Stuck \| running 0, waiting 0, undoing 0, stuck 1");
+
+        service.Services.GetRequiredService<Tape>().IsInStock = true;
+        await RunAsync(app, "redis-processes", "retry");
+        await app.ShowsAsync("redis-processes", @"Healthy \| running 0, waiting 0, undoing 0, stuck 0");
+        await RunAsync(app, Packers, "requeue");
+        await app.ShowsAsync(Packers, @"Healthy \| lag 0.*pending 0.*dead letters 0");
+
+        await service.StopAsync();
+        await app.ShowsAsync(Packers, "No running instance");
+        await checkMoreAsync(app);
+        await app.StopAsync();
+    }
+
+    private static async Task AssertWaitersAsync(DistributedApplication app, ILeaseProvider leases)
+    {
+        var options = new LeaseOptions { WaitTimeout = StartedAppHost.Bound };
+        var busy = await leases.AcquireAsync("busy");
+        var quiet = await leases.AcquireAsync("quiet");
+        var waiters = Enumerable.Repeat("busy", 11).Append("quiet").Select(async name =>
+        {
+            await using var lease = await leases.AcquireAsync(name, options);
+        }).ToList();
+
+        await app.ShowsAsync("redis-locks", @"Many waiters \| waiters 12, most for busy");
+        await busy.DisposeAsync();
+        await quiet.DisposeAsync();
+        await Task.WhenAll(waiters);
+        await app.ShowsAsync("redis-locks", @"Healthy \| waiters 0 \(peak 12\), most for busy");
+    }
+
+    private static IHost CreateService(string? connectionString)
+    {
+        var service = Host.CreateEmptyApplicationBuilder(new() { EnvironmentName = Environments.Development });
+        service.Configuration["ConnectionStrings:redis"] = connectionString;
+        service.Services.AddSingleton<Tape>()
+            .AddRedisCoordinationCore()
+            .AddHandler<Parcel, Packer>("packers_v1.2")
+            .AddHandler<Parcel, Counter>("counters")
+            .AddProcess<Shipment>(shipment => shipment.Step<Unpack>("unpack", step => step.MaxUndoAttempts = 1));
+        return service.Build();
+    }
+
+    private static async Task RunAsync(DistributedApplication app, string resource, string command)
+    {
+        var result = await app.ResourceCommands.ExecuteCommandAsync(resource, command);
+        Assert.True(result.Success, result.Message);
+    }
+
+    private sealed record Parcel(string Id);
+
+    private sealed record Shipment(string City);
+
+    private sealed class Unpack(Tape tape) : IStep<Shipment>, IUndo<Shipment>
+    {
+        public Task<Next<Shipment>> RunAsync(Shipment state, StepContext context, CancellationToken cancellationToken)
+            => throw new PermanentFailureException("This is the wrong parcel.");
+
+        public Task UndoAsync(Shipment state, StepContext context, CancellationToken cancellationToken)
+            => tape.IsInStock ? Task.CompletedTask : throw new InvalidOperationException("There is no tape.");
+    }
+
+    private sealed class Tape
+    {
+        public bool IsInStock { get; set; }
+    }
+
+    private sealed class Packer(Tape tape) : IEventHandler<Parcel>
+    {
+        public Task HandleAsync(Parcel message, EventContext context, CancellationToken cancellationToken)
+            => tape.IsInStock ? Task.CompletedTask : throw new PermanentFailureException("There is no tape.");
+    }
+
+    private sealed class Counter : IEventHandler<Parcel>
+    {
+        public Task HandleAsync(Parcel message, EventContext context, CancellationToken cancellationToken) => Task.CompletedTask;
+    }
+}

@@ -1,0 +1,124 @@
+using AspireRedis.Harness;
+using AspireRedis.Puppet.Holding;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.AspNetCore.Health;
+
+public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    [Theory]
+    [InlineData("lag", "Consumer:Health:MaxLag", "4", "is 5 entries behind")]
+    [InlineData("age", "Consumer:Health:MaxPendingAge", "00:00:00.001", "has had a pending entry")]
+    [InlineData("silence", "Consumer:Health:MaxSilence", "00:00:00.001", "No consumer of group g of silence has read entries")]
+    public async Task Health_is_degraded_when_consumer_lag_exceeds_the_limit(
+        string stream, string limit, string value, string complaint)
+    {
+        await using var app = await ConnectAsync(stream, (limit, value));
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var database = client.Database;
+        await FillAsync(database, $"{stream}:{{default}}");
+
+        await Eventually.HoldsAsync(async () =>
+        {
+            var entry = await CheckAsync(app);
+            Assert.Equal(HealthStatus.Degraded, entry.Status);
+            Assert.Contains(complaint, entry.Description, StringComparison.Ordinal);
+        }, "the health check reports Degraded");
+        Assert.StartsWith("lag 5, pending 3, oldest pending", (string)(await CheckAsync(app)).Data.Values.Single(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Health_is_degraded_by_a_dead_letter_unless_the_limit_allows_it()
+    {
+        await using var strict = await ConnectAsync("dead");
+        await using var tolerant = await ConnectAsync("dead", ("Consumer:Health:MaxDeadLetters", "1"));
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var database = client.Database;
+        await FillAsync(database, "dead:{default}");
+        Assert.Equal(HealthStatus.Healthy, (await CheckAsync(strict)).Status);
+
+        await database.StreamAddAsync("dead:{default}:dead", "a", "b");
+
+        Assert.Contains("has 1 dead letters", (await CheckAsync(strict)).Description, StringComparison.Ordinal);
+        Assert.Equal(HealthStatus.Degraded, (await CheckAsync(strict)).Status);
+        Assert.Equal(HealthStatus.Healthy, (await CheckAsync(tolerant)).Status);
+    }
+
+    [Fact]
+    public async Task Health_check_sums_over_all_partitions_of_a_topic()
+    {
+        var topic = Numbered.Topic("parts", 2);
+        await using var app = await ConnectAsync(topic, ("Consumer:Health:MaxLag", "9"));
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var database = client.Database;
+        await FillAsync(database, topic.Keys.First());
+        Assert.Equal(HealthStatus.Healthy, (await CheckAsync(app)).Status);
+        await FillAsync(database, topic.Keys.Last());
+
+        var entry = await CheckAsync(app);
+
+        Assert.Equal(HealthStatus.Degraded, entry.Status);
+        Assert.Contains("Group g of parts is 10 entries behind.", entry.Description, StringComparison.Ordinal);
+        Assert.StartsWith("lag 10, pending 6, oldest pending", (string)entry.Data.Values.Single(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Group_within_default_limits_is_healthy_and_unknown_lag_is_reported_as_unknown()
+    {
+        await using var app = await ConnectAsync("sound");
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var database = client.Database;
+        Assert.Equal("the group does not exist yet", (await CheckAsync(app)).Data.Values.Single());
+        await FillAsync(database, "sound:{default}");
+        // Needs many entries, because a small lag would be counted exactly.
+        await Task.WhenAll(Enumerable.Range(0, 100).Select(i => database.StreamAddAsync("sound:{default}", "number", i)));
+        await database.StreamDeleteAsync("sound:{default}", [(await database.StreamRangeAsync("sound:{default}"))[5].Id]);
+
+        var entry = await CheckAsync(app);
+
+        Assert.Equal(HealthStatus.Healthy, entry.Status);
+        Assert.StartsWith("lag unknown", (string)entry.Data.Values.Single(), StringComparison.Ordinal);
+    }
+
+    /// <summary>Builds a service with the group g, but does not start it, so that the events stay unhandled.</summary>
+    private Task<WebApplication> ConnectAsync(string stream, params (string Key, string Value)[] settings)
+        => ConnectAsync(Numbered.Topic(stream), settings);
+
+    private async Task<WebApplication> ConnectAsync(TestTopic<Numbered> topic, params (string Key, string Value)[] settings)
+    {
+        var builder = WebApplication.CreateBuilder();
+        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        foreach (var (key, value) in settings)
+        {
+            builder.Configuration[key] = value;
+        }
+        builder.AddRedisCoordination().ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g");
+        var app = builder.Build();
+        // A check waits only two seconds, which can be too short for the first connection.
+        await Eventually.TrueAsync(async () => (await CheckAsync(app)).Data.Count > 0, "the service has connected");
+        return app;
+    }
+
+    /// <summary>Appends eight entries and leaves three of them pending.</summary>
+    private static async Task FillAsync(IDatabase database, string stream)
+    {
+        for (var i = 0; i < 8; i++)
+        {
+            await database.StreamAddAsync(stream, "number", i);
+        }
+        await database.StreamCreateConsumerGroupAsync(stream, "g", "0");
+        await database.StreamReadGroupAsync(stream, "g", "c", ">", 3);
+    }
+
+    private static async Task<HealthReportEntry> CheckAsync(WebApplication app)
+        => (await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync()).Entries["consumers"];
+
+    private sealed class Idle : IEventHandler<Numbered>
+    {
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken) => Task.CompletedTask;
+    }
+}

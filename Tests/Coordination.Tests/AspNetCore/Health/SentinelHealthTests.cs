@@ -1,0 +1,47 @@
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Coordination.Tests.AspNetCore.Health;
+
+public sealed class SentinelHealthTests
+{
+    [Fact]
+    public async Task Health_is_degraded_without_a_quorum_and_without_a_replica()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1 });
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration["ConnectionStrings:redis"] = own.ConnectionString;
+        builder.AddRedisCoordination();
+        using var host = builder.Build();
+        await host.StartAsync();
+        var health = host.Services.GetRequiredService<HealthCheckService>();
+        await ReportsAsync(HealthStatus.Healthy, "1 replicas and 3 Sentinels");
+
+        own.Redis[own.Redis.Topology.Replicas[0]].Kill();
+        await ReportsAsync(HealthStatus.Degraded, "has no replica");
+        await own.Redis[own.Redis.Topology.Replicas[0]].StartAsync();
+        await ReportsAsync(HealthStatus.Healthy, "1 replicas");
+
+        var replica = own.Redis[own.Redis.Topology.Replicas[0]];
+        await replica.ExecuteAsync(default, "CONFIG", "SET", "replica-priority", "0");
+        await ReportsAsync(HealthStatus.Degraded, "a failover is impossible");
+        await replica.RestartAsync();
+        await ReportsAsync(HealthStatus.Healthy, "1 replicas");
+
+        foreach (var sentinel in own.Redis.Topology.Sentinels.Take(2))
+        {
+            own.Redis[sentinel].Kill();
+        }
+        await ReportsAsync(HealthStatus.Degraded, "a failover is impossible");
+        await host.StopAsync();
+
+        Task ReportsAsync(HealthStatus status, string description) => Eventually.HoldsAsync(async () =>
+        {
+            var entry = (await health.CheckHealthAsync(check => check.Name == "redis")).Entries["redis"];
+            Assert.Contains(description, entry.Description, StringComparison.Ordinal);
+            Assert.Equal(status, entry.Status);
+        }, description, TimeSpan.FromSeconds(60));
+    }
+}

@@ -1,0 +1,103 @@
+using System.Net.Sockets;
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
+
+namespace AspireRedis.Coordination.Tests.AspNetCore.Health;
+
+public sealed class ServerHealthTests
+{
+    [Fact]
+    public async Task Resource_problems_on_the_primary_degrade_health_but_never_make_it_unhealthy()
+    {
+        DiskLimit.PrepareForChildren();
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        using var host = await StartAsync(own.ConnectionString);
+        var monitor = host.Services.Deployment().CreateServerMonitor(key: null);
+        var database = host.Services.GetRequiredService<RedisDeployment>().Database;
+        var limits = host.Services.GetRequiredService<IOptions<ServerHealthOptions>>().Value;
+        limits.RemindFor = TimeSpan.FromMilliseconds(1);
+        await monitor.RefreshAsync(default);
+        var healthy = await CheckAsync(host);
+        Assert.Equal((HealthStatus.Healthy, null), (healthy.Status, healthy.Description));
+        Assert.Matches("^memory .* of 1024.0 MB, replicas 1, disk .* MB free$", (string)healthy.Data[own.Server.Node.Address.ToString()]);
+
+        await database.StringSetAsync("large", new string('a', 5_000_000));
+        await FoundAsync("of memory", LimitAsync);
+
+        limits.RemindFor = TimeSpan.FromMinutes(5);
+        await SetAsync("maxmemory-policy", "allkeys-lru");
+        // The limit is smaller than the large value, so Redis must evict that value.
+        await SetAsync("maxmemory", "4mb");
+        await FoundAsync("deletes keys because its memory is full");
+        await SetAsync("maxmemory", "1gb");
+
+        await SetAsync("maxclients", "1");
+        using (var refused = new TcpClient())
+        {
+            await refused.ConnectAsync(own.Server.Node.Host, own.Server.Node.Port);
+            await FoundAsync("rejects connections");
+        }
+        await SetAsync("maxclients", "10000");
+
+        limits.MinFreeDisk = long.MaxValue;
+        await FoundAsync("left on its disk");
+
+        own.Redis[own.Redis.Topology.Replicas[0]].Kill();
+        await FoundAsync("has 0 of 1 replicas");
+
+        // With "appendfsync always", the server would exit instead.
+        await SetAsync("appendfsync", "everysec");
+        DiskLimit.Fill(own.Server.ProcessId);
+        await database.StringSetAsync("beyond", new string('a', 100_000));
+        await FoundAsync("cannot write to its disk (aof)");
+        DiskLimit.Free(own.Server.ProcessId);
+        await host.StopAsync();
+
+        Task SetAsync(string setting, string value) => database.ExecuteAsync("CONFIG", "SET", setting, value);
+
+        // Reads the memory usage each time, because temporary buffers are released after a moment.
+        async Task LimitAsync()
+        {
+            var info = NodeFields.OfInfo((string)(await database.ExecuteAsync("INFO", "memory"))!);
+            await SetAsync("maxmemory", $"{info.Number("used_memory") * 11 / 10}");
+        }
+
+        Task FoundAsync(string problem, Func<Task>? causeAsync = null) => Eventually.HoldsAsync(async () =>
+        {
+            await (causeAsync?.Invoke() ?? Task.CompletedTask);
+            await monitor.RefreshAsync(default);
+            var entry = await CheckAsync(host);
+            Assert.Equal(HealthStatus.Degraded, entry.Status);
+            Assert.Contains(problem, entry.Description, StringComparison.Ordinal);
+        }, problem);
+    }
+
+    [Fact]
+    public async Task Memory_threshold_outside_the_valid_range_fails_startup()
+    {
+        var e = await Assert.ThrowsAsync<OptionsValidationException>(() => StartAsync("127.0.0.1:1", ("Redis:Health:MaxMemory", "80")));
+
+        Assert.Contains("Redis:Health:MaxMemory", e.Message, StringComparison.Ordinal);
+    }
+
+    private static async Task<IHost> StartAsync(string connectionString, params (string Key, string Value)[] settings)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration["ConnectionStrings:redis"] = connectionString;
+        foreach (var (key, value) in settings)
+        {
+            builder.Configuration[key] = value;
+        }
+        builder.AddRedisCoordination();
+        var host = builder.Build();
+        await host.StartAsync();
+        return host;
+    }
+
+    private static async Task<HealthReportEntry> CheckAsync(IHost host)
+        => (await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync()).Entries["redis-server"];
+}

@@ -1,0 +1,235 @@
+using System.Diagnostics;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Commits.Transactions;
+
+public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    private readonly string _name = $"t{Guid.NewGuid():N}";
+
+    [Fact]
+    public async Task Commit_takes_effect_once_after_a_lost_reply_even_if_another_writer_intervenes()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(redis.ConnectionString);
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "loaded"));
+        var lost = proxy.LoseReplyTo("schema_version", () => other.Store.TransactAsync(tx => tx.CreditAsync("a", 10)));
+
+        Assert.Equal(1, await host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
+
+        await lost;
+        Assert.Equal(11, await other.Store.BalanceAsync("a"));
+        Assert.Equal(2, await other.Database.StreamLengthAsync($"events:{_name}:{{default}}"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Outcome_is_unknown_if_no_replica_acknowledges_the_refusal_of_a_retry(bool isUnderLease)
+    {
+        await using var first = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        await using var second = await OwnServers.StartAsync();
+        using var proxy = new FaultyProxy(first.ConnectionString);
+        await using var host = await TestHost.StartAsync(proxy.ConnectionString, app => app.Named(_name)
+            .Services.Configure<DurableWriterOptions>(options => options.AcknowledgeTimeout = TimeSpan.FromSeconds(2)));
+        await using var observer = await StartAsync(first.ConnectionString);
+        await observer.Store.TransactAsync(tx => CreditAsync(tx, "a"));
+        await using var lease = await host.Leases.AcquireAsync(_name, new LeaseOptions { Ttl = TimeSpan.FromMinutes(5) });
+        var options = new TransactionOptions { Durability = Durability.Replica, Leases = isUnderLease ? [lease] : [] };
+
+        // The retry reaches a server that has neither the record nor the lease. A second failover could return to the
+        // replica that has the first attempt.
+        _ = proxy.LoseReplyTo("schema_version", () =>
+        {
+            proxy.Redirect(second.ConnectionString);
+            return Task.CompletedTask;
+        });
+        var thrown = await Assert.ThrowsAsync<RedisOutcomeUnknownException>(
+            () => host.Store.TransactAsync(tx => CreditAsync(tx, "a"), options));
+
+        Assert.IsType<NotDurableException>(thrown.InnerException);
+        Assert.Equal(2, await observer.Store.BalanceAsync("a"));
+    }
+
+    [Fact]
+    public async Task Function_runs_again_if_a_replica_acknowledges_the_refusal_of_a_retry()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        using var proxy = new FaultyProxy(own.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(own.ConnectionString);
+        var options = new TransactionOptions { Durability = Durability.Replica, Timeout = Eventually.DefaultBound };
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "a"), options);
+        var network = new TaskCompletionSource();
+        var sent = proxy.Delay("schema_version", network.Task);
+        var call = host.Store.TransactAsync(tx => CreditAsync(tx, "a"), options);
+        await sent.WaitAsync(Eventually.DefaultBound);
+        await other.Store.TransactAsync(tx => tx.CreditAsync("a", 10));
+
+        proxy.DisconnectClients();
+
+        Assert.Equal(12, await call);
+        network.SetResult();
+    }
+
+    [Fact]
+    public async Task Commit_attempt_delayed_by_the_network_has_no_effect_after_its_retry()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(redis.ConnectionString);
+        await host.Events.PublishAsync(new Credited("loaded"));
+        var network = new TaskCompletionSource();
+        var sent = proxy.Delay("schema_version", network.Task);
+        var publishing = host.Events.PublishAsync(new Credited("a"));
+        await sent;
+        proxy.DisconnectClients();
+        await publishing;
+        await host.Events.PublishAsync(new Credited("later"));
+        var scripts = await ScriptsAsync();
+
+        network.SetResult();
+
+        await Eventually.TrueAsync(async () => await ScriptsAsync() != scripts, "the delayed attempt arrives");
+        Assert.Equal(3, await other.Database.StreamLengthAsync($"events:{_name}:{{default}}"));
+
+        async Task<string> ScriptsAsync() => ((string)(await other.Database.ExecuteAsync("INFO", "commandstats"))!)
+            .Split('\n').First(line => line.StartsWith("cmdstat_evalsha:", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task Commit_that_fails_with_a_conflict_leaves_no_keys_in_Redis()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+
+        var failed = await client.Deployment.EvaluateAsync(
+            RedisScript.Load<RedisStorage>("commit"), [_name, _name], [0, 60_000, 1, 3, "unchanged", 1, ""]);
+
+        Assert.Equal("", (string?)failed);
+        Assert.False(await client.Database.KeyExistsAsync(_name));
+    }
+
+    [Fact]
+    public async Task Default_durability_waits_for_a_replica_also_after_a_read()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        await using var host = await TestHost.StartAsync(own.ConnectionString,
+            app => app.Services.Configure<DurableWriterOptions>(options => options.AcknowledgeTimeout = TimeSpan.FromMilliseconds(200)));
+        own.Redis[own.Redis.Topology.Replicas[0]].Freeze();
+
+        await Assert.ThrowsAsync<NotDurableException>(() => host.Store.TransactAsync(tx => tx.CreditAsync("a")));
+        await Assert.ThrowsAsync<NotDurableException>(() => host.Store.TransactAsync(tx => tx.BalanceAsync("a")));
+
+        Assert.Equal(2, await host.Store.TransactAsync(tx => tx.CreditAsync("a"), new TransactionOptions { Durability = Durability.Memory }));
+    }
+
+    [Fact]
+    public async Task Server_that_is_out_of_memory_rejects_commits_but_allows_reads_and_deletions()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        await using var host = await StartAsync(own.ConnectionString);
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "a"));
+        await host.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 1);
+
+        var thrown = await Assert.ThrowsAsync<TransactionRejectedException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
+
+        Assert.Equal(RedisErrorKind.OutOfMemory, Assert.IsType<RedisServerException>(thrown.InnerException).Kind);
+        Assert.True(thrown.IsTransient);
+        Assert.Equal(1, await host.Store.TransactAsync(tx => tx.BalanceAsync("a")));
+        await host.Store.WriteAsync(tx => tx.Delete<Account>("a"));
+        Assert.Null(await host.Store.GetAsync<Account>("a"));
+    }
+
+    [Fact]
+    public async Task Commit_writes_nothing_if_one_of_its_changes_lacks_permission()
+    {
+        await using var admin = await StartAsync(redis.ConnectionString);
+        await admin.Database.ExecuteAsync("ACL", "SETUSER", _name, "on", ">secret", "~*", "&*", "+@all", "-xadd");
+        await using var host = await StartAsync($"{redis.ConnectionString},user={_name},password=secret");
+
+        var thrown = await Assert.ThrowsAsync<TransactionRejectedException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
+
+        Assert.Contains($"XADD on events:{_name}", thrown.Message, StringComparison.Ordinal);
+        Assert.Null(await admin.Store.GetAsync<Account>("a"));
+    }
+
+    [Fact]
+    public async Task Caller_that_waits_for_a_record_appears_as_a_waiter_of_its_lock()
+    {
+        await using var host = await StartAsync(redis.ConnectionString);
+        using var telemetry = new Telemetry();
+        var held = await host.Leases.AcquireAsync(RecordType.LockOf($"{_name}:{{default}}:a"));
+        var first = host.Store.TransactAsync(tx => CreditAsync(tx, "a"));
+        await Eventually.TrueAsync(() => host.Database.KeyExistsAsync(LeaseKeys.Of(held.Resource).Queue), "the first call waits");
+        telemetry.Measurements.Clear();
+        using var root = new Activity("request").SetIdFormat(ActivityIdFormat.W3C).Start();
+
+        // This function has no read, so the call is in the queue when it returns its task.
+        var second = host.Store.WriteAsync(tx => tx.Set("a", new Account(5)));
+
+        Assert.Contains(("redis.lock.contentions", 1), telemetry.Values);
+        await held.DisposeAsync();
+        await Task.WhenAll(first, second);
+        Assert.Contains($"lease acquire lock:{_name}", telemetry.OperationsOf(root).Select(span => span.DisplayName));
+        Assert.Same(root, Activity.Current);
+    }
+
+    [Fact]
+    public async Task Outcome_is_unknown_if_Redis_stays_unavailable_after_a_lost_reply()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(redis.ConnectionString);
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "loaded"));
+        host.Get<RedisDeployment>().Primaries[0].RetryTimeout = TimeSpan.FromMilliseconds(300);
+        _ = proxy.LoseReplyTo("schema_version", () => Task.Run(proxy.Dispose));
+
+        await Assert.ThrowsAsync<RedisOutcomeUnknownException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
+
+        Assert.Equal(1, await other.Store.BalanceAsync("a"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Cancelled_transaction_never_commits_under_the_next_holders_lock(bool hasWaited)
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(redis.ConnectionString);
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "loaded"));
+        var (network, name) = (new TaskCompletionSource(), $"lock:{_name}");
+        var sent = proxy.Delay(hasWaited ? "\r\nholds\r\n" : "schema_version", network.Task);
+        using var cancellation = new CancellationTokenSource();
+        var earlier = hasWaited ? await other.Leases.AcquireAsync(name) : null;
+        var call = host.Store.TransactAsync(tx => CreditAsync(tx, "a"), new TransactionOptions { Locks = [name] }, cancellation.Token);
+        if (earlier is not null)
+        {
+            await Eventually.TrueAsync(() => other.Database.KeyExistsAsync(LeaseKeys.Of(name).Queue), "the transaction waits");
+            await earlier.DisposeAsync();
+        }
+        await sent;
+        await cancellation.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => call);
+        // Stands for the expiry of the lock.
+        await other.Database.KeyDeleteAsync([LeaseKeys.Of(name).Lease, LeaseKeys.Of(name).Queue]);
+        await using var next = await other.Leases.AcquireAsync(name);
+
+        network.SetResult();
+
+        // This read follows the commit on the same connection.
+        Assert.Null(await host.Store.GetAsync<Account>("a"));
+    }
+
+    private static async Task<long> CreditAsync(IRedisTransaction tx, string id)
+    {
+        var balance = await tx.CreditAsync(id);
+        tx.Publish(new Credited(id));
+        return balance;
+    }
+
+    private Task<TestHost> StartAsync(string connectionString) => TestHost.StartAsync(connectionString, app => app.Named(_name));
+}

@@ -1,0 +1,75 @@
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
+using AspireRedis.LocalServers;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace AspireRedis.Coordination.Tests.Connection.Cluster;
+
+public sealed class MovingSlotTests(ClusterFixture redis) : IClassFixture<ClusterFixture>
+{
+    [Fact]
+    public async Task Errors_and_health_checks_name_a_slot_that_is_being_migrated()
+    {
+        await using var host = await TestHost.StartAsync(redis.ConnectionString);
+        await host.Store.TransactAsync(tx => tx.CreditAsync("a"));
+        await host.Store.TransactAsync(tx => tx.CreditAsync("b"));
+        var slot = KeySlot.Of("{default}");
+        var from = await redis.Cluster.PrimaryOfAsync(slot);
+        var to = redis.Cluster.Topology.Primaries.First(primary => primary != from);
+
+        await redis.Cluster.MoveSlotPartlyAsync(slot, from, to);
+
+        await host.UntilHealthAsync("redis", HealthStatus.Degraded, $"Slot {slot}: moving key by key");
+        var errors = await Task.WhenAll(
+            Assert.ThrowsAsync<RedisUnavailableException>(() => host.Events.PublishAsync(new Credited("a"))),
+            Assert.ThrowsAsync<RedisUnavailableException>(() => host.Store.TransactAsync(tx => tx.CreditAsync("new"))),
+            Assert.ThrowsAsync<RedisUnavailableException>(() => host.Leases.AcquireAsync("lock:{default}")));
+        Assert.All(errors, error => Assert.True(error.Message.Contains("slot is moving", StringComparison.Ordinal), error.ToString()));
+
+        await redis.Cluster.MoveSlotAsync(slot, from, to);
+
+        await host.UntilHealthAsync("redis", HealthStatus.Healthy);
+        Assert.Equal(2, await host.Store.TransactAsync(tx => tx.CreditAsync("a")));
+        Assert.Equal(0, await host.Store.BalanceAsync("new"));
+    }
+
+    [Fact]
+    public async Task Migration_of_records_repeats_a_scan_during_which_their_slot_has_moved()
+    {
+        // The job waits for this instance, so only the test advances the migration.
+        await using var old = await TestHost.StartAsync(redis.ConnectionString);
+        await old.Get<DeploymentRoot>().Reporter.ReportAsync(default);
+        await old.Store.WriteAsync(tx => Enumerable.Range(0, 500).ToList().ForEach(number => tx.Set($"{number}", new Seat(number))));
+        var slot = KeySlot.Of("{default}");
+        var from = await redis.Cluster.PrimaryOfAsync(slot);
+        var to = redis.Cluster.Topology.Primaries.First(primary => primary != from);
+        var move = new Lazy<Task>(() => redis.Cluster.MoveSlotAsync(slot, from, to));
+        await using var current = await TestHost.StartAsync(
+            redis.ConnectionString,
+            app => app.Record<Seat>(record => record.OrderedIndex("all")).Services.InterceptCommits(MoveAndCommitAsync));
+        var store = current.Get<DeploymentRoot>().Store;
+        var migration = new Migration(store, store.Records.Of<Seat>());
+
+        await migration.ContinueAsync(TimeSpan.MaxValue, default);
+        await Assert.ThrowsAsync<InvalidOperationException>(() => store.ListAsync<Seat>("all"));
+
+        await Eventually.TrueAsync(async () =>
+        {
+            await migration.ContinueAsync(TimeSpan.MaxValue, default);
+            return await current.Get<IRecordMigrations>().ListAsync() is [];
+        }, "the migration has finished");
+        Assert.Equal(500, (await store.ListAsync<Seat>("all", count: 1000)).Items.Count);
+
+        async Task<CommitOutcome> MoveAndCommitAsync(Commit commit, IStorage storage)
+        {
+            if (commit.Records.Any(key => RecordType.NameIn(key) == "seat"))
+            {
+                await move.Value;
+            }
+
+            return await storage.CommitAsync(commit);
+        }
+    }
+
+    private sealed record Seat(int Number);
+}

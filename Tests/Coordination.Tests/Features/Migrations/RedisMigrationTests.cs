@@ -1,0 +1,87 @@
+using AspireRedis.Harness;
+using Microsoft.Extensions.Hosting;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Features.Migrations;
+
+public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IClassFixture<RedisFixture>
+{
+    private string _connectionString = redis.ConnectionString;
+
+    public override Task InitializeAsync() => SendAsync(redis.ConnectionString, "FLUSHALL");
+
+    [Fact]
+    public async Task Migration_finishes_after_a_key_of_another_program_is_deleted()
+    {
+        await StoreMembersAsync("ann");
+        await SendAsync(redis.ConnectionString, "SET", "member:{default}:bob", "text");
+        var current = await DeployAsync<Member>(WithEmail);
+        Assert.Equal("bob", await UntilBlockedAsync(current, "delete it with redis-cli"));
+
+        await SendAsync(redis.ConnectionString, "DEL", "member:{default}:bob");
+
+        await UntilFinishedAsync(current);
+    }
+
+    [Fact]
+    public async Task Migration_finishes_after_its_Redis_user_is_allowed_to_list_keys()
+    {
+        var rules = new RedisAccessRules("club").Records("member");
+        await StoreMembersAsync("ann");
+        await SetUserAsync(rules);
+        _connectionString += ",user=club,password=secret";
+        var current = await DeployAsync<Member>(WithEmail);
+        await UntilAsync(current, MigrationState.Blocked, "Add ListsKeys()");
+
+        await SetUserAsync(rules.ListsKeys());
+
+        await UntilFinishedAsync(current);
+        await AssertFoundAsync(current, "ann");
+
+        Task SetUserAsync(RedisAccessRules allowed)
+            => SendAsync(redis.ConnectionString, "ACL", ["SETUSER", "club", "on", ">secret", .. allowed.ToString().Split(' ')]);
+    }
+
+    [Fact]
+    public async Task Migration_misses_no_record_when_a_replica_is_promoted_during_its_scan()
+    {
+        await using var servers = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        var topology = servers.Redis.Topology;
+        _connectionString = topology.ConnectionStringOf(topology.Primary);
+        await StoreMembersAsync(Ids(300));
+        var migration = (await DeployWithoutJobAsync()).Store().MigrationOf<Member>();
+        await migration.ContinueAsync(TimeSpan.Zero, default);
+        await migration.ContinueAsync(TimeSpan.Zero, default);
+
+        // Each server scans its keys in a different order, so the stored cursor would skip some.
+        _connectionString = topology.ConnectionStringOf(topology.Nodes.Single(node => node != topology.Primary));
+        await SendAsync(_connectionString, "REPLICAOF", "NO", "ONE");
+        await SendAsync(_connectionString, "CONFIG", "SET", "min-replicas-to-write", 0);
+        await StartAsync();
+        var promoted = await StartAsync(
+            app => app.Record<Member>(WithEmail).Configure(options => options.Durability = Durability.Memory));
+        Assert.NotNull(await promoted.Store().MigrationOf<Member>().ReadProgressAsync(default));
+
+        Assert.Empty(await promoted.Store().MigrateAsync<Member>());
+
+        await AssertFoundAsync(promoted, Ids(300));
+    }
+
+    protected override void Connect(HostApplicationBuilder builder) => builder.Configuration["ConnectionStrings:redis"] = _connectionString;
+
+    protected override Task ReportAsync(IHost host) => host.Services.Deployment().Reporter.ReportAsync(default);
+
+    protected override Task SoonAsync(IHost host, Func<Task> assertions) => Eventually.HoldsAsync(async () =>
+    {
+        await host.Services.Deployment().Jobs.RunNowAsync("migrate-member", "all");
+        await assertions();
+    }, "the assertions hold");
+
+    private static async Task SendAsync(string connectionString, string command, params object[] arguments)
+    {
+        var options = RedisConnectionString.Parse(connectionString);
+        options.AllowAdmin = true;
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
+        await connection.GetServers()[0].ExecuteAsync(command, arguments);
+    }
+}

@@ -1,0 +1,371 @@
+using AspireRedis.Coordination.Tests.Support.Processes;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using static AspireRedis.Coordination.ProcessStatus;
+
+namespace AspireRedis.Coordination.Tests.Features.Processes;
+
+public abstract class ProcessCases : ProcessHosts
+{
+    private readonly TaskCompletionSource _entered = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _released = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    [Fact]
+    public async Task Process_that_is_started_several_times_runs_its_steps_once_and_in_order()
+    {
+        await DeployAsync("flight hotel mail");
+
+        await Task.WhenAll(BeginAsync(), BeginAsync(), WriteAsync(tx => tx.SendStart(Id, new Trip())));
+        Assert.NotNull(await Trips.GetAsync<Trip>(Id));
+        await UntilAsync(Completed);
+        await BeginAsync();
+
+        Assert.Equal("flight hotel mail", (await Trips.GetAsync<Trip>(Id))!.State.Done);
+        Assert.Equal("flight, hotel, mail", CallNames);
+    }
+
+    [Fact]
+    public async Task Transaction_that_throws_starts_no_process()
+    {
+        await DeployAsync("flight");
+
+        await Assert.ThrowsAsync<IOException>(() => WriteAsync(tx =>
+        {
+            tx.Start(Id, new Trip());
+            throw new IOException();
+        }));
+
+        Assert.Null(await Trips.GetAsync<Trip>(Id));
+    }
+
+    [Fact]
+    public async Task Failed_step_is_undone_first_with_its_key_and_health_stays_green()
+    {
+        Throws("hotel");
+        await DeployAsync("flight mail hotel payment");
+
+        await BeginAsync();
+        var trip = await UntilAsync(Undone);
+
+        Assert.Equal("flight, mail, hotel, hotel, undo hotel, undo flight", CallNames);
+        Assert.Equal([2, 1, 3], Calls.CountBy(call => call.Context.IdempotencyKey).Select(key => key.Value));
+        Assert.Equal([false, true], Calls.TakeLast(2).Select(call => call.Context.HasStepSucceeded));
+        Assert.Equal("IOException: No reply.", trip.UndoReason);
+        Assert.Empty(await ProblemsAsync());
+    }
+
+    [Theory]
+    [InlineData("flight hotel payment", "hotel", Undone, "flight, hotel, undo hotel, undo flight")]
+    [InlineData("flight hotel", "hotel", Undone, "flight, hotel, undo hotel, undo flight")]
+    [InlineData("flight mail", "mail", Completed, "flight, mail")]
+    public async Task Cancellation_waits_for_the_running_step(string steps, string running, ProcessStatus end, string calls)
+    {
+        await DeployAsync(steps);
+        await BeginAndHoldAsync(running);
+
+        await CancelAsync();
+        _released.SetResult();
+        var trip = await UntilAsync(end);
+
+        Assert.Equal($"flight {running}", trip.State.Done);
+        Assert.Equal(calls, CallNames);
+    }
+
+    [Fact]
+    public async Task Retry_and_cancellation_do_not_wait_for_the_delay_between_attempts()
+    {
+        Throws("hotel");
+        await DeployAsync("hotel", step => (step.MaxAttempts, step.RetryDelay) = (6, TimeSpan.FromHours(1)));
+        await BeginAsync();
+
+        await Trips.RetryAsync(await UntilAsync(trip => trip.Attempt == 2));
+        var failing = await UntilAsync(trip => trip.Attempt == 3);
+        await CancelAsync();
+        await UntilAsync(Undone);
+
+        Assert.True(failing is { Step: "hotel", MaxAttempts: 6, Error: "IOException: No reply." });
+        Assert.InRange((failing.DueAt!.Value - failing.ChangedAt).TotalHours, 1, 2);
+        Assert.Equal("hotel, hotel, undo hotel", CallNames);
+    }
+
+    [Fact]
+    public async Task Step_that_ignores_its_timeout_fails_and_its_late_result_is_discarded()
+    {
+        await DeployAsync("flight", more: trip => trip.Step<StepWithoutUndo>(
+            "hotel", step => (step.MaxAttempts, step.Timeout) = (1, TimeSpan.FromSeconds(1))));
+
+        await BeginAndHoldAsync("hotel");
+        await UntilAsync(Undone);
+        Assert.NotEmpty(await ProblemsAsync());
+        _released.SetResult();
+        await Eventually.TrueAsync(async () => await ProblemsAsync() == "", "the step has ended");
+
+        var trip = await UntilAsync(Undone);
+        Assert.Equal("flight", trip.State.Done);
+        Assert.Contains("Timeout of 00:00:01", trip.UndoReason);
+    }
+
+    [Fact]
+    public async Task Signal_before_the_start_is_kept_and_an_equal_signal_counts_once()
+    {
+        await DeployAsync("flight wait wait2");
+
+        await ApproveAsync();
+        await ApproveAsync();
+        await WriteAsync(tx => tx.SendStart(Id, new Trip()));
+        await Trips.RetryAsync(await UntilAsync(trip => trip is { Step: "wait2", AwaitedSignal: "approved" }));
+        await ApproveAsync();
+        await ApproveAsync("bob");
+
+        Assert.Equal("flight ann bob", (await UntilAsync(Completed)).State.Done);
+    }
+
+    [Fact]
+    public async Task Process_that_was_cancelled_before_its_start_runs_no_step()
+    {
+        await DeployAsync("flight");
+
+        await CancelAsync();
+        await WriteAsync(tx => tx.SendStart(Id, new Trip()));
+
+        Assert.Equal("No longer needed.", (await UntilAsync(Undone)).UndoReason);
+        Assert.Empty(Calls);
+    }
+
+    [Fact]
+    public async Task Each_visit_of_a_step_has_its_own_key_and_its_own_undo()
+    {
+        Returns("mail", call => call.Trip.Done == "flight mail" ? Next.GoTo("flight", call.Trip) : Next.Fail("Refused."));
+        await DeployAsync("flight mail");
+
+        await BeginAsync();
+        await UntilAsync(Undone);
+
+        var keys = Calls.Select(call => call.Context.IdempotencyKey).ToList();
+        Assert.Equal("flight, mail, flight, mail, undo flight, undo flight", CallNames);
+        Assert.Equal([keys[2], keys[0]], keys[4..]);
+        Assert.Distinct(keys[..4]);
+    }
+
+    [Fact]
+    public async Task Failing_undo_is_stuck_until_an_operator_retries_or_skips_it()
+    {
+        Returns("hotel", _ => Next.Fail("Sold out."));
+        Throws("undo hotel");
+        Throws("undo flight");
+        await DeployAsync("flight hotel");
+        await BeginAsync();
+        await UntilAsync(Stuck);
+        Assert.Contains("1 stuck", await ProblemsAsync());
+
+        // The second call comes from an operator who still sees the hotel. It must not skip the flight.
+        var atHotel = Assert.Single((await Trips.ListAsync<Trip>(Stuck, "hotel")).Items);
+        await Trips.SkipAsync(atHotel);
+        var atFlight = await UntilAsync(trip => trip is { Status: Stuck, Step: "flight" });
+        await Trips.SkipAsync(atHotel);
+        On.Clear();
+        await Trips.RetryAsync(atFlight);
+        await UntilAsync(Undone);
+
+        Assert.Equal("flight, hotel, undo hotel, undo hotel, undo flight, undo flight, undo flight", CallNames);
+        Assert.Empty(await ProblemsAsync());
+    }
+
+    [Fact]
+    public async Task Skip_has_no_effect_if_the_running_step_succeeds()
+    {
+        await DeployAsync("flight hotel");
+        await BeginAndHoldAsync("flight");
+
+        await Trips.SkipAsync(await UntilAsync(Running));
+        _released.SetResult();
+
+        Assert.Equal("flight hotel", (await UntilAsync(Completed)).State.Done);
+    }
+
+    [Fact]
+    public async Task Changes_of_a_step_are_committed_only_with_its_successful_attempt()
+    {
+        Returns("flight", call =>
+        {
+            call.Context.OnCommit(tx => CreditAsync(tx, Id));
+            call.Context.OnCommit(tx => tx.Delete<Account>(call.Context.Attempt == 1 ? "" : "acme/2"));
+            return Next.Finish(call.Trip);
+        });
+        await DeployAsync("flight hotel");
+
+        await BeginAsync();
+        await UntilAsync(Completed);
+
+        Assert.Equal("flight, flight", CallNames);
+        Assert.Equal(1, await BalanceAsync(Id));
+    }
+
+    [Fact]
+    public async Task Transactional_step_is_undone_only_if_it_has_succeeded()
+    {
+        await DeployAsync("", more: trip => trip.Step<Withdraw>("first").Step<Withdraw>("second"));
+        await WriteAsync(tx => tx.Set(Id, new Account(1)));
+
+        await BeginAsync();
+
+        Assert.Equal("first", (await UntilAsync(Undone)).State.Done);
+        Assert.Equal(1, await BalanceAsync(Id));
+    }
+
+    [Fact]
+    public async Task Step_does_not_overwrite_a_change_of_its_state_by_other_code()
+    {
+        await DeployAsync("flight");
+        await BeginAndHoldAsync("flight");
+
+        await WriteAsync(tx => tx.Set(Id, new Trip("edited")));
+        _released.SetResult();
+
+        Assert.Equal("edited flight", (await UntilAsync(Completed)).State.Done);
+    }
+
+    [Theory]
+    [InlineData("hotel wait flight", "flight ann hotel")]
+    [InlineData("early flight wait car hotel late", "flight ann car hotel late")]
+    public async Task Running_process_keeps_its_order_and_gains_the_new_steps_ahead(string release, string done)
+    {
+        await WaitAndStopAsync("flight wait hotel");
+
+        await DeployAsync(release);
+        await ApproveAsync();
+
+        Assert.Equal(done, (await UntilAsync(Completed)).State.Done);
+    }
+
+    [Fact]
+    public async Task Retired_step_is_passed_over_but_still_undone()
+    {
+        Returns("mail", _ => Next.Fail("Refused."));
+        await WaitAndStopAsync("flight wait hotel mail");
+
+        await DeployAsync("flight wait hotel", step => step.IsRetired = true, trip => trip.Step<StepWithoutUndo>("mail"));
+        await ApproveAsync();
+        await UntilAsync(Undone);
+
+        Assert.Equal("flight, mail, undo flight", CallNames);
+    }
+
+    [Fact]
+    public async Task Unknown_step_is_named_and_waits_for_an_instance_that_has_it()
+    {
+        await WaitAndStopAsync("wait hotel mail");
+
+        await DeployAsync("wait mail");
+        await ApproveAsync();
+        await UntilAsync(trip => trip.Error == "The service lacks the step 'hotel'.");
+        await Eventually.HoldsAsync(async () => Assert.Contains("the step 'hotel'", await ProblemsAsync()), "health names the step");
+        await DeployAsync("wait hotel mail");
+
+        Assert.Equal("ann hotel mail", (await UntilAsync(Completed)).State.Done);
+    }
+
+    [Fact]
+    public async Task Process_with_a_dead_letter_is_stuck_and_continues_after_a_requeue()
+    {
+        await WaitAndStopAsync("wait hotel");
+        var lacking = await DeployAsync("wait", more: trip => trip.Group(group => group.UnreadableTimeout = TimeSpan.Zero));
+        await ApproveAsync();
+        Assert.Contains("the step 'hotel'", (await UntilAsync(Stuck)).Error);
+        await Eventually.HoldsAsync(async () => Assert.Contains("1 dead letters", await ProblemsAsync()), "the dead letter exists");
+        await lacking.StopAsync();
+
+        await DeployAsync("wait hotel");
+        await Latest.Services.GetRequiredService<IDeadLetters>().RequeueAllAsync($"process:{Name}");
+
+        Assert.Equal("ann hotel", (await UntilAsync(Completed)).State.Done);
+    }
+
+    [Fact]
+    public async Task Service_without_steps_starts_a_process_whose_state_is_then_upcast()
+    {
+        var client = await DeployAsync("");
+        await BeginAsync();
+        await WriteAsync(tx => tx.SendStart("acme/2", new Trip()));
+        await client.StopAsync();
+
+        await DeployAsync("flight", record: record => record.Version(2).Upcast<Trip>(1, old => old.After("upcast")));
+
+        Assert.Equal("upcast flight", (await UntilAsync(Completed)).State.Done);
+        Assert.Equal("upcast flight", (await UntilAsync(Completed, "acme/2")).State.Done);
+    }
+
+    [Fact]
+    public async Task Tenant_with_blocked_steps_does_not_delay_another_tenant()
+    {
+        On["flight"] = call => call.Context.ProcessId == "other/1" ? Task.FromResult(Next.Continue(call.Trip)) : HoldAsync(call);
+        await DeployAsync("flight", more: trip => trip.FairToTenants());
+        var ids = Enumerable.Range(10, 60).Select(number => $"acme/{number}").ToList();
+        await WriteAsync(tx => ids.ForEach(id => tx.Start(id, new Trip())));
+        await _entered.Task.WaitAsync(Eventually.DefaultBound);
+
+        await BeginAsync("other/1");
+        await UntilAsync(Completed, "other/1");
+
+        var first = await Trips.ListAsync<Trip>(Running);
+        var second = await Trips.ListAsync<Trip>(Running, cursor: first.Next);
+        _released.SetResult();
+        Assert.Equal(ids, first.Items.Concat(second.Items).Select(trip => trip.Id).Order());
+        Assert.Null(second.Next);
+    }
+
+    [Fact]
+    public async Task Ended_process_is_deleted_with_its_state_and_its_id_gets_new_keys()
+    {
+        await DeployAsync("mail", more: trip => trip.RetentionPeriod(TimeSpan.FromSeconds(1)));
+
+        await BeginAsync();
+        await Eventually.TrueAsync(async () => await Store.GetAsync<Trip>(Id) is null, "the state is deleted");
+        Assert.Equal(0, await Get<DeploymentRoot>().Processes.All[0].Store.CountAsync(Completed));
+        await BeginAsync();
+
+        await Eventually.TrueAsync(() => Calls.Count == 2, "the second process has run");
+        Assert.Distinct(Calls.Select(call => call.Context.IdempotencyKey));
+    }
+
+    private async Task WaitAndStopAsync(string steps)
+    {
+        var host = await DeployAsync(steps);
+        await BeginAsync();
+        await UntilAsync(Waiting);
+        await host.StopAsync();
+    }
+
+    private async Task BeginAndHoldAsync(string step)
+    {
+        On[step] = HoldAsync;
+        await BeginAsync();
+        await _entered.Task.WaitAsync(Eventually.DefaultBound);
+    }
+
+    private async Task<Next<Trip>> HoldAsync(Call call)
+    {
+        _entered.TrySetResult();
+        await _released.Task;
+        return call.Trip;
+    }
+
+    public sealed class Withdraw : ITransactionalStep<Trip>, IUndo<Trip>
+    {
+        public async Task<Next<Trip>> RunAsync(Trip state, IRedisTransaction tx, StepContext context)
+        {
+            if (await tx.GetAsync<Account>(Id) is { Balance: 0 })
+            {
+                return Next.Fail("The account is empty.");
+            }
+            await CreditAsync(tx, Id, -1);
+            return state.After(context.Step);
+        }
+
+        public Task UndoAsync(Trip state, StepContext context, CancellationToken cancellationToken)
+        {
+            context.OnCommit(tx => CreditAsync(tx, Id));
+            return Task.CompletedTask;
+        }
+    }
+}

@@ -1,0 +1,127 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using System.Diagnostics.Metrics;
+using AspireRedis.Coordination.Tests.Support.Processes;
+using AspireRedis.Testing;
+using Microsoft.Extensions.Hosting;
+using static AspireRedis.Coordination.ProcessStatus;
+
+namespace AspireRedis.Coordination.Tests.Features.Processes;
+
+[Trait("Speed", "Fast")]
+public sealed class ProcessTests : ProcessHosts
+{
+    private readonly InMemoryRedis _redis = new(new TestClock()) { DeliverEventsTwice = true, FailAfterEachWrite = true };
+
+    [Fact]
+    public async Task Wait_times_out_and_a_later_signal_changes_nothing()
+    {
+        await DeployAsync("flight wait hotel");
+        await BeginAsync();
+
+        Assert.Equal(Waiting, await StatusAfterAsync(TimeSpan.FromHours(47)));
+        Assert.Equal(Undone, await StatusAfterAsync(TimeSpan.FromHours(2)));
+        await ApproveAsync();
+
+        Assert.Equal(Undone, await StatusAfterAsync(TimeSpan.FromHours(1)));
+        Assert.Equal("flight, undo flight", CallNames);
+    }
+
+    [Fact]
+    public async Task Signal_wins_if_its_timeout_is_queued_right_behind_it()
+    {
+        await DeployAsync("wait wait2");
+        await BeginAsync();
+        await _redis.WaitUntilIdleAsync();
+
+        await Get<IConsumerGroups>().PauseAsync($"process:{Name}", $"process-{Name}");
+        await ApproveAsync();
+        await _redis.AdvanceAsync(TimeSpan.FromDays(3));
+        Assert.Contains("1 overdue", await ProblemsAsync());
+        await Get<IConsumerGroups>().ResumeAsync($"process:{Name}", $"process-{Name}");
+        await _redis.WaitUntilIdleAsync();
+
+        Assert.True(await Trips.GetAsync<Trip>(Id) is { Status: Waiting, Step: "wait2", State.Done: "ann" });
+    }
+
+    [Fact]
+    public async Task Delay_and_retry_later_postpone_a_step_without_using_its_attempts()
+    {
+        Returns("flight", call => Next.Continue(call.Trip).After(TimeSpan.FromHours(10)));
+        Returns("hotel", call => Calls.Count < 5 ? throw new RetryLaterException(TimeSpan.FromHours(1)) : call.Trip);
+        await DeployAsync("flight hotel");
+        await BeginAsync();
+
+        Assert.Equal(Waiting, await StatusAfterAsync(TimeSpan.FromHours(9)));
+        Assert.Equal(Running, await StatusAfterAsync(TimeSpan.FromHours(3)));
+        Assert.Equal(Completed, await StatusAfterAsync(TimeSpan.FromHours(2)));
+    }
+
+    [Fact]
+    public async Task Timeout_of_a_step_follows_the_fake_clock()
+    {
+        On["flight"] = async call =>
+        {
+            await Task.Delay(TimeSpan.FromHours(1), _redis.Clock, call.Token);
+            return call.Trip;
+        };
+        await DeployAsync("flight", step => step.Timeout = TimeSpan.FromSeconds(10));
+        await BeginAsync();
+
+        Assert.Equal(Undone, await StatusAfterAsync(TimeSpan.FromSeconds(30)));
+        Assert.Equal("flight, flight, undo flight", CallNames);
+    }
+
+    [Fact]
+    public async Task Each_attempt_has_a_metric_and_a_span_in_the_trace_of_the_start()
+    {
+        ConcurrentQueue<(string Tags, Activity Span)> attempts = [];
+        using var spans = new ActivityListener
+        {
+            ShouldListenTo = source => source == CoordinationDiagnostics.ActivitySource,
+            Sample = (ref _) => ActivitySamplingResult.AllDataAndRecorded,
+        };
+        using var metrics = new MeterListener();
+        metrics.InstrumentPublished = (instrument, listener) => listener.EnableMeasurementEvents(instrument);
+        metrics.SetMeasurementEventCallback<double>((_, _, tags, _) =>
+        {
+            if (tags is [{ Key: "redis.process.name" } name, .. var others] && Name == (string?)name.Value)
+            {
+                attempts.Enqueue((string.Join(' ', others.ToArray().Select(tag => tag.Value)), Activity.Current!));
+            }
+        });
+        metrics.Start();
+        ActivitySource.AddActivityListener(spans);
+        Returns("flight", call => call.Context.Attempt == 1 ? throw new IOException() : Next.Fail("Sold out."));
+        await DeployAsync("flight");
+
+        using var request = CoordinationDiagnostics.ActivitySource.StartActivity("request")!;
+        await BeginAsync();
+        await _redis.AdvanceAsync(TimeSpan.FromMinutes(1));
+
+        Assert.Equal(["flight run error", "flight run failed", "flight undo done"], attempts.Select(attempt => attempt.Tags));
+        Assert.Equal($"{Name}: undo flight", attempts.Last().Span.DisplayName);
+        Assert.All(attempts, attempt => Assert.Equal(request.TraceId, attempt.Span.TraceId));
+    }
+
+    [Fact]
+    public async Task Invalid_declarations_and_calls_are_refused()
+    {
+        await Assert.ThrowsAsync<ArgumentException>(() => DeployAsync("flight flight"));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>("MaxAttempts", () => DeployAsync("flight", step => step.MaxAttempts = 0));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => DeployAsync("flight", record: record => record.Name("other")));
+
+        await DeployAsync("flight");
+        await Assert.ThrowsAsync<ArgumentException>("signal", () => ApproveAsync());
+        await Assert.ThrowsAsync<ArgumentException>("id", () => BeginAsync(""));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => WriteAsync(tx => tx.Start(Id, new Account(1))));
+    }
+
+    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
+
+    private async Task<ProcessStatus> StatusAfterAsync(TimeSpan period)
+    {
+        await _redis.AdvanceAsync(period);
+        return (await Trips.GetAsync<Trip>(Id))!.Status;
+    }
+}

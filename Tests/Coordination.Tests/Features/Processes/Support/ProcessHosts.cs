@@ -1,0 +1,119 @@
+using System.Collections.Concurrent;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Coordination.Tests.Support.Processes;
+
+/// <summary>The state of a process. It lists the steps that have succeeded.</summary>
+public sealed record Trip(string Done = "")
+{
+    public Trip After(string step) => new($"{Done} {step}".Trim());
+}
+
+public sealed record Approved(string By);
+
+/// <summary>Runs a process whose steps note their calls, and do what the test says.</summary>
+public abstract class ProcessHosts : TestHosts
+{
+    protected const string Id = "acme/1";
+
+    protected string Name { get; } = $"trip-{Guid.NewGuid():N}";
+
+    protected ConcurrentQueue<(string Name, StepContext Context)> Calls { get; } = [];
+
+    /// <summary>Gets what a call such as "hotel" or "undo hotel" does. All other calls succeed.</summary>
+    protected ConcurrentDictionary<string, Func<Call, Task<Next<Trip>>>> On { get; } = [];
+
+    protected string CallNames => string.Join(", ", Calls.Select(call => call.Name));
+
+    /// <summary>Gets the host that started last.</summary>
+    protected IHost Latest { get; private set; } = null!;
+
+    protected IProcesses Trips => Latest.Services.GetRequiredService<IProcesses>();
+
+    /// <summary>Starts a host. A step whose name begins with "wait" waits for an approval, and "mail" has no undo.</summary>
+    protected async Task<IHost> DeployAsync(
+        string steps,
+        Action<StepOptions>? options = null,
+        Action<ProcessBuilder<Trip>>? more = null,
+        Action<RecordBuilder<Trip>>? record = null)
+    {
+        Latest = await StartAsync(redis => redis
+            .AddProcess<Trip>(Declare)
+            .Partition("tenants", 3).Record(record).Record<Account>(account => account.Name($"{Name}-account")));
+        return Latest;
+
+        void Declare(ProcessBuilder<Trip> trip)
+        {
+            trip.Name(Name).Group(group => group.RetryDelay = TimeSpan.FromMilliseconds(5));
+            foreach (var step in steps.Split(' ', StringSplitOptions.RemoveEmptyEntries))
+            {
+                _ = step switch
+                {
+                    "mail" => trip.Step<StepWithoutUndo>(step, Configure),
+                    "wait" or "wait2" => trip.WaitFor<Approved>(step, TimeSpan.FromDays(2), (state, signal) => state.After(signal.By)),
+                    _ => trip.Step<StepWithUndo>(step, Configure),
+                };
+            }
+            more?.Invoke(trip);
+        }
+
+        void Configure(StepOptions step)
+        {
+            step.MaxAttempts = 2;
+            step.MaxUndoAttempts = 2;
+            step.RetryDelay = TimeSpan.FromMilliseconds(1);
+            step.MaxRetryDelay = TimeSpan.FromDays(1);
+            options?.Invoke(step);
+        }
+    }
+
+    protected void Returns(string call, Func<Call, Next<Trip>> result) => On[call] = made => Task.FromResult(result(made));
+
+    protected void Throws(string call) => On[call] = _ => throw new IOException("No reply.");
+
+    protected Task WriteAsync(Action<IRedisTransaction> write) => Latest.Services.GetRequiredService<IRedisStore>().WriteAsync(write);
+
+    protected Task BeginAsync(string id = Id) => WriteAsync(tx => tx.Start(id, new Trip()));
+
+    protected Task ApproveAsync(string by = "ann") => WriteAsync(tx => tx.Signal<Trip>(Id, new Approved(by)));
+
+    protected Task CancelAsync() => WriteAsync(tx => tx.Cancel<Trip>(Id, "No longer needed."));
+
+    protected Task<ProcessInfo<Trip>> UntilAsync(ProcessStatus status, string id = Id) => UntilAsync(trip => trip.Status == status, id);
+
+    protected async Task<ProcessInfo<Trip>> UntilAsync(Func<ProcessInfo, bool> condition, string id = Id)
+    {
+        using var timeout = new CancellationTokenSource(Eventually.DefaultBound);
+        return await Trips.WatchAsync<Trip>(id, timeout.Token).FirstAsync(trip => condition(trip));
+    }
+
+    protected async Task<string> ProblemsAsync()
+    {
+        var report = await Latest.Services.GetRequiredService<HealthCheckService>()
+            .CheckHealthAsync(check => check.Name is "processes" or "consumers");
+        return string.Concat(report.Entries.Values.Where(entry => entry.Status != HealthStatus.Healthy).Select(entry => entry.Description));
+    }
+
+    public sealed record Call(Trip Trip, StepContext Context, CancellationToken Token);
+
+    public class StepWithoutUndo(TestHosts hosts) : IStep<Trip>
+    {
+        public async Task<Next<Trip>> RunAsync(Trip state, StepContext context, CancellationToken cancellationToken)
+        {
+            var test = (ProcessHosts)hosts;
+            var name = context.UndoReason is null ? context.Step : $"undo {context.Step}";
+            test.Calls.Enqueue((name, context));
+            var call = new Call(state.After(name), context, cancellationToken);
+            return test.On.TryGetValue(name, out var behaviour) ? await behaviour(call) : call.Trip;
+        }
+    }
+
+    public sealed class StepWithUndo(TestHosts hosts) : StepWithoutUndo(hosts), IUndo<Trip>
+    {
+        public Task UndoAsync(Trip state, StepContext context, CancellationToken cancellationToken)
+            => RunAsync(state, context, cancellationToken);
+    }
+}

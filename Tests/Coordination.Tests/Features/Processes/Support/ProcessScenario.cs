@@ -1,0 +1,235 @@
+using System.Collections.Concurrent;
+using AspireRedis.Coordination.Queue;
+using AspireRedis.Coordination.Tests.Support.Queue;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace AspireRedis.Coordination.Tests.Support.Processes;
+
+/// <summary>Runs generated processes while releases overlap, instances crash, and commits or replies get lost.</summary>
+internal sealed class ProcessScenario(
+    int seed,
+    Func<Action<RedisCoordinationBuilder>, Task<IHost>> startHostAsync,
+    bool hasPlantedFault = false)
+{
+    private const int Releases = 4;
+    private const int ProcessesInRelease = 30;
+
+    private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(3);
+
+    private readonly Random _random = new(seed);
+    private readonly ConcurrentDictionary<string, ProcessModel> _models = [];
+    private readonly List<Action> _crashes = [];
+    private readonly List<Task> _consumers = [];
+
+    public async Task<List<string>> RunAsync(Action failOver)
+    {
+        using var stopping = new CancellationTokenSource(s_bound);
+        List<Task<string?>> results = [];
+        for (var release = 0; release < Releases; release++)
+        {
+            string[] steps = [.. ProcessModel.CommonSteps, .. Enumerable.Range(0, release + 1).Select(number => $"added{number}")];
+            _random.Shuffle(steps);
+            var root = await DeployAsync(steps, retired: $"added{release - 2}", stopping.Token);
+            var models = Enumerable.Range(0, ProcessesInRelease)
+                .Select(number => new ProcessModel($"tenant{number % 5}/{release}-{number}", [.. steps.Intersect(ProcessModel.CommonSteps)], _random))
+                .ToList();
+            results.AddRange(models.Select(model => JudgeAsync(root, model, stopping.Token)));
+
+            await Eventually.TrueAsync(() => models.Sum(model => model.Calls.Count) >= 20, "the processes are under way", s_bound);
+            _crashes.ElementAtOrDefault(release - 1)?.Invoke();
+            if (release == 2)
+            {
+                failOver();
+            }
+        }
+
+        var violations = await Task.WhenAll(results);
+        await stopping.CancelAsync();
+        await Task.WhenAll(_consumers);
+        return [.. violations.OfType<string>()];
+    }
+
+    private static Task RepeatAsync(Func<Task> call) => Eventually.HoldsAsync(call, "a call gets its reply", s_bound);
+
+    private async Task<string?> JudgeAsync(DeploymentRoot root, ProcessModel model, CancellationToken token)
+    {
+        string? violation;
+        try
+        {
+            violation = await DriveAsync(root, model, token);
+        }
+        catch (OperationCanceledException)
+        {
+            violation = "No end";
+        }
+        if (violation is null)
+        {
+            return null;
+        }
+        var trip = (await root.Processes.GetAsync<Trip>(model.Id, CancellationToken.None))!;
+        var timeline = string.Join(' ', trip.Timeline.Select(entry => $"[{entry.Step}] {entry.Text}"));
+        return $"{violation}, seed {seed}, {model.Id}, {trip.Status} at {trip.Step}: {timeline}";
+    }
+
+    /// <summary>Acts as the customer and the operator of one process, and returns the model's objection.</summary>
+    private async Task<string?> DriveAsync(DeploymentRoot root, ProcessModel model, CancellationToken token)
+    {
+        _models[model.Id] = model;
+        var eventfulVisit = _random.Next(1, 6);
+        await WriteIfAsync(model.SignalTime == SignalTime.BeforeStart, Signal);
+        await WriteIfAsync(true, tx => tx.Start(model.Id, new Trip()));
+
+        var skipped = 0;
+        await foreach (var trip in root.Processes.WatchAsync<Trip>(model.Id, token))
+        {
+            if (trip.Record.Visit >= eventfulVisit)
+            {
+                eventfulVisit = int.MaxValue;
+                await WriteIfAsync(model.SignalTime != SignalTime.Never, Signal);
+                await WriteIfAsync(model.IsCancelled, tx => tx.Cancel<Trip>(model.Id, "No longer needed."));
+                await RepeatAsync(() => root.Processes.RetryAsync(trip, token));
+            }
+            if (trip.Status == ProcessStatus.Stuck)
+            {
+                if (trip.Record.Visit > skipped)
+                {
+                    skipped = trip.Record.Visit;
+                    model.StuckAt.Add(trip.Step!);
+                }
+                await RepeatAsync(() => root.Processes.SkipAsync(trip, token));
+            }
+        }
+
+        // A failover can take back the end that the watcher has seen. A transaction reads only durable data.
+        string? violation = null;
+        await RepeatAsync(async () => violation = await root.Store.TransactAsync(tx => CheckAsync((Transaction)tx), null, token));
+        return violation;
+
+        async Task<string?> CheckAsync(Transaction tx)
+        {
+            var record = await root.Processes.All[0].Store.ReadAsync(tx, model.Id);
+            Assert.True(record.HasEnded);
+            var durable = new ProcessInfo<Trip>(new ProcessInfo("trip", model.Id, record), (await tx.GetAsync<Trip>(model.Id))!);
+            return model.Check(durable, await tx.GetAsync<UndoJournal>(model.Id));
+        }
+
+        void Signal(IRedisTransaction tx) => tx.Signal<Trip>(model.Id, new Approved("wait"));
+
+        Task WriteIfAsync(bool condition, Action<IRedisTransaction> write)
+            => condition ? RepeatAsync(() => root.Store.WriteAsync(write, null, token)) : Task.CompletedTask;
+    }
+
+    private async Task<DeploymentRoot> DeployAsync(string[] steps, string retired, CancellationToken stopping)
+    {
+        HandlerRegistration? handler = null;
+        var host = await startHostAsync(redis =>
+        {
+            redis.AddProcess<Trip>(trip => Declare(trip, steps, retired)).Partition("tenants", 2).Record<Trip>().Record<UndoJournal>();
+            redis.Services.AddSingleton(this);
+
+            // The scenario runs the consumer itself, on a faulty queue.
+            redis.Services.PostConfigure<RedisCoordinationOptions>(redis.ConnectionName, options =>
+            {
+                handler = options.Handlers.Single();
+                options.Handlers.Clear();
+            });
+        });
+
+        var root = host.Services.Deployment();
+        var type = root.Types.Events.Of(handler!.Event);
+        var route = handler.CreateRoute(type, host.Services.GetRequiredService<IServiceScopeFactory>());
+        var options = new ConsumerGroupOptions
+        {
+            Group = handler.Group,
+            MinIdle = TimeSpan.FromSeconds(1),
+            RetryDelay = TimeSpan.FromMilliseconds(5),
+            DrainTimeout = TimeSpan.Zero,
+            DeleteHandled = true,
+        };
+        var group = new GroupContext(type.Stream, new([route], options), options, root.Store, TimeProvider.System, NullLogger.Instance);
+        var queue = new FaultyQueue(root.Backend.CreateQueue(group), group, PlantedFault.None, _random.Next());
+        var consumer = new Consumer(group, queue);
+        await consumer.CreateAsync(stopping);
+        var crashing = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        _consumers.Add(consumer.RunAsync(crashing.Token));
+        _crashes.Add(() =>
+        {
+            queue.IsCutOff = true;
+            crashing.Cancel();
+        });
+        return root;
+    }
+
+    private void Declare(ProcessBuilder<Trip> trip, string[] steps, string retired)
+    {
+        if (seed % 2 == 0)
+        {
+            trip.FairToTenants();
+        }
+        foreach (var name in steps)
+        {
+            _ = name switch
+            {
+                "wait" => trip.WaitFor<Approved>(name, TimeSpan.FromMilliseconds(100), (state, signal) => state.After(signal.By)),
+                "mail" => trip.Step<StepWithoutUndo>(name, Configure),
+                _ => trip.Step<StepWithUndo>(name, Configure),
+            };
+
+            // The library then assumes that a failed attempt had no effect.
+            trip.Definition.Steps[^1] = trip.Definition.Steps[^1] with { IsTransactional = hasPlantedFault };
+
+            void Configure(StepOptions step)
+            {
+                step.MaxAttempts = 3;
+                step.MaxUndoAttempts = 3;
+                step.RetryDelay = TimeSpan.FromMilliseconds(5);
+                step.IsRetired = name == retired;
+            }
+        }
+    }
+
+    internal class StepWithoutUndo(ProcessScenario scenario) : IStep<Trip>
+    {
+        public async Task<Next<Trip>> RunAsync(Trip state, StepContext context, CancellationToken cancellationToken)
+        {
+            var model = ModelOf(context);
+            model.Calls.Enqueue((context.Step, context.IdempotencyKey));
+            await WorkAsync(model.RunOf(context.Step), context, cancellationToken);
+            var after = state.After(context.Step);
+            return model.RunOf(context.Step) switch
+            {
+                Behaviour.Fails => Next.Fail("Sold out."),
+                Behaviour.Repeats when !state.Done.Contains(context.Step, StringComparison.Ordinal) => Next.GoTo(context.Step, after),
+                Behaviour.Delays => Next.Continue(after).After(TimeSpan.FromMilliseconds(20)),
+                _ => Next.Continue(after),
+            };
+        }
+
+        protected static async Task WorkAsync(Behaviour behaviour, StepContext context, CancellationToken cancellationToken)
+        {
+            await Task.Delay(Random.Shared.Next(5), cancellationToken);
+            if (behaviour == Behaviour.ThrowsAlways || (behaviour == Behaviour.ThrowsOnce && context.Attempt == 1))
+            {
+                throw new IOException("No reply.");
+            }
+        }
+
+        protected ProcessModel ModelOf(StepContext context) => scenario._models[context.ProcessId];
+    }
+
+    internal sealed class StepWithUndo(ProcessScenario scenario) : StepWithoutUndo(scenario), IUndo<Trip>
+    {
+        public Task UndoAsync(Trip state, StepContext context, CancellationToken cancellationToken)
+        {
+            context.OnCommit(async tx =>
+            {
+                var journal = await tx.GetAsync<UndoJournal>(context.ProcessId);
+                tx.Set(context.ProcessId, new UndoJournal([.. journal?.Keys ?? [], context.IdempotencyKey]));
+            });
+            return WorkAsync(ModelOf(context).UndoOf(context.Step), context, cancellationToken);
+        }
+    }
+}

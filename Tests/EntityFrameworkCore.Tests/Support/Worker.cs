@@ -1,0 +1,95 @@
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.EntityFrameworkCore.Tests.Support;
+
+/// <summary>A process of the kill test. It writes until the file in the setting <c>StopFile</c> exists, and handles events.</summary>
+/// <remarks>Each write causes an event, whose handler causes another. All three leave a note with the write's random number.</remarks>
+internal sealed class Worker(IDbContextFactory<Ledger> ledgers, IConfiguration settings) : BackgroundService
+{
+    public const string Written = "written";
+    public const string Handled = "handled";
+    public const string Followed = "followed";
+
+    public static readonly string[] Keys = ["a", "b", "c", "d", "e", "f"];
+
+    public static void Main(string[] args)
+    {
+        var builder = Host.CreateApplicationBuilder(args);
+        builder.Logging.SetMinimumLevel(LogLevel.Warning).AddFilter("Microsoft.EntityFrameworkCore", LogLevel.None);
+        builder.Services.AddHostedService<Worker>().AddPooledDbContextFactory<Ledger>(options => options.UseNpgsql(
+            builder.Configuration.GetConnectionString("ledger"),
+            npgsql => npgsql.EnableRetryOnFailure(3, TimeSpan.FromSeconds(1), null)));
+        var redis = builder.Services.AddRedisCoordinationCore()
+            .AddOutboxAndInbox<Ledger>("ledger", options => options.LeaseTtl = TimeSpan.FromSeconds(2))
+            .AddHandler<Numbered, Handler>(Handled, Hurry)
+            .AddHandler<Noted, Handler>(Followed, Hurry);
+        redis.Partition("keys", 4).Event<Numbered>(numbered => numbered.Key).Event<Noted>(noted => noted.Key);
+        builder.Build().Run();
+
+        static void Hurry(ConsumerGroupOptions options)
+        {
+            options.MinIdle = TimeSpan.FromSeconds(2);
+            options.MaxRetryDelay = TimeSpan.FromSeconds(1);
+        }
+    }
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        await Task.WhenAll(WriteUntilStoppedAsync(stoppingToken), WriteUntilStoppedAsync(stoppingToken));
+        Console.WriteLine("Stopped writing.");
+    }
+
+    private static async Task WriteAsync(Ledger ledger)
+    {
+        var key = Keys[Random.Shared.Next(Keys.Length)];
+        var number = Random.Shared.NextInt64();
+        ledger.ChangeTracker.Clear();
+        await using var transaction = await ledger.Database.BeginTransactionAsync();
+        ledger.Publish(new Numbered(key, number));
+        await ledger.SaveChangesAsync();
+
+        // The counter stays locked until the commit, so the ids of the notes show the order of the commits. The event
+        // already has its id, so only the outbox's own lock can give it the same order.
+        await Task.Delay(Random.Shared.Next(20));
+        await ledger.Counters.Where(counter => counter.Id == key)
+            .ExecuteUpdateAsync(set => set.SetProperty(counter => counter.Value, counter => counter.Value + 1));
+        ledger.Add(new Note { Kind = Written, Key = key, Number = number });
+        await ledger.SaveChangesAsync();
+        await (number % 5 == 0 ? transaction.RollbackAsync() : transaction.CommitAsync());
+    }
+
+    private async Task WriteUntilStoppedAsync(CancellationToken stopping)
+    {
+        while (!File.Exists(settings["StopFile"]))
+        {
+            await Task.Delay(50, stopping);
+            await using var ledger = await ledgers.CreateDbContextAsync(stopping);
+            await ledger.Database.CreateExecutionStrategy().ExecuteAsync(() => WriteAsync(ledger))
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    private sealed record Noted(string Key, long Number);
+
+    private sealed class Handler(Ledger ledger) : IEventHandler<Numbered>, IEventHandler<Noted>
+    {
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken)
+            => context.CommitAsync(
+                ledger,
+                async () =>
+                {
+                    ledger.Publish(new Noted(message.Key, message.Number));
+                    await ledger.AddAsync(new Note { Kind = Handled, Key = message.Key, Number = message.Number });
+                },
+                cancellationToken);
+
+        public Task HandleAsync(Noted message, EventContext context, CancellationToken cancellationToken)
+            => context.CommitAsync(
+                ledger,
+                async () => await ledger.AddAsync(new Note { Kind = Followed, Key = message.Key, Number = message.Number }),
+                cancellationToken);
+    }
+}

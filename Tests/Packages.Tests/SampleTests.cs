@@ -1,0 +1,119 @@
+using System.Globalization;
+using AspireRedis.Harness;
+using AspireRedis.Hosting;
+using StackExchange.Redis;
+
+namespace AspireRedis.Packages.Tests;
+
+/// <summary>Runs each sample with real servers, and checks its output and exit code.</summary>
+public sealed class SampleTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(2);
+
+    [Fact]
+    public async Task Seats()
+    {
+        var url = ShopServices.NewUrl();
+        await using var service = ServiceProcess.StartDotNet(BuiltProject.Path("samples/Seats"), new Dictionary<string, string?>
+        {
+            ["ConnectionStrings__redis"] = redis.ConnectionString,
+            ["ASPNETCORE_URLS"] = url,
+        });
+        using var http = new HttpClient { BaseAddress = new Uri(url), Timeout = s_bound };
+        await Eventually.HoldsAsync(() => http.GetAsync("/"), "the service answers");
+        var answers = await Task.WhenAll(Enumerable.Range(0, 5).Select(n => http.SendAsync(
+            new(HttpMethod.Post, $"/seats/A1/hold?buyer={n}") { Headers = { { "Idempotency-Key", IdempotencyKey.Of($"{n}") } } })));
+
+        Assert.Equal([200, 409, 409, 409, 409], answers.Select(answer => (int)answer.StatusCode).Order());
+    }
+
+    [Fact]
+    public async Task Rate_limit_sample_runs()
+    {
+        var output = await RunAsync("RateLimit", redis.ConnectionString);
+
+        Assert.Equal(Enumerable.Range(1, 5).Select(n => $"Request {n} is permitted."), output.Take(5));
+        Assert.Matches("^Request 6 is (refused for [0-9.]+ s|permitted).$", output[5]);
+        Assert.Equal(output[5].Contains("refused", StringComparison.Ordinal) ? ["Then it is permitted."] : [], output.Skip(6));
+    }
+
+    [Fact]
+    public async Task Streams()
+    {
+        var output = await RunAsync("Streams", redis.ConnectionString);
+
+        Assert.Equal("All are handled.", output[^1]);
+        Assert.Equal(
+            [
+                "Handled Bremen, delivery 1.", "Handled Kiel, delivery 2.", "Handled Ulm, delivery 1.", "Kiel failed.",
+                "Published Bremen.", "Published Kiel.", "Published Ulm.",
+            ],
+            output.SkipLast(1).Order(StringComparer.Ordinal));
+    }
+
+    [Fact]
+    public async Task History_sample_prints_each_version()
+    {
+        var output = await RunAsync("History", redis.ConnectionString);
+
+        Assert.Equal(["1: WalletOpened, balance 0", "2: Deposited, balance 10", "3: Deposited, balance 15"], output);
+    }
+
+    [Fact]
+    public async Task Semaphore()
+    {
+        // The connection string may also come from the environment.
+        var output = await RunAsync("Semaphore", [], new Dictionary<string, string?> { ["ConnectionStrings__redis"] = redis.ConnectionString });
+
+        Assert.Equal(7, output.Count);
+        Assert.Equal("At most 2 at a time.", output[^1]);
+        Assert.All(Enumerable.Range(1, 6), caller => Assert.Single(
+            output, line => line == $"Caller {caller} has permit 1." || line == $"Caller {caller} has permit 2."));
+    }
+
+    [Fact]
+    public async Task Redlock_sample_runs_with_one_and_with_two_dead_nodes()
+    {
+        await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, LockNodes = 3 });
+        var nodes = servers.Redis.Topology.LockNodes;
+        var addresses = string.Join(',', servers.Redis.Topology.LockNodeConnectionStrings.Select(c => c.Split(',')[0]));
+        servers.Redis[nodes[0]].Kill();
+        // Redlock ignores a lock node for some time after it starts, because the node may have lost leases.
+        foreach (var node in nodes.Skip(1))
+        {
+            await UntilUpForAsync(servers.Redis.Topology.ConnectionStringOf(node), seconds: 5);
+        }
+
+        // Retries, because on a busy machine, the sample may not reach the nodes in time.
+        IReadOnlyList<string> acquired = [];
+        await Eventually.HoldsAsync(async () => acquired = await RunAsync("Redlock", addresses), "the sample acquires the lease", s_bound);
+        servers.Redis[nodes[1]].Kill();
+        var refused = await RunAsync("Redlock", [addresses], null, exitCode: 1);
+
+        Assert.StartsWith("Acquired sample:nightly-report, fencing token ", Assert.Single(acquired), StringComparison.Ordinal);
+        Assert.Contains("sample:nightly-report", refused[0], StringComparison.Ordinal);
+    }
+
+    private static async Task UntilUpForAsync(string connectionString, int seconds)
+    {
+        using var connection = await ConnectionMultiplexer.ConnectAsync($"{connectionString},allowAdmin=true");
+        var server = connection.GetServers().Single();
+        await Eventually.TrueAsync(async () =>
+        {
+            var uptime = (await server.InfoAsync("server")).SelectMany(g => g).First(p => p.Key == "uptime_in_seconds").Value;
+            return int.Parse(uptime, CultureInfo.InvariantCulture) >= seconds;
+        }, $"{server.EndPoint} has been running for {seconds} s");
+    }
+
+    private static Task<IReadOnlyList<string>> RunAsync(string sample, string connectionString)
+        => RunAsync(sample, [connectionString], null);
+
+    private static async Task<IReadOnlyList<string>> RunAsync(
+        string sample, string[] arguments, IReadOnlyDictionary<string, string?>? environment, int exitCode = 0)
+    {
+        await using var process = ServiceProcess.StartDotNet(BuiltProject.Path($"samples/{sample}"), environment, arguments);
+        await Eventually.TrueAsync(() => process.HasExited, $"{sample} ends", s_bound);
+        Assert.True(process.ExitCode == exitCode, $"{sample} exited with code {process.ExitCode}: {process.Output}");
+        return process.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries);
+    }
+}

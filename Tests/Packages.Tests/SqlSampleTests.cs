@@ -1,0 +1,104 @@
+using System.Text.RegularExpressions;
+using Aspire.Hosting.Testing;
+using AspireRedis.Harness;
+
+namespace AspireRedis.Packages.Tests;
+
+/// <summary>Tests the samples that keep their data in PostgreSQL.</summary>
+public sealed partial class SqlSampleTests(RedisFixture redis, PostgresFixture postgres)
+    : IClassFixture<RedisFixture>, IClassFixture<PostgresFixture>
+{
+    private const string FencingDatabase = "sample_fencing";
+    private const string OutboxDatabase = "sample_outbox";
+
+    private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(4);
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Late_write_of_a_suspended_process_is_rejected()
+    {
+        await using var suspended = Start("SqlFencing");
+        await suspended.WaitForOutputAsync("In stock: 1");
+        var fence = await SuspendBeforeWriteAsync(suspended);
+
+        // Resumes the process when the next holder has read the stock, but not yet written it.
+        await using var next = Start("SqlFencing");
+        await Eventually.TrueAsync(async () => await FenceAsync() > fence, "the next holder stores its token", s_bound);
+        suspended.Thaw();
+        await suspended.WaitForOutputAsync("Rejected");
+        await next.WaitForOutputAsync("In stock: ");
+
+        // If a write were lost, the next one would repeat its number.
+        Assert.Distinct(Stock().Matches(suspended.Output + next.Output).Select(m => m.Value));
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Outbox_sample_writes_one_invoice_for_each_sale()
+    {
+        await using var sample = Start("SqlOutbox");
+
+        await Eventually.TrueAsync(async () => await InvoicesAsync() >= 10, "the sample writes invoices", s_bound);
+
+        const string Duplicates = """SELECT count(*) - count(DISTINCT "SaleId") FROM "Invoices" """;
+        Assert.Equal(0L, await postgres.ExecuteAsync(OutboxDatabase, Duplicates));
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
+    [Trait("Speed", "Long")]
+    public async Task AppHost_starts_the_samples()
+    {
+        using var bound = new CancellationTokenSource(s_bound);
+        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Sql_AppHost>(
+            ["--Redis:Mode=executable", $"--ConnectionStrings:postgres={postgres.ConnectionString}"], bound.Token);
+        await using var app = await builder.BuildAsync(bound.Token);
+        await app.StartAsync(bound.Token);
+
+        await Eventually.TrueAsync(
+            async () => await StockAsync() > 0 && await InvoicesAsync() > 0, "both databases exist", s_bound, bound.Token);
+        var stock = await StockAsync();
+        var invoices = await InvoicesAsync();
+        await Eventually.TrueAsync(
+            async () => await StockAsync() > stock && await InvoicesAsync() > invoices, "both samples write", s_bound, bound.Token);
+    }
+
+    private ServiceProcess Start(string sample)
+        => ServiceProcess.StartDotNet(BuiltProject.Path($"samples/{sample}"), new Dictionary<string, string?>
+        {
+            ["ConnectionStrings__redis"] = redis.ConnectionString,
+            ["ConnectionStrings__postgres"] = postgres.ConnectionString,
+        });
+
+    /// <summary>Suspends the only running process after it has read the stock, and returns its fencing token.</summary>
+    private async Task<long> SuspendBeforeWriteAsync(ServiceProcess process)
+    {
+        for (var attempt = 0; attempt < 20; attempt++)
+        {
+            var (fence, stock) = (await FenceAsync(), 0);
+            await Eventually.TrueAsync(async () =>
+            {
+                stock = await StockAsync();
+                return await FenceAsync() > fence;
+            }, "the process stores its next token");
+            process.Freeze();
+            // On a busy machine, the process may have updated the stock before it was frozen. If so, try again.
+            if (await StockAsync() == stock)
+            {
+                return await FenceAsync();
+            }
+            process.Thaw();
+        }
+        throw new TimeoutException("The process was never suspended between its read and its write.");
+    }
+
+    private Task<long> FenceAsync() => ReadAsync<long>(FencingDatabase, "Fence");
+
+    private Task<int> StockAsync() => ReadAsync<int>(FencingDatabase, "Stock");
+
+    private async Task<long> InvoicesAsync()
+        => (long)(await postgres.ExecuteAsync(OutboxDatabase, """SELECT count(*) FROM "Invoices" """))!;
+
+    private async Task<T> ReadAsync<T>(string database, string column)
+        => (T)(await postgres.ExecuteAsync(database, $"""SELECT "{column}" FROM "Items" """))!;
+
+    [GeneratedRegex("In stock: [0-9]+")]
+    private static partial Regex Stock();
+}

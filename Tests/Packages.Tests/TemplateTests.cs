@@ -1,0 +1,66 @@
+namespace AspireRedis.Packages.Tests;
+
+/// <summary>Uses the template from the packed packages, with the commands of docs/tutorial/get-started.md.</summary>
+[Collection(PackedPackagesCollection.Name)]
+[Trait("Speed", "Long")]
+public sealed class TemplateTests(PackedPackages packages)
+{
+    private const string RestartTest = """
+        using System.Net;
+        using Aspire.Hosting.Testing;
+        using Xunit;
+
+        [assembly: CollectionBehavior(DisableTestParallelization = true)]
+
+        public sealed class RestartTests
+        {
+            [Fact]
+            public async Task Seat_survives_a_restart_and_is_shown_to_operators()
+            {
+                using var timeout = new CancellationTokenSource(TimeSpan.FromMinutes(5));
+                var file = Directory.GetFiles(AppContext.BaseDirectory, "*cinema.AppHost.dll").Single();
+                var appHost = System.Reflection.Assembly.LoadFrom(file).EntryPoint!.DeclaringType!;
+                string[] settings = ["--Redis:Mode=executable", "--DcpPublisher:WaitForResourceCleanup=true"];
+                foreach (var expected in new[] { HttpStatusCode.OK, HttpStatusCode.Conflict })
+                {
+                    var builder = await DistributedApplicationTestingBuilder.CreateAsync(appHost, settings, timeout.Token);
+                    await using var app = await builder.BuildAsync(timeout.Token);
+                    await app.StartAsync(timeout.Token);
+                    await app.ResourceNotifications.WaitForResourceHealthyAsync("api", timeout.Token);
+                    using var http = app.CreateHttpClient("api");
+
+                    Assert.Equal(expected, (await http.PostAsync("/seats/A1/hold?buyer=Annabel", null)).StatusCode);
+                    Assert.Contains("Annabel", await http.GetStringAsync("/operations/api/records?id=A1"));
+                    await http.PostAsync($"/rentals/{expected}?customer=Bruno", null);
+                    var rental = $"/operations/api/processes?name=rental&id={expected}";
+                    while (!(await http.GetStringAsync(rental, timeout.Token)).Contains("Bruno"))
+                    {
+                        await Task.Delay(100, timeout.Token);
+                    }
+                    foreach (var row in new[] { "redis-locks", "redis-failovers", "redis-processes", "redis-group-expiry" })
+                    {
+                        await app.ResourceNotifications.WaitForResourceAsync(
+                            row, e => $"{e.Snapshot.HealthStatus}" == "Healthy" && e.Snapshot.Urls.Length == 1, timeout.Token);
+                    }
+                    await app.StopAsync(timeout.Token);
+                }
+            }
+        }
+        """;
+
+    [Fact]
+    public async Task New_application_passes_its_test_keeps_its_data_and_has_status_rows()
+    {
+        // The fixture has added the package source. The separate store leaves the user's own templates alone.
+        string[] store = ["--debug:custom-hive", Path.Combine(packages.Projects, "installed-templates")];
+        var package = Path.Combine(packages.Feed, $"AspireRedis.Templates.{packages.Version}.nupkg");
+
+        await DotNet.RunAsync(packages.Projects, ["new", "install", package, .. store]);
+        await DotNet.RunAsync(packages.Projects, ["new", "aspireredis", "-o", "my-cinema", .. store]);
+        var tests = Directory.GetDirectories(Path.Combine(packages.Projects, "my-cinema"), "*.Tests").Single();
+        await File.WriteAllTextAsync(Path.Combine(tests, "RestartTests.cs"), RestartTest);
+        var output = await DotNet.RunAsync(packages.Projects, "test", "my-cinema");
+
+        Assert.Matches(@"Failed:\s+0, Passed:\s+2,", output);
+    }
+}

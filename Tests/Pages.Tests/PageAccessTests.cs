@@ -1,0 +1,125 @@
+using System.Net;
+using System.Net.Http.Json;
+using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Builder;
+using Xunit;
+using static AspireRedis.Pages.Tests.Support.PageHost;
+
+namespace AspireRedis.Pages.Tests;
+
+/// <summary>Tests who may view the page and who may act.</summary>
+public sealed class PageAccessTests
+{
+    private static readonly object s_all = new { stream = Mails };
+
+    [Fact]
+    public async Task Operator_page_requires_an_authorization_policy_outside_development()
+        => Assert.Contains("ViewPolicy", (await Assert.ThrowsAsync<InvalidOperationException>(
+            () => StartAsync(environment: "Staging", map: app => app.MapOperatorPage()))).Message, StringComparison.Ordinal);
+
+    [Fact]
+    public async Task Page_for_an_unknown_deployment_refuses_to_start()
+        => await Assert.ThrowsAsync<InvalidOperationException>(
+            () => StartAsync(environment: "Development",
+                map: app => app.MapOperatorPage(configure: page => page.ConnectionName = "other")));
+
+    [Fact]
+    public async Task Operator_page_without_an_authorization_policy_responds_only_to_localhost()
+    {
+        await using var host = await StartAsync(environment: "Development", map: app => app.MapOperatorPage());
+        using var http = host.ClientOf(null);
+        Assert.Equal((200, 200, 200), await StatusesAsync(http));
+
+        // The name of an attacker's site can resolve to this machine.
+        http.DefaultRequestHeaders.Host = "evil.example";
+
+        Assert.Equal((403, 403, 403), await StatusesAsync(http));
+    }
+
+    [Theory]
+    [InlineData("viewers", "operators", null, 401, 401)]
+    [InlineData("viewers", "operators", "eve", 403, 403)]
+    [InlineData("viewers", "operators", "vic", 200, 403)]
+    [InlineData("viewers", "operators", "ann", 200, 200)]
+    [InlineData("viewers", null, "ann", 200, 403)]
+    [InlineData(null, "operators", "vic", 403, 403)]
+    [InlineData(null, "operators", "ann", 200, 200)]
+    public async Task Policies_decide_who_may_view_and_who_may_act(string? view, string? action, string? user, int viewing, int acting)
+    {
+        await using var host = await StartAsync(
+            map: app => app.MapOperatorPage(configure: page => (page.ViewPolicy, page.ActionPolicy) = (view, action)));
+        using var http = host.ClientOf(user);
+
+        Assert.Equal((viewing, viewing, acting), await StatusesAsync(http));
+    }
+
+    [Fact]
+    public async Task Viewer_changes_nothing_even_if_a_route_group_allows_anonymous_access()
+    {
+        await using var host = await StartAsync(map: app => app.MapGroup("").AllowAnonymous().MapOperatorPage(configure: Protect));
+        await host.KillAsync(new MailRequested("1", "Hello"));
+        using var viewer = host.ClientOf("vic");
+        using var nobody = host.ClientOf(null);
+
+        Assert.Equal((200, 200, 403), await StatusesAsync(viewer));
+        Assert.Equal((200, 403, 403), await StatusesAsync(nobody));
+
+        Assert.False((await host.QueryAsync("overview")).GetProperty("mayAct").GetBoolean());
+        Assert.Single(await host.EventsAsync("dead"));
+    }
+
+    [Theory]
+    [InlineData("Sec-Fetch-Site", "cross-site", "application/json", 403)]
+    [InlineData("Sec-Fetch-Site", "same-site", "application/json", 403)]
+    [InlineData("Origin", "http://evil.example", "application/json", 403)]
+    [InlineData("Origin", "null", "application/json", 403)]
+    [InlineData("Accept", "*/*", "text/plain", 415)]
+    [InlineData("Sec-Fetch-Site", "same-origin", "application/json", 200)]
+    public async Task Request_from_another_site_changes_nothing(string header, string value, string contentType, int status)
+    {
+        await using var host = await StartAsync();
+        await host.KillAsync(new MailRequested("1", "Hello"));
+        using var http = host.ClientOf("ann");
+        http.DefaultRequestHeaders.Add(header, value);
+        using var body = new StringContent("""{"stream":"mails"}""", null, contentType);
+
+        using var response = await http.PostAsync("dead-letters/delete-all", body);
+
+        Assert.Equal((status, status == 200 ? 0 : 1), ((int)response.StatusCode, (await host.EventsAsync("dead")).Count));
+    }
+
+    [Fact]
+    public async Task Each_action_is_logged_on_one_line_with_its_user_and_outcome()
+    {
+        await using var host = await StartAsync();
+
+        await host.ActAsync("groups/pause", new { stream = Mails, group = "mailers" });
+        await host.ActAsync("groups/pause", new { stream = Mails, group = "a\nb" }, HttpStatusCode.NotFound);
+
+        const string Start = "ann from 127.0.0.1 requested /operations/api/groups/pause with ";
+        Assert.Equal(
+        [
+            Start + """{"stream":"mails","group":"mailers"}. Outcome: {"count":1}.""",
+            Start + """{"stream":"mails","group":"a\nb"}. Outcome: refused with status 404.""",
+        ], host.Audit);
+    }
+
+    [Fact]
+    public async Task URL_without_a_trailing_slash_gets_a_relative_redirect()
+    {
+        await using var host = await StartAsync();
+        using var http = host.ClientOf(null);
+
+        using var response = await http.GetAsync("/operations");
+
+        Assert.Equal("./operations/", $"{response.Headers.Location}");
+    }
+
+    private static async Task<(int Page, int Query, int Action)> StatusesAsync(HttpClient http)
+    {
+        using var page = await http.GetAsync("../");
+        using var query = await http.GetAsync("overview");
+        using var action = await http.PostAsJsonAsync("dead-letters/delete-all", s_all);
+        return ((int)page.StatusCode, (int)query.StatusCode, (int)action.StatusCode);
+    }
+}

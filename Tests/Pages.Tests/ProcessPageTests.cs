@@ -1,0 +1,67 @@
+using System.Net;
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Xunit;
+
+namespace AspireRedis.Pages.Tests;
+
+public sealed class ProcessPageTests(Chromium chromium) : IClassFixture<Chromium>
+{
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Operator_retries_cancels_and_skips_in_a_process_of_another_service()
+    {
+        await using var host = await PageHost.StartAsync();
+        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "travel" });
+        builder.Configuration["ConnectionStrings:redis"] = host.ConnectionString;
+        builder.AddRedisCoordination().AddProcess<Trip>(trip => trip.Step<BookHotel>("hotel", step =>
+        {
+            step.MaxAttempts = 6;
+            step.MaxUndoAttempts = 1;
+            step.RetryDelay = TimeSpan.FromMinutes(5);
+        }));
+        using var travel = builder.Build();
+        await travel.StartAsync();
+        await travel.Services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Start("trip-7", new Trip("Oslo", "swordfish")));
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+
+        await tab.PressAsync(tab.Link("Processes"));
+        await tab.PressAsync(tab.Link("hotel"));
+        await tab.ShowsAsync("hotel, attempt 2 of 6, next at");
+        await tab.AssertAccessibleAsync();
+        await tab.TakePictureAsync("processes");
+        await tab.ShowStoryAsync("trip-7");
+        await tab.PressAsync(tab.Link("Process trip"));
+        await tab.PressAsync(tab.Button("Retry now"));
+        await tab.ShowsAsync("Attempt 2 of 6 failed: IOException: The hotel has refused [hidden].");
+        await tab.PressAsync(tab.Button("Cancel the process"));
+        await tab.PressAsync(tab.Button("Undo its steps"));
+        await tab.ShowsAsync("Stuck undo of hotel");
+        await tab.ShowsAsync("Idempotency key of hotel: ");
+        await tab.AssertAccessibleAsync();
+        await tab.TakePictureAsync("process");
+
+        await host.ActAsync("processes/skip", new { name = "trip", id = "trip-7", visit = 1 }, HttpStatusCode.Conflict);
+        Assert.DoesNotMatch("swordfish|Oslo", (await host.QueryAsync("processes?name=trip&id=trip-7")).GetRawText());
+
+        await tab.PressAsync(tab.Link("Overview"));
+        await tab.PressAsync(tab.Link("Stuck processes of the type trip: 1"));
+        await tab.PressAsync(tab.Link("trip-7"));
+        await tab.PressAsync(tab.Button("Skip the undo of hotel"));
+        await tab.PressAsync(tab.Button("Skip it"));
+        await tab.ShowsAsync("Undone 1 skipped by an operator, kept until");
+        await travel.StopAsync();
+    }
+
+    private sealed record Trip(string City, string Password);
+
+    private sealed class BookHotel : IStep<Trip>, IUndo<Trip>
+    {
+        public Task<Next<Trip>> RunAsync(Trip state, StepContext context, CancellationToken cancellationToken)
+            => throw new IOException($"The hotel has refused {state.Password}.");
+
+        public Task UndoAsync(Trip state, StepContext context, CancellationToken cancellationToken)
+            => throw new IOException("The hotel does not answer.");
+    }
+}

@@ -1,0 +1,64 @@
+using System.Text.RegularExpressions;
+using AspireRedis.Harness;
+using AspireRedis.Hosting;
+using AspireRedis.Topology;
+
+namespace AspireRedis.Shop.Tests.Deployment;
+
+/// <summary>Tests the files in <c>deploy/compose</c> without a container engine.</summary>
+[Trait("Speed", "Fast")]
+public sealed partial class DeploymentFileTests
+{
+    [Theory]
+    [InlineData(RedisRole.Primary, "servers.acl", "server.conf")]
+    [InlineData(RedisRole.Sentinel, "sentinels.acl", "sentinel.conf")]
+    public async Task Redis_has_the_same_users_and_settings_as_in_development(RedisRole role, string users, string settings)
+    {
+        var topology = RedisTopology.Create(new RedisTopologyOptions { Persistence = RedisPersistence.AofAlways }.ForShop());
+        var lines = topology.ConfigurationText(topology.Nodes.First(n => n.Role == role), "/data")
+            .Split('\n', StringSplitOptions.RemoveEmptyEntries);
+        // user NAME on #HASH RULES
+        var rules = lines.Where(l => l.StartsWith("user ", StringComparison.Ordinal)).Select(l => l.Split(' ', 5))
+            .Select(words => $"{words[1]} {words[4]}");
+        var path = Path.Combine(ComposeShop.Source, "redis", users);
+        if (Environment.GetEnvironmentVariable("UPDATE_SNAPSHOTS") == "1")
+        {
+            await File.WriteAllLinesAsync(path, ["default ~* &* +@all", .. rules]);
+        }
+        var file = await File.ReadAllLinesAsync(path);
+        Assert.Equal(["default ~* &* +@all", .. rules], file);
+
+        var deployed = await File.ReadAllLinesAsync(Path.Combine(ComposeShop.Source, "redis", settings));
+        Assert.Empty(lines.Where(l => !OwnSetting().IsMatch(l)).Except(deployed));
+    }
+
+    [Fact]
+    public async Task Restore_without_a_complete_backup_changes_nothing()
+    {
+        await using var shop = new ComposeShop();
+        await shop.InstallAsync("");
+
+        Assert.EndsWith("is not a complete backup, so nothing was changed.", await shop.RunAsync("! ./shop restore missing.tar.gz 2>&1"),
+            StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Restore_lists_repeated_work_with_the_same_script_as_a_region()
+        => Assert.Equal(
+            await File.ReadAllTextAsync(Path.Combine(Repository.Root, "src", "Regions", "list-repeats.lua")),
+            await File.ReadAllTextAsync(Path.Combine(ComposeShop.Source, "redis", "repeats.lua")));
+
+    [Fact]
+    public async Task Each_alert_links_to_a_runbook()
+    {
+        var rules = await File.ReadAllTextAsync(Path.Combine(ComposeShop.Source, "prometheus", "alerts.yaml"));
+        var runbooks = await File.ReadAllLinesAsync(Path.Combine(ComposeShop.Source, "..", "..", "docs", "guides", "runbooks.md"));
+
+        Assert.All(rules.Split("- alert: ").Skip(1), rule => Assert.Contains(
+            $"## {rule.Split("runbook: docs/guides/runbooks.md#")[1].Split('\n')[0].Replace('-', ' ')}", runbooks, StringComparer.OrdinalIgnoreCase));
+    }
+
+    /// <summary>Matches settings that differ between nodes: addresses, credentials, snapshots and the memory limit.</summary>
+    [GeneratedRegex(@"^(user|bind|port|requirepass|masterauth|maxmemory|save) |127\.0\.0\.1|announce-port|-(user|pass) ")]
+    private static partial Regex OwnSetting();
+}

@@ -1,0 +1,16 @@
+namespace AspireRedis.Shop.Tests.Support;
+
+/// <summary>Marks a test that needs Docker Compose and the images of <c>deploy/compose</c>. It is skipped without them.</summary>
+[AttributeUsage(AttributeTargets.Method)]
+internal sealed class ComposeFactAttribute : FactAttribute
+{
+    public ComposeFactAttribute() => Skip = Environment.GetEnvironmentVariable("COMPOSE_TESTS") == "1" ? null
+        : "This test needs Docker Compose. Run it with 'eng/container-engine --shop ./test --filter Shop.Tests.Deployment'.";
+}
+
+/// <inheritdoc cref="ComposeFactAttribute"/>
+[AttributeUsage(AttributeTargets.Method)]
+internal sealed class ComposeTheoryAttribute : TheoryAttribute
+{
+    public ComposeTheoryAttribute() => Skip = new ComposeFactAttribute().Skip;
+}

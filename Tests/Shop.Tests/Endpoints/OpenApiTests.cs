@@ -1,0 +1,54 @@
+using System.Net.Http.Json;
+using System.Text.Json;
+using System.Text.RegularExpressions;
+
+namespace AspireRedis.Shop.Tests.Endpoints;
+
+[Collection(nameof(MemoryShop))]
+[Trait("Speed", "Fast")]
+public sealed class OpenApiTests(MemoryShopFixture fixture)
+{
+    private readonly ShopSystem _shop = fixture.Shop;
+
+    [Fact]
+    public async Task OpenAPI_document_marks_the_endpoints_that_require_a_bearer_token()
+    {
+        var document = await DocumentAsync(_shop.Inventory);
+        var scheme = document.GetProperty("components").GetProperty("securitySchemes").GetProperty("Bearer");
+        Assert.Equal(("http", "bearer"), (scheme.GetProperty("type").GetString(), scheme.GetProperty("scheme").GetString()));
+        var product = document.GetProperty("paths").GetProperty("/products/{sku}");
+        Assert.True(product.GetProperty("put").GetProperty("security")[0].TryGetProperty("Bearer", out _));
+        Assert.False(product.GetProperty("get").TryGetProperty("security", out _));
+    }
+
+    [Fact]
+    public async Task OpenAPI_document_describes_the_idempotency_key_and_its_errors()
+    {
+        var placing = (await DocumentAsync(_shop.Orders)).GetProperty("paths").GetProperty("/orders").GetProperty("post");
+
+        Assert.Single(placing.GetProperty("parameters").EnumerateArray(), header => header.GetProperty("name").ValueEquals("Idempotency-Key"));
+        Assert.Equal(["200", "201", "400", "409", "410", "422"], placing.GetProperty("responses").EnumerateObject().Select(r => r.Name).Order());
+    }
+
+    [Fact]
+    public async Task API_browser_page_loads_no_external_resources()
+    {
+        foreach (var api in new[] { _shop.Orders, _shop.Inventory })
+        {
+            using var response = await api.GetAsync("/scalar/");
+            var page = await response.Content.ReadAsStringAsync();
+            Assert.True(response.IsSuccessStatusCode, page);
+            Assert.DoesNotContain("//", Regex.Replace(page, "^\\s*//.*$", "", RegexOptions.Multiline), StringComparison.Ordinal);
+            Assert.Contains("openapi/v1.json", page, StringComparison.Ordinal);
+            var scripts = Regex.Matches(page, "<script[^>]* src=\"([^\"]+)\"");
+            Assert.NotEmpty(scripts);
+            foreach (Match script in scripts)
+            {
+                using var loaded = await api.GetAsync(new Uri(new Uri(api.BaseAddress!, "/scalar/"), script.Groups[1].Value));
+                Assert.True(loaded.IsSuccessStatusCode, script.Value);
+            }
+        }
+    }
+
+    private static Task<JsonElement> DocumentAsync(HttpClient api) => api.GetFromJsonAsync<JsonElement>("/openapi/v1.json");
+}

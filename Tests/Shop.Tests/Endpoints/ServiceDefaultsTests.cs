@@ -1,0 +1,221 @@
+using System.Net;
+using System.Net.Http.Headers;
+using System.Net.Http.Json;
+using System.Net.ServerSentEvents;
+using System.Text.Json;
+using AspireRedis.Harness;
+using AspireRedis.Regions;
+using AspireRedis.ServiceDefaults;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.TestHost;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Shop.Tests.Endpoints;
+
+/// <summary>Tests the defaults that apply to every endpoint, using a host with test endpoints.</summary>
+public sealed class ServiceDefaultsTests : IAsyncLifetime
+{
+    private static readonly string s_nextOperatorKey = new('o', 40);
+    private static readonly string s_nextServiceKey = new('s', 40);
+    private static readonly string s_metricsKey = new('m', 40);
+
+    private readonly WebApplication _app = Build(app =>
+    {
+        app.MapGet("/no-policy", () => "secret");
+        app.MapGet("/services", () => "").RequireAuthorization(Policies.Services);
+        app.MapGet("/endless", (CancellationToken cancellationToken) => Task.Delay(Timeout.Infinite, cancellationToken)).AllowAnonymous();
+        app.MapGet("/live", (HttpContext context, LiveStreams streams) => streams.Answer(context.Response, SilentAsync)).AllowAnonymous()
+            .DisableRequestTimeout();
+    });
+
+    public Task InitializeAsync() => _app.StartAsync();
+
+    public async Task DisposeAsync() => await _app.DisposeAsync();
+
+    [Fact]
+    public async Task Endpoint_without_a_policy_is_for_operators_only()
+    {
+        Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/no-policy", null));
+        Assert.Equal(HttpStatusCode.Forbidden, await GetAsync("/no-policy", ShopKeys.Service));
+        Assert.Equal(HttpStatusCode.OK, await GetAsync("/no-policy", ShopKeys.Operator));
+    }
+
+    [Fact]
+    public async Task Hash_of_the_operator_key_is_not_accepted_as_a_key()
+        => Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/no-policy", ShopKeys.HashOf(ShopKeys.Operator)));
+
+    [Fact]
+    public async Task Metrics_key_can_read_only_the_metrics()
+    {
+        Assert.Equal(HttpStatusCode.OK, await GetAsync("/metrics", s_metricsKey));
+        Assert.Equal(HttpStatusCode.Forbidden, await GetAsync("/no-policy", s_metricsKey));
+        Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/metrics", null));
+    }
+
+    [Fact]
+    public async Task Old_and_new_API_keys_are_both_accepted_during_key_rotation()
+    {
+        Assert.Equal(HttpStatusCode.OK, await GetAsync("/no-policy", ShopKeys.Operator));
+        Assert.Equal(HttpStatusCode.OK, await GetAsync("/no-policy", s_nextOperatorKey));
+        Assert.Equal(HttpStatusCode.OK, await GetAsync("/services", ShopKeys.Service));
+        Assert.Equal(HttpStatusCode.OK, await GetAsync("/services", s_nextServiceKey));
+        Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/services", new string('x', 40)));
+    }
+
+    [Fact]
+    public async Task API_key_is_accepted_only_as_a_bearer_token()
+    {
+        Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/no-policy", ShopKeys.Operator, "Foo"));
+        Assert.Equal(HttpStatusCode.OK, await GetAsync("/no-policy", ShopKeys.Operator, "bearer"));
+    }
+
+    [Fact]
+    public async Task Service_that_is_stopped_while_it_starts_ends_without_an_error()
+    {
+        var starting = new TaskCompletionSource();
+        await using var app = Build(_ => { }, services => services.AddHostedService(_ => new SlowStart(starting)));
+        var running = Task.Run(app.RunService);
+        await starting.Task.WaitAsync(Eventually.DefaultBound);
+
+        app.Lifetime.StopApplication();
+
+        await running.WaitAsync(Eventually.DefaultBound);
+    }
+
+    [Fact]
+    public async Task Request_that_exceeds_its_timeout_gets_504()
+        => Assert.Equal(HttpStatusCode.GatewayTimeout, await GetAsync("/endless", null));
+
+    [Fact]
+    public async Task Live_stream_gets_heartbeats_and_a_stream_over_the_limit_gets_503()
+    {
+        using var client = _app.GetTestClient();
+        using (var first = await client.GetAsync("/live", HttpCompletionOption.ResponseHeadersRead))
+        {
+            using var reader = new StreamReader(await first.Content.ReadAsStreamAsync());
+            for (var heartbeats = 0; heartbeats < 3;)
+            {
+                heartbeats += await reader.ReadLineAsync().WaitAsync(Eventually.DefaultBound) == "event: heartbeat" ? 1 : 0;
+            }
+
+            using var second = await client.GetAsync("/live", HttpCompletionOption.ResponseHeadersRead);
+            Assert.Equal(HttpStatusCode.ServiceUnavailable, second.StatusCode);
+        }
+        await Eventually.HoldsAsync(async () =>
+        {
+            using var next = await client.GetAsync("/live", HttpCompletionOption.ResponseHeadersRead);
+            Assert.Equal(HttpStatusCode.OK, next.StatusCode);
+        }, "the first stream no longer counts");
+    }
+
+    [Fact]
+    public async Task Stopping_service_reports_503_and_still_answers_requests()
+    {
+        using var ending = new CancellationTokenSource();
+        var stopping = _app.StopAsync(ending.Token);
+
+        await Eventually.TrueAsync(async () => await GetAsync("/health", null) == HttpStatusCode.ServiceUnavailable, "the service reports 503");
+        Assert.False(stopping.IsCompleted);
+        Assert.Equal(HttpStatusCode.OK, await GetAsync("/no-policy", ShopKeys.Operator));
+
+        // Ends the drain period, so that the test does not have to wait for it.
+        await ending.CancelAsync();
+        await Record.ExceptionAsync(() => stopping);
+    }
+
+    private async Task<HttpStatusCode> GetAsync(string path, string? key, string scheme = "Bearer")
+    {
+        using var client = _app.GetTestClient();
+        client.DefaultRequestHeaders.Authorization = key is null ? null : new AuthenticationHeaderValue(scheme, key);
+        using var response = await client.GetAsync(path).WaitAsync(Eventually.DefaultBound);
+        return response.StatusCode;
+    }
+
+    private static async IAsyncEnumerable<SseItem<string>> SilentAsync(
+        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        await Task.Delay(Timeout.Infinite, cancellationToken);
+        yield break;
+    }
+
+    private sealed class SlowStart(TaskCompletionSource starting) : IHostedService
+    {
+        public Task StartAsync(CancellationToken cancellationToken)
+        {
+            starting.SetResult();
+            return Task.Delay(Timeout.Infinite, cancellationToken);
+        }
+
+        public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+    }
+
+    /// <summary>Builds an in-memory host with the defaults that all services share.</summary>
+    internal static WebApplication Build(Action<WebApplication> map, Action<IServiceCollection>? configure = null)
+    {
+        var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = Environments.Development });
+        foreach (var (name, value) in new Dictionary<string, string>
+        {
+            ["Authentication:OperatorKeyHashes"] = $"{ShopKeys.HashOf(ShopKeys.Operator)} {ShopKeys.HashOf(s_nextOperatorKey)}",
+            ["Authentication:MetricsKeyHashes"] = ShopKeys.HashOf(s_metricsKey), ["Metrics:Endpoint"] = "true",
+            ["Authentication:ServiceKey"] = ShopKeys.Service, ["Authentication:SecondServiceKey"] = s_nextServiceKey,
+            ["Requests:Timeout"] = "00:00:01", ["Live:MaxStreams"] = "1", ["Live:Heartbeat"] = "00:00:00.1",
+            ["Drain:For"] = "00:05:00",
+        })
+        {
+            builder.Configuration[name] = value;
+        }
+        builder.Logging.ClearProviders();
+        builder.WebHost.UseTestServer();
+        builder.AddServiceDefaults();
+        builder.Services.AddLiveStreams();
+        configure?.Invoke(builder.Services);
+        var app = builder.Build();
+        app.UseServiceDefaults();
+        map(app);
+        return app;
+    }
+}
+
+/// <summary>Tests a service's responses while its region is the standby.</summary>
+public sealed class StandbyAnswerTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    [Fact]
+    public async Task Standby_serves_reads_and_rejects_writes_with_a_503_naming_the_active_region()
+    {
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
+        // The active region's agent writes this key, and replication copies it to the standby.
+        await connection.GetDatabase().StringSetAsync("redis:region:last", "us 7 1764406805000");
+        await using var region = new RegionMonitor(new RegionOptions
+        {
+            Name = "eu",
+            Regions =
+            {
+                new RegionDefinition
+                {
+                    Name = "eu", ConnectionString = $"{redis.ConnectionString},serviceName=none",
+                    Servers = redis.Redis.Topology.Primary.Address.ToString(),
+                },
+            },
+        });
+        // On a busy machine, the server may not answer the first request in time.
+        await Eventually.TrueAsync(async () => (await region.RefreshAsync()).ActiveRegion == "us", "the monitor knows the active region");
+        await using var app = ServiceDefaultsTests.Build(a =>
+        {
+            a.MapPost("/orders", () => "changed").AllowAnonymous();
+            a.MapGet("/orders", () => "read").AllowAnonymous();
+        }, services => services.AddSingleton(region));
+        await app.StartAsync();
+        using var client = app.GetTestClient();
+
+        using var refused = await client.PostAsync("/orders", null);
+
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, refused.StatusCode);
+        var problem = await refused.Content.ReadFromJsonAsync<JsonElement>();
+        Assert.Equal(("us", 7), (problem.GetProperty("activeRegion").GetString(), problem.GetProperty("epoch").GetInt32()));
+        Assert.Equal("read", await client.GetStringAsync("/orders"));
+    }
+}

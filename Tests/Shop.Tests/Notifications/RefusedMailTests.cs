@@ -1,0 +1,74 @@
+using AspireRedis.Contracts;
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using AspireRedis.Testing;
+using Microsoft.Extensions.Time.Testing;
+
+namespace AspireRedis.Shop.Tests.Notifications;
+
+/// <summary>Tests Notifications.Worker with a mail server that rejects every recipient.</summary>
+public sealed class RefusedMailTests : IAsyncLifetime
+{
+    private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
+    private readonly LocalShop _shop;
+
+    public RefusedMailTests() => _shop = new("", HostedService.Options(services => services.UseInMemoryRedis(_redis)));
+
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    public async Task DisposeAsync() => await _shop.DisposeAsync();
+
+    [Fact]
+    public async Task Email_to_an_unknown_mailbox_is_not_retried()
+    {
+        await using var smtp = new RefusingSmtpServer("550 5.1.1 No such mailbox");
+        await using var worker = await StartWorkerAsync(smtp);
+
+        var orderId = await RequestAsync(worker, "gone@example.org");
+
+        await _redis.AdvanceAsync(TimeSpan.FromHours(1));
+        Assert.Contains($"The email about order {orderId} was not sent, because its recipient does not exist.",
+            worker.Running.Output, StringComparison.Ordinal);
+        Assert.Equal(1, smtp.AttemptsTo("gone@example.org"));
+        Assert.DoesNotContain("gone@", worker.Running.Output, StringComparison.Ordinal);
+        Assert.Empty(_redis.DeadLetters());
+        var store = worker.Get<IRedisStore>();
+        Assert.Null((await store.GetAsync<Recipient>(orderId))!.MailedAt);
+        await _redis.AdvanceAsync(TimeSpan.FromDays(1));
+        Assert.Null(await store.GetAsync<Recipient>(orderId));
+    }
+
+    [Theory]
+    [InlineData("450 4.2.1 Mailbox busy")]
+    [InlineData("554 5.7.1 Relay access denied")]
+    [InlineData("550 5.1.8 Sender address rejected: domain not found")]
+    [InlineData("550 relay not permitted")]
+    public async Task Email_is_retried_after_a_rejection_that_is_unrelated_to_the_recipient(string reply)
+    {
+        await using var smtp = new RefusingSmtpServer(reply);
+        await using var worker = await StartWorkerAsync(smtp);
+
+        var address = $"{Guid.NewGuid():N}@example.org";
+
+        await RequestAsync(worker, address);
+
+        await _redis.AdvanceAsync(TimeSpan.FromSeconds(1));
+        Assert.Equal(2, smtp.AttemptsTo(address));
+        Assert.Empty(_redis.DeadLetters());
+    }
+
+    /// <summary>Requests an email about a new order, and returns the order ID.</summary>
+    private static async Task<string> RequestAsync(ServiceInstance worker, string address)
+    {
+        var orderId = ShopSystem.NewOrderId();
+        await worker.Get<IRedisStore>().WriteAsync(tx =>
+        {
+            tx.Set(orderId, new Recipient(address));
+            tx.Publish(new EmailRequested(orderId, "Your order", "Thank you."));
+        });
+        return orderId;
+    }
+
+    private Task<ServiceInstance> StartWorkerAsync(RefusingSmtpServer smtp) => _shop.StartAnotherAsync(ShopSystem.NotificationsWorker,
+        [new("Mail__Smtp__Host", "127.0.0.1"), new("Mail__Smtp__Port", $"{smtp.Port}"), new("Mail__Smtp__Security", "None")]);
+}

@@ -1,0 +1,83 @@
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using AspireRedis.Tool.Doctor;
+using AspireRedis.Tool.Doctor.Reading;
+using AspireRedis.Tool.Doctor.Rules;
+using StackExchange.Redis;
+using Xunit;
+
+namespace AspireRedis.Topology.Tests.Doctor;
+
+/// <summary>Uses every feature on each imitation of a managed service. docs/guides/managed-redis.md shows the same results.</summary>
+public sealed class ManagedServiceTests
+{
+    private const string NoWait = "durability Replica: .*WAIT.*";
+
+    [ProgramTheory(RequiredProgram.Python)]
+    [InlineData("elasticache-serverless", NoWait)]
+    [InlineData("amr-enterprise", "")]
+    public Task Each_feature_works_on_a_managed_service_or_reports_what_is_missing(string profile, string missing)
+        => TryAsync(profile, missing);
+
+    [ProgramTheory(RequiredProgram.Python)]
+    [InlineData("noeviction", "")]
+    [InlineData("amr-noeviction", "")]
+    [InlineData("amr-enterprise", "eviction")]
+    public async Task Doctor_tool_reports_only_problems_that_the_user_can_fix(string profile, string findings)
+    {
+        await using var redis = await ManagedRedis.StartAsync(profile);
+
+        var deployment = await new DeploymentReader(new(RedisConnectionString.Parse(redis.ConnectionString), null)).ReadAsync(default);
+
+        Assert.Equal(findings, string.Join(' ', Rule.Examine(deployment).Select(finding => finding.Rule.Id)));
+    }
+
+    [ProgramTheory(RequiredProgram.Python)]
+    [Trait("Speed", "Long")]
+    [InlineData("plain", "")]
+    [InlineData("two-replicas", "")]
+    [InlineData("elasticache", "")]
+    [InlineData("elasticache-cluster", "")]
+    [InlineData("memorystore", "")]
+    [InlineData("amr-oss", "")]
+    [InlineData("amr-oss-tls", "durability Replica: .*0 of 1.*")]
+    [InlineData("amr-nonclustered", "")]
+    [InlineData("redis-cloud-essentials", NoWait)]
+    [InlineData("upstash", "sharded channels: .*unknown command.*")]
+    [InlineData("heroku", "")]
+    [InlineData("idle", "")]
+    [InlineData("few-connections", "")]
+    [InlineData("tokens", "")]
+    [InlineData("tokens-cluster", "durability Replica: .*0 of 1.*")]
+    [InlineData("redis-6", "start: The server runs Redis 6.0.14, .*")]
+    [InlineData("no-streams", "start: This library needs streams, .*unknown command.*")]
+    public Task Each_feature_works_on_other_managed_services_or_reports_what_is_missing(string profile, string missing)
+        => TryAsync(profile, missing);
+
+    private static async Task TryAsync(string profile, string missing)
+    {
+        await using var redis = await ManagedRedis.StartAsync(profile);
+        var options = RedisConnectionString.Parse(redis.ConnectionString);
+        if (profile.StartsWith("tokens", StringComparison.Ordinal))
+        {
+            options.Password = $"token-{DateTimeOffset.UtcNow.AddHours(1).ToUnixTimeMilliseconds()}";
+        }
+
+        var results = await FeatureTrial.RunAsync(options, default);
+
+        // No service lets a client read its settings, so none supports the level Fsync.
+        var failed = results.Where(result => result.Error is not null).ToLookup(result => result.Feature == "durability Fsync");
+        Assert.Matches($"^{missing}$", string.Join('\n', failed[false].Select(result => $"{result.Feature}: {result.Error}")));
+        if (results.Count > 1)
+        {
+            Assert.Contains("Fsync", Assert.Single(failed[true]).Error, StringComparison.Ordinal);
+            await using var deployment = await RedisDeployment.ConnectAsync(options);
+            foreach (var primary in deployment.Primaries)
+            {
+                // The records of commits expire by themselves.
+                var keys = (string[])(await primary.Database.ExecuteAsync("SCAN", [0, "COUNT", 1000], CommandFlags.DemandMaster))[1]!;
+                Assert.All(keys, key => Assert.True(primary.Database.KeyTimeToLive(key).HasValue, $"{key} remains."));
+            }
+        }
+    }
+}

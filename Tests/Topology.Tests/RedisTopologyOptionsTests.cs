@@ -1,0 +1,70 @@
+using AspireRedis.Hosting;
+using Xunit;
+
+namespace AspireRedis.Topology.Tests;
+
+public sealed class RedisTopologyOptionsTests
+{
+    public static TheoryData<string, RedisTopologyOptions> Unusable => new()
+    {
+        { "ServiceName", new() { ServiceName = "" } },
+        { "ServiceName", new() { ServiceName = "my shop" } },
+        { "Replicas", new() { Replicas = -1 } },
+        { "Sentinels", new() { Sentinels = -1 } },
+        { "LockNodes", new() { LockNodes = -1 } },
+        { "Quorum", new() { Quorum = 0 } },
+        { "Quorum", new() { Quorum = 4 } },
+        { "Quorum", new() { Sentinels = 0, Quorum = 1 } },
+        { "DownAfter", new() { DownAfter = TimeSpan.FromMilliseconds(1499) } },
+        { "DownAfter", new() { DownAfter = TimeSpan.MaxValue, FailoverTimeout = TimeSpan.MaxValue } },
+        { "FailoverTimeout", new() { FailoverTimeout = TimeSpan.FromSeconds(1) } },
+        { "FailoverTimeout", new() { FailoverTimeout = TimeSpan.MaxValue } },
+        { "Persistence", new() { Persistence = (RedisPersistence)9 } },
+        { "LockNodePersistence", new() { LockNodePersistence = (RedisPersistence)9 } },
+        { "Host", new() { Host = "localhost" } },
+        { "Host", new() { Host = null! } },
+        { "Bind", new() { Bind = " " } },
+        { "Password", new() { Password = "" } },
+        { "ServiceUsers", new() { ServiceUsers = [new("a", "+get")] } },
+        { "ServiceUsers", new() { Password = "x", ServiceUsers = [new("a b", "+get")] } },
+        { "ServiceUsers", new() { Password = "x", ServiceUsers = [new("default", "+get")] } },
+        { "ServiceUsers", new() { Password = "x", ServiceUsers = [new("a", "+get"), new("a", "+set")] } },
+        { "ServiceUsers", new() { Password = "x", ServiceUsers = [new("a", "+get nopass")] } },
+        { "ServiceUsers", new() { Password = "x", ServiceUsers = [new("a", "+get\nuser b")] } },
+        { "Password", new() { Password = "a,b" } },
+        { "Password", new() { Password = "a b" } },
+        { "ServerSettings", new() { ServerSettings = [""] } },
+        { "SentinelSettings", new() { SentinelSettings = ["a\nb"] } },
+        { "LockNodeSettings", new() { LockNodeSettings = null! } },
+    };
+
+    [Theory]
+    [MemberData(nameof(Unusable))]
+    public void Error_names_the_invalid_topology_option(string option, RedisTopologyOptions options)
+    {
+        var error = Assert.Throws<ArgumentException>(() => RedisTopology.Create(options, 7000));
+
+        Assert.Equal(option, error.ParamName);
+        Assert.StartsWith(option, error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Default_and_boundary_values_are_accepted()
+    {
+        new RedisTopologyOptions().Validate();
+        new RedisTopologyOptions { DownAfter = TimeSpan.FromMilliseconds(1500), Quorum = 3, LockNodes = 5, Password = "p#\"\\" }.Validate();
+        new RedisTopologyOptions { Replicas = 0, Sentinels = 0 }.Validate();
+    }
+
+    [Theory]
+    [InlineData(1, 1)]
+    [InlineData(2, 2)]
+    [InlineData(3, 2)]
+    [InlineData(4, 3)]
+    [InlineData(5, 3)]
+    public void Quorum_defaults_to_a_majority(int sentinels, int quorum)
+    {
+        Assert.Equal(quorum, new RedisTopologyOptions { Sentinels = sentinels }.EffectiveQuorum);
+        Assert.Equal(1, new RedisTopologyOptions { Sentinels = sentinels, Quorum = 1 }.EffectiveQuorum);
+    }
+}

@@ -1,0 +1,64 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using AspireRedis.Coordination.Common;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Describes the channel of a message type. Immutable and safe for concurrent use.</summary>
+/// <param name="Name">The name of the channel and of the message type.</param>
+/// <param name="IsSharded">true for a sharded channel.</param>
+/// <param name="Capacity">The value of <see cref="ChannelOptions.Capacity"/>.</param>
+/// <param name="Json">The JSON contract of the messages.</param>
+internal sealed record ChannelType(string Name, bool IsSharded, int Capacity, JsonTypeInfo Json)
+{
+    /// <summary>Gets the channel in Redis, without the connection's prefix.</summary>
+    public RedisChannel Channel { get; }
+        = IsSharded ? RedisChannel.Sharded(HashTag.OrDefault(Name)) : RedisChannel.Literal(Name);
+
+    /// <summary>Returns the payload for a message, and its span. End the span when the message has been sent.</summary>
+    public (byte[] Payload, Activity? Span) Prepare(object value, Activity? parent)
+    {
+        var id = Guid.CreateVersion7().ToString();
+        var tags = new TagList
+        {
+            { "messaging.system", "redis" },
+            { "messaging.operation.type", "send" },
+            { "messaging.destination.name", Name },
+            { "messaging.operation.name", IsSharded ? "SPUBLISH" : "PUBLISH" },
+            { "messaging.message.id", id },
+        };
+        var span = CoordinationDiagnostics.StartDetached($"send {Name}", ActivityKind.Producer, parent, tags);
+
+        // If nothing listens to the spans of this library, the message carries the caller's trace context.
+        return (ChannelEnvelope.Write(this, value, id, span ?? parent), span);
+    }
+}
+
+/// <summary>The message types that a process uses on one deployment. Safe for concurrent use.</summary>
+internal sealed class ChannelTypes(IReadOnlyDictionary<Type, ChannelOptions> configured, JsonSerializerOptions json)
+{
+    private readonly ConcurrentDictionary<Type, ChannelType> _types = new();
+    private readonly ConcurrentDictionary<string, Type> _names = new(StringComparer.Ordinal);
+
+    /// <exception cref="InvalidOperationException">The type has no valid and unique name.</exception>
+    public ChannelType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);
+
+    private ChannelType Create(Type type)
+    {
+        var options = configured.GetValueOrDefault(type) ?? new ChannelOptions();
+        OptionRange.Check(options.Capacity, 1, int.MaxValue, nameof(options.Capacity));
+
+        // The name of a channel may contain a hash tag, which selects the shard of a sharded channel.
+        var name = string.IsNullOrWhiteSpace(options.Name) ? TypeName.Of(type, options.Name) : options.Name;
+        var owner = _names.GetOrAdd(name, type);
+        if (owner != type)
+        {
+            throw TypeName.Clash(name, owner, type);
+        }
+
+        return new ChannelType(name, options.Sharded, options.Capacity, json.GetTypeInfo(type));
+    }
+}

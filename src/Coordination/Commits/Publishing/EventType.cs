@@ -1,0 +1,208 @@
+using System.Diagnostics;
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Converts the events of one type to stream entries and back. Immutable and safe for concurrent use.</summary>
+internal sealed class EventType
+{
+    private readonly Schema _schema;
+    private readonly EventEncoding _encoding;
+    private readonly Func<object, string?>? _partitionKeyOf;
+    private readonly Func<object, string?>? _fairnessKeyOf;
+    private readonly Dictionary<int, (EventEncoding Encoding, Func<object, object> Upcast)> _earlier = [];
+
+    /// <exception cref="InvalidOperationException">An option is invalid.</exception>
+    public EventType(Type type, EventOptions options, EventStream stream, JsonSerializerOptions json)
+    {
+        Type = type;
+        Name = TypeName.Of(type, options.Name);
+        Version = options.Version;
+        Stream = stream;
+        _partitionKeyOf = options.PartitionKeyOf;
+        _fairnessKeyOf = options.FairnessKeyOf;
+        OrderingKeyOf = options.OrderingKeyOf;
+        if (Version < 1 || options.Upcasts.Keys.Any(earlier => earlier >= Version))
+        {
+            throw new InvalidOperationException(
+                $"The Version of the event {type} must be at least 1, and above each version in Upcast.");
+        }
+
+        _schema = options.Schema ?? new Schema(type, json);
+        _encoding = new EventEncoding(Name, Version, _schema.Json);
+        foreach (var (version, earlier) in options.Upcasts)
+        {
+            var schema = new Schema(earlier.Type, json);
+            _earlier[version] = (new EventEncoding(Name, version, schema.Json), earlier.Upcast);
+        }
+    }
+
+    public Type Type { get; }
+
+    public string Name { get; }
+
+    public int Version { get; }
+
+    public EventStream Stream { get; }
+
+    public bool HasFairnessKey => _fairnessKeyOf is not null;
+
+    /// <summary>Gets the function that returns the ordering key of an event; null if events of this type are not ordered.</summary>
+    public Func<object, string?>? OrderingKeyOf { get; }
+
+    /// <summary>Returns the partition key of an event; null if the stream has no partitions.</summary>
+    /// <exception cref="ArgumentException">The event's partition key is null.</exception>
+    public string? PartitionKeyOf(object value)
+    {
+        if (Stream.Layout.Partitions is null)
+        {
+            return null;
+        }
+
+        var key = _partitionKeyOf!(value);
+        return key ?? throw new ArgumentException($"The PartitionKey of this {Type} is null.", nameof(value));
+    }
+
+    public StreamPart PartOf(string? partitionKey)
+    {
+        return Stream.Parts[partitionKey is null ? 0 : Stream.Layout.NumberOf(partitionKey)];
+    }
+
+    /// <summary>Returns the alternating field names and values of an event's entry.</summary>
+    /// <param name="value">The event.</param>
+    /// <param name="eventId">The id of the event.</param>
+    /// <param name="occurredAt">The time when the event happened.</param>
+    /// <param name="headers">The headers; null if there are none.</param>
+    /// <param name="span">The span that becomes the parent of the handlers' spans; null if there is none.</param>
+    public RedisValue[] Encode(
+        object value,
+        string eventId,
+        DateTimeOffset occurredAt,
+        IReadOnlyDictionary<string, string>? headers,
+        Activity? span)
+    {
+        var json = _schema.SerializeChecked(value);
+        var fields = new List<RedisValue>(24);
+        StreamFields.AddMetadata(fields, eventId, Name, Version, occurredAt);
+        AddKeys(fields, value);
+        StreamFields.AddHeaders(fields, headers);
+        span.InjectTraceContext((name, text) => fields.AddRange([name, text]));
+        _encoding.Encode(json, fields);
+        return [.. fields];
+    }
+
+    /// <exception cref="StreamDecodeException">The entry does not contain a valid event of this type.</exception>
+    public object Decode(NameValueEntry[] fields)
+    {
+        var version = VersionOf(fields);
+        if (version == Version)
+        {
+            return _encoding.Decode(fields);
+        }
+
+        if (!_earlier.TryGetValue(version, out var earlier))
+        {
+            throw new StreamDecodeException($"unknown schema version '{version}' of '{Name}'")
+            {
+                UnknownFormat = new EventFormat(Name, version),
+            };
+        }
+
+        var old = earlier.Encoding.Decode(fields);
+        try
+        {
+            return earlier.Upcast(old) ?? throw new InvalidOperationException("the function returned null");
+        }
+        catch (Exception e)
+        {
+            throw new StreamDecodeException($"'{Name}' of version {version} cannot be upcast: {e.Message}");
+        }
+    }
+
+    /// <summary>
+    /// Returns those properties of a valid entry that the event's class declares, as alternating field names and
+    /// values.
+    /// </summary>
+    public List<RedisValue> KnownPayloadOf(NameValueEntry[] fields)
+    {
+        var encoding = EncodingOf(VersionOf(fields))!;
+        List<RedisValue> known = [];
+        encoding.Encode(encoding.Reserialize(fields), known);
+        return known;
+    }
+
+    /// <inheritdoc cref="Schema.RoundTrip"/>
+    public object RoundTrip(object value) => _schema.RoundTrip(value);
+
+    public bool CanRead(EventFormat format) => EncodingOf(format.Version)?.Knows(format.Subtype) == true;
+
+    /// <exception cref="StreamDecodeException">The entry has no valid schema version.</exception>
+    public static int VersionOf(NameValueEntry[] fields)
+    {
+        var version = StreamFields.Find(fields, StreamFields.RawSchemaVersion);
+        if (version.IsNull)
+        {
+            throw new StreamDecodeException(
+                $"the entry has no field '{StreamFields.SchemaVersion}', so this library did not write it");
+        }
+
+        if (!version.TryParse(out int number) || number < 1)
+        {
+            throw new StreamDecodeException($"invalid schema version '{version}'");
+        }
+
+        return number;
+    }
+
+    private EventEncoding? EncodingOf(int version) => version == Version ? _encoding : _earlier.GetValueOrDefault(version).Encoding;
+
+    /// <summary>Adds the fields by which Redis sorts an event into its queue.</summary>
+    private void AddKeys(List<RedisValue> fields, object value)
+    {
+        if (HasFairnessKey)
+        {
+            fields.AddRange(StreamFields.RawFairnessKey, FairnessKeyOf(value));
+        }
+
+        if (OrderingKeyOf is not null)
+        {
+            fields.AddRange(StreamFields.RawOrderingHash, HashOf(OrderingKeyOf(value)));
+        }
+    }
+
+    /// <exception cref="ArgumentException">The event's fairness key is invalid.</exception>
+    private string FairnessKeyOf(object value)
+    {
+        var key = _fairnessKeyOf!(value);
+        if (string.IsNullOrEmpty(key))
+        {
+            throw new ArgumentException($"The FairnessKey of this {Type} is null or empty.", nameof(value));
+        }
+
+        FairnessKeys.Validate(key);
+        if (Stream.Parts.Count > 1 && key != PartitionKeyOf(value))
+        {
+            throw new ArgumentException(
+                $"The FairnessKey of this {Type} differs from its partition key, so its limits would apply in each "
+                + "partition separately. Use the same key for both, or no partitions.",
+                nameof(value));
+        }
+
+        return key;
+    }
+
+    // An ordering key can be long, or contain personal data.
+    private static string HashOf(string? orderingKey)
+    {
+        if (orderingKey is null)
+        {
+            return "";
+        }
+
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(orderingKey));
+        return Convert.ToBase64String(hash[..9]);
+    }
+}

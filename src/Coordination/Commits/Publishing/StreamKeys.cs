@@ -1,0 +1,70 @@
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Builds the Redis keys that belong to a stream. Group names and event ids are escaped, because they can contain colons, which separate
+/// the parts of a key.
+/// </summary>
+internal static class StreamKeys
+{
+    /// <summary>The stream for entries that could not be handled.</summary>
+    public static string DeadLettersOf(string stream) => $"{stream}:dead";
+
+    /// <summary>The hash whose field <c>entries</c> counts the entries that the application has erased.</summary>
+    public static string ErasedOf(string stream) => $"{stream}:erased";
+
+    /// <summary>The temporary stream that replaces a stream after an erasure; see <c>compact.lua</c>.</summary>
+    public static string CopyOf(string stream) => $"{stream}:copy";
+
+    /// <summary>The sorted set whose member <c>bytes</c> has the size of the largest recent entry, if there was a large one.</summary>
+    public static string LargestOf(string stream) => $"{stream}:largest";
+
+    /// <summary>The hash that records a group's <see cref="EventContext.Epoch"/>, and whether it is paused.</summary>
+    public static string StateOf(string stream, string group) => $"{stream}:state:{Escape(group)}";
+
+    /// <summary>The hash with the <see cref="Queue.EntryAttempts"/> of a group's unfinished entries.</summary>
+    public static string AttemptsOf(string stream, string group) => $"{stream}:queue:{Escape(group)}:attempts";
+
+    /// <summary>The hash with the events that each worker of a group has.</summary>
+    public static string RunsOf(string stream, string group) => $"{stream}:queue:{Escape(group)}:runs";
+
+    /// <summary>The prefix of the keys that all streams of a group share.</summary>
+    public static string PrefixOfGroup(string group) => $"group:{Escape(group)}:";
+
+    /// <summary>The keys that the queue scripts receive. <c>queue-keys.lua</c> describes each one.</summary>
+    public static RedisKey[] QueueOf(string stream, string group)
+    {
+        string[] own = ["ready", "blocked", "delayed", "unreadable", "formats", "lanes", "turns", "sizes", "attempts", "runs"];
+        string[] shared = ["owners", "slots", "holds", "claims"];
+        return
+        [
+            stream,
+            StateOf(stream, group),
+            .. own.Select(name => $"{stream}:queue:{Escape(group)}:{name}"),
+            .. shared.Select(name => $"{PrefixOfGroup(group)}{HashTag.Of(stream)}:{name}"),
+            DeadLettersOf(stream),
+            .. ScheduleOf(stream),
+            LargestOf(stream),
+            ErasedOf(stream),
+        ];
+    }
+
+    /// <summary>The key with the last exception of an entry that waits for its retry. It expires by itself.</summary>
+    public static string FailureOf(string stream, string group, string entryId)
+        => $"{stream}:failure:{Escape(group)}:{entryId}";
+
+    /// <summary>The schedule of a stream: a sorted set of event ids with their due times, and a hash with the events.</summary>
+    public static RedisKey[] ScheduleOf(string stream) => [$"{stream}:schedule", $"{stream}:scheduled"];
+
+    /// <summary>The pub/sub channel that wakes the consumers of a stream.</summary>
+    public static string ChannelOf(string stream) => $"stream-wake:{stream}";
+
+    public static string Escape(string name)
+    {
+        return name
+            .Replace("%", "%25", StringComparison.Ordinal)
+            .Replace(":", "%3A", StringComparison.Ordinal)
+            .Replace("{", "%7B", StringComparison.Ordinal);
+    }
+}

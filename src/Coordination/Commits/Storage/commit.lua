@@ -1,0 +1,111 @@
+#!lua
+-- Commits transactions, one after another. Either all operations of a commit take effect, or none. Redis does not undo half a script, so
+-- every check of a commit precedes its first write, including the checks of key types and permissions.
+-- KEYS: the receipt, then the keys of the operations, in order.
+-- ARGV: the call's sequence number (0 if it needs no receipt), and ms to keep the receipt. Then for each commit, the number of its keys,
+-- the number of its arguments, and for each operation its name, the number of its arguments, and these arguments. An operation in
+-- capitals is a Redis command.
+-- Returns a line for each commit: '' if it was applied, the numbers of the operations whose check has failed, or '-' and an error.
+--
+-- The receipt stores the sequence number and the result of its last call. A retry after a lost reply therefore gets the same result, even
+-- if others have written since, and an attempt that the network has delayed does nothing.
+local receipt, sequence = KEYS[1], tonumber(ARGV[1])
+
+local last = sequence > 0 and redis.call('GET', receipt)
+if last then
+  local last_sequence, result = string.match(last, '^(%d+):(.*)$')
+  if tonumber(last_sequence) >= sequence then
+    -- WAIT covers only the writes of its own connection, so a retry must write too.
+    redis.call('SET', receipt, last, 'PX', ARGV[2])
+    return result
+  end
+end
+
+local types = { XADD = 'stream', ZADD = 'zset', ZREM = 'zset', HSET = 'hash', HDEL = 'hash' }
+-- Commits of one call often use the same keys, so these tables keep the results of earlier checks.
+local versions, holders, allowed = {}, {}, {}
+local wake_ups = {}
+
+local function check(command)
+  local name, key = command[1], command[2]
+  if allowed[key] == name then return command end
+  if redis.acl_check_cmd and not redis.acl_check_cmd(unpack(command)) then
+    error({ err = 'NOPERM the user may not run ' .. name .. ' on ' .. key .. '. See docs/guides/security.md.' })
+  end
+  local kind = types[name]
+  if kind then
+    local actual = redis.call('TYPE', key).ok
+    if actual ~= kind and actual ~= 'none' then error({ err = 'WRONGTYPE ' .. key .. ' is a ' .. actual .. ', not a ' .. kind }) end
+  end
+  allowed[key] = name
+  return command
+end
+
+--@include is-holder
+--@include server-ms
+
+-- Runs the operations from ARGV[at] to ARGV[last_argument]. Their keys start at KEYS[next_key].
+local function commit(next_key, at, last_argument)
+  local failed, commands, number = {}, {}, 0
+  while at <= last_argument do
+    local name, key, from = ARGV[at], KEYS[next_key], at + 2
+    at, next_key, number = from + ARGV[at + 1], next_key + 1, number + 1
+    if name == 'unchanged' then
+      versions[key] = versions[key] or redis.call('GETRANGE', key, 0, 15)
+      if versions[key] ~= ARGV[from] then failed[#failed + 1] = number end
+    elseif name == 'unchanged-field' then
+      if string.sub(redis.call('HGET', key, ARGV[from]) or '', 1, 16) ~= ARGV[from + 1] then failed[#failed + 1] = number end
+    elseif name == 'shaped' then
+      local shape = redis.call('GETRANGE', key, 17, 24)
+      if shape ~= '' and shape ~= ARGV[from] then failed[#failed + 1] = number end
+    elseif name == 'free' then
+      -- The second key is the lock's queue. The third must not exist either; see Commit.AbsentWithLock.
+      if redis.call('EXISTS', key, KEYS[next_key], KEYS[next_key + 1]) > 0 then failed[#failed + 1] = number end
+      next_key = next_key + 2
+    elseif name == 'holds' then
+      if holders[key] == ARGV[from] or is_holder(key, ARGV[from]) then holders[key] = ARGV[from] else failed[#failed + 1] = number end
+    elseif failed[1] then
+      break
+    elseif name == 'due' then
+      local timer, time, is_delay, channel = unpack(ARGV, from, at - 1)
+      time = time + (is_delay == '1' and server_ms() or 0)
+      commands[#commands + 1] = check({ 'ZADD', key, string.format('%.0f', time), timer })
+      -- The consumers sleep until the first timer is due.
+      if time < tonumber(redis.call('ZRANGE', key, 0, 0, 'WITHSCORES')[2] or math.huge) then
+        wake_ups['schedule ' .. channel] = { channel, 'schedule' }
+      end
+    elseif name == 'timer' then
+      commands[#commands + 1] = check({ 'HSET', key, ARGV[from], cmsgpack.pack({ unpack(ARGV, from + 1, at - 1) }) })
+    elseif name == 'wake' then
+      wake_ups['entries ' .. ARGV[from]] = { ARGV[from], 'entries' }
+      next_key = next_key - 1
+    elseif name == 'PUBLISH' or name == 'SPUBLISH' then
+      commands[#commands + 1] = check({ name, ARGV[from], ARGV[from + 1] })
+      next_key = next_key - 1
+    else
+      commands[#commands + 1] = check({ name, key, unpack(ARGV, from, at - 1) })
+    end
+  end
+  if failed[1] then return table.concat(failed, ' ') end
+  for _, command in ipairs(commands) do
+    redis.call(unpack(command))
+    versions[command[2]] = command[1] == 'SET' and string.sub(command[3], 1, 16) or nil
+  end
+  return ''
+end
+
+if sequence > 0 then check({ 'SET', receipt, '' }) end
+local results, next_key, at = {}, 2, 3
+while at <= #ARGV do
+  local last_argument = at + 1 + ARGV[at + 1]
+  local is_ok, result = pcall(commit, next_key, at + 2, last_argument)
+  if not is_ok then result = '-' .. string.gsub(type(result) == 'table' and result.err or result, '\n', ' ') end
+  results[#results + 1] = result
+  next_key, at = next_key + ARGV[at], last_argument + 1
+end
+
+local result = table.concat(results, '\n')
+if sequence > 0 then redis.call('SET', receipt, ARGV[1] .. ':' .. result, 'PX', ARGV[2]) end
+-- Consumers also poll, so they still find the work if this user may not publish.
+for _, wake_up in pairs(wake_ups) do redis.pcall('PUBLISH', unpack(wake_up)) end
+return result

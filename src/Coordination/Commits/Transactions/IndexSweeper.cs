@@ -1,0 +1,74 @@
+using AspireRedis.Coordination.Common;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Removes the index entries of expired records, because Redis runs no code when a key expires.</summary>
+/// <remarks>The sweep only frees memory. Readers already ignore these entries.</remarks>
+internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store, ILogger<IndexSweeper> logger)
+    : BackgroundService
+{
+    private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(15);
+
+    private static readonly TransactionOptions s_options = new()
+    {
+        Durability = Durability.Memory,
+        EvenIfFull = true,
+    };
+
+    public static Task SweepAsync(RedisStore store, DateTimeOffset now, CancellationToken cancellationToken)
+        => Task.WhenAll(store.Records.Indexed.Select(type => SweepAsync(store, type, now, cancellationToken)));
+
+    protected override Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        return Loop.EveryAsync(s_interval, store.Clock, SweepWhenActiveAsync, Log, stoppingToken);
+
+        async Task SweepWhenActiveAsync()
+        {
+            await deployment.WaitUntilActiveAsync(stoppingToken).ConfigureAwait(false);
+            await SweepAsync(store, store.Clock.GetUtcNow(), stoppingToken).ConfigureAwait(false);
+        }
+    }
+
+    private static async Task SweepAsync(
+        RedisStore store,
+        RecordType type,
+        DateTimeOffset now,
+        CancellationToken cancellationToken)
+    {
+        var due = now.ToUnixTimeMilliseconds();
+        foreach (var key in type.Layout.Tags.Select(type.SweepKeyOf))
+        {
+            while (await ListDueAsync(key).ConfigureAwait(false) is [_, ..] notes)
+            {
+                await store
+                    .TransactAsync(tx => RemoveAsync((Transaction)tx, notes), s_options, cancellationToken)
+                    .ConfigureAwait(false);
+            }
+        }
+
+        async Task<string[]> ListDueAsync(string key)
+        {
+            var entries = await store.Storage.ListAsync(key, after: null, count: 100, descending: false, cancellationToken)
+                .ConfigureAwait(false);
+            return [.. entries.Where(entry => entry.Score <= due).Select(entry => entry.Id)];
+        }
+
+        async Task<bool> RemoveAsync(Transaction tx, string[] notes)
+        {
+            await Task.WhenAll(notes.Select(note => tx.SweepAsync(type, note, now))).ConfigureAwait(false);
+            return true;
+        }
+    }
+
+    private void Log(Exception e)
+    {
+        // The connection already logs that Redis is unavailable.
+        var level = RedisFailure.IsOutage(e) ? LogLevel.Debug : LogLevel.Warning;
+        logger.Log(
+            level,
+            "Removing expired records from their indexes failed and will be retried: {Reason}",
+            e.Message);
+    }
+}

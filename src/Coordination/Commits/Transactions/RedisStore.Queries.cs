@@ -1,0 +1,154 @@
+using System.Runtime.CompilerServices;
+using AspireRedis.Coordination.Common;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+// Reads indexes and histories outside of transactions.
+internal sealed partial class RedisStore
+{
+    // Limits the work for one page if many records have just expired.
+    private const int MaxListRounds = 50;
+
+    private static readonly TransactionOptions s_withoutReplicas = new() { Durability = Durability.Memory };
+
+    public async Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
+        string index,
+        object? value = null,
+        string? cursor = null,
+        int count = 100,
+        bool descending = false,
+        CancellationToken cancellationToken = default)
+        where T : class
+    {
+        ThrowIfInsideFunction();
+        OptionRange.Check(count, 1, MaxPage);
+        var type = records.Of<T>();
+        var declared = type.IndexOf(index, isUnique: false);
+        var list = declared.GetListName(value, id: null, records.Json);
+        var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
+        var catalogs = await ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
+        catalogs.ForEach(catalog => catalog.ThrowIfIncomplete(declared));
+
+        var keys = type.Layout.Tags.Select(tag => type.IndexKeyOf(list, tag)).ToList();
+        List<KeyValuePair<string, T>> items = [];
+        List<string> unreadable = [];
+        var hasMore = true;
+        for (var round = 0; round < MaxListRounds && hasMore && items.Count < count; round++)
+        {
+            var size = round == 0 ? count : Math.Max(count, 100);
+            var pages = keys.Select(key => storage.ListAsync(key, after, size + 1, descending, cancellationToken));
+            var parts = await Task.WhenAll(pages).ConfigureAwait(false);
+            var found = parts.SelectMany(entries => entries).ToList();
+            var ordered = descending ? found.OrderDescending(IndexEntry.Order) : found.Order(IndexEntry.Order);
+            var entries = ordered.Take(size).ToList();
+            var reads = entries.ConvertAll(
+                entry => storage.ReadAsync(type.KeyOf(entry.Id), cancellationToken).Observed());
+
+            var used = 0;
+            while (used < entries.Count && items.Count < count)
+            {
+                after = entries[used];
+                await AddAsync(after.Id, reads[used]).ConfigureAwait(false);
+                used++;
+            }
+
+            hasMore = used < found.Count;
+        }
+
+        var next = hasMore ? after!.ToCursor() : null;
+        return new(items, next) { UnreadableIds = unreadable };
+
+        async Task AddAsync(string id, Task<StoredValue> read)
+        {
+            var key = type.KeyOf(id);
+            try
+            {
+                // The entry may belong to a record that has expired, and another record may have its id by now.
+                var stored = await read.ConfigureAwait(false);
+                var record = StoredRecord.Parse(key, stored.Value);
+                if (type.NeedsReplay(record))
+                {
+                    record = await ReplayAsync(type, id, cancellationToken).ConfigureAwait(false);
+                }
+
+                if (Memberships.Of(record).Lists.Contains(list) && type.Read(key, record!) is T item)
+                {
+                    items.Add(KeyValuePair.Create(id, item));
+                }
+            }
+            catch (InvalidDataException e)
+            {
+                logger.LogWarning(
+                    e,
+                    "A page of the index {Index} leaves out the unreadable record {Key}.",
+                    index,
+                    key);
+                unreadable.Add(id);
+            }
+        }
+    }
+
+    public async IAsyncEnumerable<HistoryEntry> ReadHistoryAsync<T>(
+        string id,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        where T : class
+    {
+        var count = await CountEventsAsync<T>(id, cancellationToken).ConfigureAwait(false);
+        var type = records.Of<T>();
+        var fold = RecordFold.Of(type);
+        var history = fold.ReadAsync(type, id, count, events, ReaderFor(cancellationToken), isStrict: false);
+        await foreach (var entry in history.ConfigureAwait(false))
+        {
+            yield return entry;
+        }
+    }
+
+    public async Task<T?> GetAtVersionAsync<T>(string id, long version, CancellationToken cancellationToken = default)
+        where T : class
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(version);
+        if (version > await CountEventsAsync<T>(id, cancellationToken).ConfigureAwait(false))
+        {
+            return null;
+        }
+
+        var type = records.Of<T>();
+        var fold = RecordFold.Of(type);
+        return (T?)await fold.FoldAsync(type, id, version, events, ReaderFor(cancellationToken)).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns the catalog of each partition.</summary>
+    public async Task<List<TypeCatalog>> ReadCatalogsAsync(RecordType type, CancellationToken cancellationToken)
+    {
+        await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+
+        var reads = type.Layout.Tags.Select(tag => storage.ReadAsync(TypeCatalog.KeyOf(type, tag), cancellationToken));
+        var values = await Task.WhenAll(reads).ConfigureAwait(false);
+        return [.. values.Select(stored => new TypeCatalog(type, stored))];
+    }
+
+    private Func<string, Task<StoredValue>> ReaderFor(CancellationToken cancellationToken)
+        => key => storage.ReadAsync(key, cancellationToken);
+
+    // Outside a transaction, a record that is deleted during the replay would seem to have lost events.
+    private Task<StoredRecord?> ReplayAsync(RecordType type, string id, CancellationToken cancellationToken)
+        => TransactAsync(tx => ((Transaction)tx).ReadReplayedAsync(type, id), s_withoutReplicas, cancellationToken);
+
+    private Task<long> CountEventsAsync<T>(string id, CancellationToken cancellationToken)
+        where T : class
+    {
+        ThrowIfInsideFunction();
+        return TransactAsync(tx => tx.GetVersionAsync<T>(id), s_withoutReplicas, cancellationToken);
+    }
+
+    private static void ThrowIfInsideFunction()
+    {
+        if (FunctionScope.IsInside)
+        {
+            throw new InvalidOperationException(
+                "A transaction would not notice a change of this list. Read it before the transaction. To "
+                + "enforce a limit, keep the count in a record; see docs/guides/records.md.");
+        }
+    }
+}

@@ -1,0 +1,612 @@
+using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Connection;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Runs scripts and commands on a Redis deployment: a single server, a primary with replicas and Sentinels, or a Redis
+/// Cluster.
+/// </summary>
+/// <remarks>
+/// <see cref="EvaluateAsync"/> and <see cref="RunAsync"/> retry after a failover if this is safe. Otherwise, they throw
+/// an exception that indicates whether the command may have been applied.
+/// <para>
+/// A deployment that was created by <c>ConnectAsync</c>, <see cref="ConnectClusterAsync"/> or
+/// <c>AddRedisCoordination</c> follows every failover to the new primary. In a Redis Cluster, it also follows slots
+/// that move to another shard.
+/// </para>
+/// <para>
+/// All callers share one connection, or one connection per shard in a cluster. Blocking commands, such as
+/// <c>WAIT</c>, use separate connections, because they would delay all other callers.
+/// </para>
+/// Safe for concurrent use.
+/// </remarks>
+public sealed class RedisDeployment : IAsyncDisposable
+{
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(20);
+
+    // Null if the connection string says that this is a cluster.
+    private readonly RedisPrimary? _primary;
+    private readonly IReadOnlyList<RedisPrimary> _single = [];
+    private readonly Func<ConfigurationOptions> _options;
+    private readonly PrimaryFollower? _follower;
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly Task _watching = Task.CompletedTask;
+
+    // Takes precedence over the primary, as soon as the server has turned out to be a cluster.
+    private volatile ClusterPrimaries? _cluster;
+    private volatile IConnectionMultiplexer? _verifiedConnection;
+    private volatile Exception? _refusal;
+    private volatile bool _isReached;
+
+    /// <summary>
+    /// Initializes a new instance that uses an existing connection. It does not connect before it is first used.
+    /// </summary>
+    /// <remarks>
+    /// The deployment never closes this connection, and does not follow failovers itself. With Sentinels,
+    /// StackExchange.Redis finds the new primary, but this takes longer. If the connection leads to a Redis Cluster,
+    /// all calls throw a <see cref="NotSupportedException"/>. To follow failovers faster, or to use a cluster, call
+    /// <see cref="ConnectAsync(ConfigurationOptions, ILoggerFactory?, IWriteGuardProvider?)"/>, or
+    /// <c>AddRedisCoordination</c> in a host.
+    /// </remarks>
+    /// <param name="shared">
+    /// Returns the shared connection. It is called for each command, and may throw while Redis is unavailable.
+    /// </param>
+    /// <param name="options">
+    /// Returns the options of the shared connection. Connections for blocking commands use the same options.
+    /// </param>
+    /// <param name="guard">
+    /// Restricts when the deployment accepts writes. For example, the monitor of a region makes the server reject every
+    /// script while the region is a standby. If this is null, the default, writes are always accepted.
+    /// </param>
+    public RedisDeployment(
+        Func<IConnectionMultiplexer> shared,
+        Func<ConfigurationOptions> options,
+        IWriteGuardProvider? guard = null)
+    {
+        ArgumentNullException.ThrowIfNull(shared);
+        ArgumentNullException.ThrowIfNull(options);
+        _options = options;
+        _primary = new RedisPrimary(() => RefuseCluster(shared()), options, guard?.Guard);
+        _single = [_primary];
+        guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
+    }
+
+    private RedisDeployment(
+        ConfigurationOptions options,
+        ILoggerFactory loggers,
+        IWriteGuardProvider? guard,
+        TimeProvider clock)
+    {
+        Clock = clock;
+        var forCluster = options.Clone();
+        _options = () => options;
+        _follower = new PrimaryFollower(loggers.CreateLogger<PrimaryFollower>(), clock);
+        _follower.Attach(options);
+
+        // A region has its own Sentinels, and its servers are replicas while it is a standby.
+        AddressFollower? address = null;
+        if (options.Tunnel is not PrimaryTunnel && guard is null)
+        {
+            var replyTimeout = TimeSpan.FromMilliseconds(options.AsyncTimeout / 2);
+            address = new AddressFollower(options.Tunnel, replyTimeout, loggers.CreateLogger<AddressFollower>(), clock);
+            options.Tunnel = address;
+        }
+
+        Connecting = ConnectionAttempt.ConnectAsync(options);
+        _primary = new RedisPrimary(GetOwnConnection, _options, guard?.Guard, PrimaryOf)
+        {
+            Address = address,
+            Clock = clock,
+        };
+        _single = [_primary];
+        guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
+
+        if (address is null)
+        {
+            _primary.Starting = Task.WhenAny(Connecting, Task.Delay(RedisPrimary.DefaultRetryTimeout, Clock));
+        }
+        else
+        {
+            _primary.Starting = Background.Run(() => DetectTopologyAsync(forCluster, loggers));
+            _watching = Background.Run(() => WatchAddressAsync(address, options));
+        }
+    }
+
+    private RedisDeployment(
+        ConfigurationOptions options,
+        ILoggerFactory loggers,
+        bool forcesFailover,
+        TimeProvider clock)
+    {
+        _options = () => options;
+        Clock = clock;
+        _cluster = FollowCluster(options, loggers, forcesFailover);
+    }
+
+    /// <summary>
+    /// Gets the shared connection. Do not send blocking commands through it. In a cluster, this is the connection to
+    /// one of the shards. It closes if that shard loses its last slot, so do not keep it or subscribe on it.
+    /// </summary>
+    /// <exception cref="RedisConnectionException">The connection has not been established yet.</exception>
+    public IConnectionMultiplexer Connection => (_cluster?.Any ?? _primary!).Connection;
+
+    /// <summary>
+    /// Gets the database of the shared connection. In a cluster, it contains the keys of only one shard, so use
+    /// <see cref="DatabaseOf"/> instead.
+    /// </summary>
+    /// <remarks>
+    /// Commands that you send through this database are not retried after a failover, and throw the exceptions of
+    /// StackExchange.Redis. Prefer <see cref="RunAsync"/>.
+    /// </remarks>
+    /// <inheritdoc cref="Connection" path="/exception"/>
+    public IDatabase Database => (_cluster?.Any ?? _primary!).Database;
+
+    /// <summary>
+    /// Gets the clock for retries, failovers and durable writes. Timeouts of sockets and replies use the real time.
+    /// </summary>
+    /// <remarks>
+    /// This is not the clock of the host. An application's test that stops that clock must still be able to reach
+    /// Redis.
+    /// </remarks>
+    internal TimeProvider Clock { get; } = TimeProvider.System;
+
+    /// <summary>
+    /// Gets the prefix of all channels (<c>channelPrefix</c> in the connection string); empty if there is none.
+    /// </summary>
+    internal string ChannelPrefix => (string?)_options().ChannelPrefix ?? "";
+
+    /// <summary>Gets the keys of the Redis user with which the deployment was first used.</summary>
+    internal UserKeys UserKeys => field ??= new(_options().User is { Length: > 0 } user ? user : "default");
+
+    /// <summary>
+    /// Gets all primaries. In a cluster, these are the primaries that serve slots, and the list is empty until the
+    /// slots are known.
+    /// </summary>
+    internal IReadOnlyList<RedisPrimary> Primaries => _cluster?.All ?? _single;
+
+    /// <summary>
+    /// Gets a value indicating whether this is a Redis Cluster. In a cluster, all keys of a script must be in the same
+    /// slot.
+    /// </summary>
+    public bool IsCluster => _cluster is not null;
+
+    /// <summary>Gets a value indicating whether the deployment is in a region that is known to be a standby.</summary>
+    internal bool IsStandby => _primary?.Guard is { IsStandby: true };
+
+    /// <summary>Gets the task that opens the shared connection; null for a cluster or an existing connection.</summary>
+    internal Task<ConnectionMultiplexer>? Connecting { get; }
+
+    /// <summary>
+    /// Gets the reason why the options do not fit the cluster that was detected; null if there is none.
+    /// </summary>
+    internal Exception? Refusal => _refusal;
+
+    /// <summary>Gets a task that completes when a slot of the cluster moves to another shard.</summary>
+    internal Task SlotMapChanged => _cluster!.Cluster.SlotMapChanged;
+
+    /// <summary>Gets the slots of the cluster that are moving to another shard key by key.</summary>
+    internal IReadOnlyList<int> MovingSlots => _cluster!.Cluster.MovingSlots;
+
+    /// <summary>
+    /// Gets a task that completes after the first connection attempt or, for a cluster, when all shards are connected.
+    /// </summary>
+    internal Task Connected
+    {
+        get
+        {
+            if (Connecting is not null)
+            {
+                return ConnectOnceAsync();
+            }
+
+            return _cluster?.Cluster.TopologyReady ?? Task.CompletedTask;
+        }
+    }
+
+    /// <summary>
+    /// Gets a value indicating whether the deployment's own connection is not open. Services then do not delay the
+    /// start of the host, which has already waited for the connection.
+    /// </summary>
+    internal bool IsDisconnected
+    {
+        get
+        {
+            if (_cluster is { } cluster)
+            {
+                return !cluster.Cluster.TopologyReady.IsCompleted;
+            }
+
+            if (Connecting is null)
+            {
+                return false;
+            }
+
+            return !Connecting.IsCompletedSuccessfully || !Connecting.Result.IsConnected;
+        }
+    }
+
+    /// <summary>
+    /// Returns the database that stores a key. It has the same limitations as <see cref="Database"/>.
+    /// </summary>
+    /// <remarks>
+    /// In a cluster, get the database again for each command, because slots can move to another shard. A command can
+    /// fail while the slot of its key is moving. <c>RunAsync</c> retries such commands.
+    /// </remarks>
+    /// <param name="key">The key.</param>
+    /// <inheritdoc cref="Connection" path="/exception"/>
+    public IDatabase DatabaseOf(RedisKey key) => PrimaryOf(key).Database;
+
+    /// <summary>
+    /// Connects with the settings of <see cref="RedisConnectionDefaults"/>. The returned object detects whether the
+    /// servers form a Redis Cluster, and reconnects to the new primary after a failover. In a host, use
+    /// <c>AddRedisCoordination</c> instead.
+    /// </summary>
+    /// <param name="options">
+    /// The servers, or the Sentinels with a service name, and the credentials. The method does not modify the options.
+    /// If you change the user or password in them later, new connections use the new values.
+    /// </param>
+    /// <param name="loggers">The factory that creates the loggers; null to disable logging.</param>
+    /// <param name="guard">
+    /// Restricts when the deployment accepts writes, for example the monitor of its region. Dispose the guard after the
+    /// deployment. If this is null, the default, writes are always accepted.
+    /// </param>
+    /// <returns>The deployment. Dispose it to close its connections.</returns>
+    /// <exception cref="ArgumentException">The options do not contain a server.</exception>
+    public static async Task<RedisDeployment> ConnectAsync(
+        ConfigurationOptions options,
+        ILoggerFactory? loggers = null,
+        IWriteGuardProvider? guard = null)
+    {
+        var deployment = Open(options, loggers ?? NullLoggerFactory.Instance, guard);
+        try
+        {
+            await deployment.Connected.ConfigureAwait(false);
+            return deployment;
+        }
+        catch
+        {
+            await deployment.DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    /// <summary>Does the same as <c>ConnectAsync</c>, but returns immediately and connects in the background.</summary>
+    internal static RedisDeployment Open(
+        ConfigurationOptions options,
+        ILoggerFactory loggers,
+        IWriteGuardProvider? guard,
+        TimeProvider? clock = null)
+        => new(OwnOptions(options), loggers, guard, clock ?? TimeProvider.System);
+
+    /// <summary>
+    /// Connects to a Redis Cluster with the settings of <see cref="RedisConnectionDefaults"/>. In a host, use
+    /// <c>AddRedisCoordination</c> instead.
+    /// </summary>
+    /// <remarks>
+    /// The deployment follows failovers, and slots that move to another shard. This method returns when all shards are
+    /// connected, or after 5 seconds at the latest. The deployment connects to the remaining shards when they become
+    /// available.
+    /// </remarks>
+    /// <param name="options">
+    /// Some of the nodes, and the credentials. The method does not modify the options. If you change the user or
+    /// password in them later, new connections use the new values.
+    /// </param>
+    /// <param name="loggers">The factory that creates the loggers; null to disable logging.</param>
+    /// <param name="forcesFailover">
+    /// true to promote a replica as soon as the process of its primary has ended (<c>CLUSTER FAILOVER FORCE</c>),
+    /// instead of after the node timeout. If the primary is in fact still running, writes that no replica has received
+    /// are lost. Writes with <see cref="Durability.Replica"/> are safe. The default is false. See docs/guides/cluster.md.
+    /// </param>
+    /// <returns>The deployment. Dispose it to close its connections.</returns>
+    /// <exception cref="ArgumentException">
+    /// The options do not contain a server, or they contain a service name, a proxy, or a database other than 0.
+    /// </exception>
+    public static async Task<RedisDeployment> ConnectClusterAsync(
+        ConfigurationOptions options,
+        ILoggerFactory? loggers = null,
+        bool forcesFailover = false)
+    {
+        var deployment = ForCluster(options, loggers ?? NullLoggerFactory.Instance, forcesFailover);
+        var timeout = Task.Delay(RedisPrimary.DefaultRetryTimeout, deployment.Clock);
+        await Task.WhenAny(deployment.Connected, timeout).ConfigureAwait(false);
+        return deployment;
+    }
+
+    /// <summary>
+    /// Does the same as <see cref="ConnectClusterAsync"/>, but returns immediately and connects in the background.
+    /// </summary>
+    internal static RedisDeployment ForCluster(
+        ConfigurationOptions options,
+        ILoggerFactory loggers,
+        bool forcesFailover)
+        => new(OwnOptions(options), loggers, forcesFailover, TimeProvider.System);
+
+    private static ConfigurationOptions OwnOptions(ConfigurationOptions options)
+    {
+        ArgumentNullException.ThrowIfNull(options);
+
+        if (options.EndPoints.Count == 0)
+        {
+            throw new ArgumentException("The connection string or the options must contain a server.", nameof(options));
+        }
+
+        var own = CurrentCredentials.Copy(options);
+        RedisConnectionDefaults.Apply(own);
+        return own;
+    }
+
+    /// <param name="connectionString">
+    /// A StackExchange.Redis connection string: <c>localhost:6379</c>, or <c>host:port,...,serviceName=NAME</c> for
+    /// Sentinels. A Redis Cluster is detected. Adding <c>topology=cluster,failover=forced</c> sets the parameter
+    /// <c>forcesFailover</c> of <see cref="ConnectClusterAsync"/> to true. A server can also be a URL:
+    /// <c>redis://user:password@host:port/database</c>. For TLS, see <see cref="RedisConnectionString"/>.
+    /// </param>
+    /// <param name="loggers">The factory that creates the loggers; null to disable logging.</param>
+    /// <exception cref="ArgumentException">The connection string is invalid.</exception>
+    /// <inheritdoc cref="ConnectAsync(ConfigurationOptions, ILoggerFactory?, IWriteGuardProvider?)"/>
+    public static Task<RedisDeployment> ConnectAsync(string connectionString, ILoggerFactory? loggers = null)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(connectionString);
+
+        var options = RedisConnectionString.Parse(connectionString);
+        return RedisConnectionString.IsOfCluster(connectionString, out _, out var forcesFailover)
+            ? ConnectClusterAsync(options, loggers, forcesFailover)
+            : ConnectAsync(options, loggers);
+    }
+
+    /// <summary>
+    /// Runs a script on the primary. If a failover prevents this, the library retries the script for up to 5 seconds.
+    /// </summary>
+    /// <param name="script">
+    /// The script. If its reply is lost, the library retries the script only if it is
+    /// <see cref="RedisScript.Repeatable"/>.
+    /// </param>
+    /// <param name="keys">
+    /// The keys, at least one. In a cluster, all keys must be in the same slot, so give them a common hash tag.
+    /// </param>
+    /// <param name="arguments">The arguments.</param>
+    /// <param name="cancellationToken">
+    /// The token to monitor for cancellation requests. If the script has already been sent, it may still be applied.
+    /// </param>
+    /// <exception cref="ArgumentException">
+    /// The keys are in different slots of a cluster. The script was not sent.
+    /// </exception>
+    /// <exception cref="RedisServerException">
+    /// The script failed, but anything that it wrote before the error remains. Or an argument is longer than the server
+    /// accepts, and the script was not sent.
+    /// </exception>
+    /// <exception cref="RedisUnavailableException">
+    /// No primary accepted the script in time. It was not applied.
+    /// </exception>
+    /// <exception cref="RedisOutcomeUnknownException">The reply was lost. The script may have been applied.</exception>
+    /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
+    public Task<RedisResult> EvaluateAsync(
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(script);
+        ArgumentNullException.ThrowIfNull(arguments);
+        return PrimaryOf(keys).EvaluateAsync(script, keys, arguments, cancellationToken).AsTask();
+    }
+
+    /// <summary>
+    /// Runs a command on the primary. If a failover prevents this, the library retries the command for up to 5 seconds.
+    /// </summary>
+    /// <remarks>
+    /// If the application collects the spans of this library, the library registers a profiler on the shared
+    /// connection. This replaces any profiler that you have registered. A value longer than the server's
+    /// <c>proto-max-bulk-len</c> makes it close that connection.
+    /// </remarks>
+    /// <param name="key">A key that the command uses. In a cluster, it determines the shard.</param>
+    /// <param name="command">Sends the command. It is called once for each attempt.</param>
+    /// <param name="repeatable">
+    /// true if the command can safely run twice, because it only reads data or always leads to the same state. The
+    /// library then also retries the command if its reply is lost.
+    /// </param>
+    /// <param name="cancellationToken">
+    /// The token to monitor for cancellation requests. If the command has already been sent, it may still be applied.
+    /// </param>
+    /// <exception cref="RedisServerException">The server rejected the command.</exception>
+    /// <exception cref="RedisUnavailableException">
+    /// No primary accepted the command in time. It was not applied.
+    /// </exception>
+    /// <exception cref="RedisOutcomeUnknownException">
+    /// The reply was lost. The command may have been applied.
+    /// </exception>
+    /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
+    public Task<T> RunAsync<T>(
+        RedisKey key,
+        Func<IDatabase, Task<T>> command,
+        bool repeatable,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(command);
+        return PrimaryOf(key).RunAsync(key, command, repeatable, cancellationToken);
+    }
+
+    /// <summary>
+    /// Waits until the region of this deployment accepts writes, as far as this process knows. Completes immediately if
+    /// the deployment has no regions.
+    /// </summary>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    public Task WaitUntilActiveAsync(CancellationToken cancellationToken = default)
+        => _primary?.WaitUntilActiveAsync(cancellationToken) ?? Task.CompletedTask;
+
+    /// <summary>
+    /// Closes the connections that this deployment opened. A connection that you passed to the constructor stays open.
+    /// </summary>
+    public async ValueTask DisposeAsync()
+    {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        await _watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_cluster is not null)
+        {
+            await _cluster.Cluster.DisposeAsync().ConfigureAwait(false);
+        }
+
+        if (Connecting is not null)
+        {
+            await ((Task)Connecting).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (Connecting.IsCompletedSuccessfully)
+            {
+                await Connecting.Result.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
+            }
+
+            await _follower!.DisposeAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Returns the primary that stores a key.</summary>
+    internal RedisPrimary PrimaryOf(RedisKey key) => _cluster?.PrimaryOf(key) ?? _primary!;
+
+    /// <summary>Returns the primary that stores all keys of a script.</summary>
+    /// <exception cref="ArgumentException">The keys are in different slots of a cluster.</exception>
+    internal RedisPrimary PrimaryOf(RedisKey[] keys)
+    {
+        ArgumentNullException.ThrowIfNull(keys);
+        ArgumentOutOfRangeException.ThrowIfZero(keys.Length);
+        return _cluster?.PrimaryOf(keys) ?? _primary!;
+    }
+
+    /// <summary>
+    /// Waits until the topology is known, so that <see cref="PrimaryOf(RedisKey)"/> returns the right primary.
+    /// </summary>
+    /// <inheritdoc cref="RedisPrimary.WaitUntilStartedAsync" path="/exception"/>
+    internal ValueTask WaitUntilStartedAsync(CancellationToken cancellationToken)
+        => _primary?.WaitUntilStartedAsync(cancellationToken) ?? default;
+
+    /// <summary>
+    /// Waits until the slot of a key has left a shard. Without a cluster, waits until the token is cancelled.
+    /// </summary>
+    internal async Task WaitUntilMovedAsync(RedisKey key, RedisPrimary from, CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            var changed = IsCluster ? SlotMapChanged : Task.Delay(Timeout.Infinite, cancellationToken);
+            if (PrimaryOf(key) != from)
+            {
+                return;
+            }
+
+            await changed.WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    private async Task ConnectOnceAsync()
+    {
+        var connection = await Connecting!.ConfigureAwait(false);
+
+        // The connection to a cluster is closed as soon as it is recognized.
+        if (connection.IsConnected || _isReached)
+        {
+            await _primary!.Starting.ConfigureAwait(false);
+        }
+    }
+
+    private ConnectionMultiplexer GetOwnConnection()
+    {
+        var connecting = Connecting!;
+        if (_refusal is null && _cluster is null && connecting.IsCompletedSuccessfully)
+        {
+            return connecting.Result;
+        }
+
+        throw new RedisConnectionException(
+            ConnectionFailureType.UnableToConnect,
+            CommandFlags.None,
+            _refusal?.Message ?? "This process has not been able to connect to Redis yet.",
+            connecting.Exception?.InnerException);
+    }
+
+    /// <summary>Starts to watch a single address for failovers, unless the server turns out to be a cluster.</summary>
+    private async Task WatchAddressAsync(AddressFollower address, ConfigurationOptions options)
+    {
+        await _primary!.Starting.ConfigureAwait(false);
+        if (_verifiedConnection is { } connection)
+        {
+            await Task.WhenAll(
+                address.WatchAsync(connection, _stopping.Token),
+                address.WatchAddressAsync(options, _stopping.Token)).ConfigureAwait(false);
+        }
+    }
+
+    private static bool LeadsToCluster(IConnectionMultiplexer connection)
+        => Array.Exists(connection.GetServers(), server => server.ServerType == ServerType.Cluster);
+
+    private ClusterPrimaries FollowCluster(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
+    {
+        if (!string.IsNullOrEmpty(options.ServiceName)
+            || options.Proxy != Proxy.None
+            || options.DefaultDatabase is not (null or 0))
+        {
+            throw new ArgumentException(
+                "The connection string of a cluster must list some of its nodes. "
+                + "It cannot have a serviceName, a proxy, or a database other than 0.",
+                nameof(options));
+        }
+
+        var follower = new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), forcesFailover, Clock);
+        return new ClusterPrimaries(follower, options);
+    }
+
+    /// <summary>
+    /// Returns the application's connection. In a cluster, <c>WAIT</c> would not reach the node that has the write.
+    /// </summary>
+    private IConnectionMultiplexer RefuseCluster(IConnectionMultiplexer connection)
+    {
+        if (connection == _verifiedConnection || !connection.IsConnected)
+        {
+            return connection;
+        }
+
+        if (LeadsToCluster(connection))
+        {
+            throw new NotSupportedException(
+                "An existing connection cannot be used with a Redis Cluster. "
+                + "Pass its options to RedisDeployment.ConnectAsync instead.");
+        }
+
+        _verifiedConnection = connection;
+        return connection;
+    }
+
+    /// <summary>
+    /// Waits until a server answers. If the server is part of a cluster, replaces the initial connection with cluster
+    /// connections.
+    /// </summary>
+    private async Task DetectTopologyAsync(ConfigurationOptions options, ILoggerFactory loggers)
+    {
+        var connection = await Connecting!.ConfigureAwait(false);
+        while (!connection.IsConnected)
+        {
+            _primary!.DiagnoseIfDisconnected(connection);
+            await Task.Delay(s_pollInterval, Clock, _stopping.Token).ConfigureAwait(false);
+        }
+
+        _isReached = true;
+        if (!LeadsToCluster(connection))
+        {
+            _verifiedConnection = connection;
+            return;
+        }
+
+        await connection.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
+        await NodeTls.UseSeedNameIfNeededAsync(options, _stopping.Token).ConfigureAwait(false);
+        try
+        {
+            _cluster = FollowCluster(options, loggers, forcesFailover: false);
+            var timeout = Task.Delay(RedisPrimary.DefaultRetryTimeout, Clock, _stopping.Token);
+            await Task.WhenAny(_cluster.Cluster.TopologyReady, timeout).ConfigureAwait(false);
+        }
+        catch (ArgumentException e)
+        {
+            _refusal = e;
+        }
+    }
+}

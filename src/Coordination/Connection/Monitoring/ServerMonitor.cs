@@ -1,0 +1,306 @@
+using System.Diagnostics;
+using System.Diagnostics.Metrics;
+using System.Globalization;
+using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Connection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Reads the state of the primaries, their replicas and the Sentinels every five seconds. Records metrics, and logs changes. OpenTelemetry
+/// defines some of the metric names.
+/// </summary>
+/// <param name="deployment">The deployment.</param>
+/// <param name="readings">The collection that receives the state of each primary.</param>
+/// <param name="durability">The default durability, which the servers must support.</param>
+/// <param name="clock">The clock.</param>
+/// <param name="logger">The logger.</param>
+/// <param name="key">
+/// The service key of an additional deployment, which is added to its metrics as a tag; null for the first deployment.
+/// </param>
+internal sealed class ServerMonitor(
+    RedisDeployment deployment,
+    ServerReadings readings,
+    DefaultDurability durability,
+    TimeProvider clock,
+    ILogger<ServerMonitor> logger,
+    string? key = null)
+    : BackgroundService
+{
+    private static readonly Gauge<long> s_memory = CoordinationDiagnostics.Meter.CreateGauge<long>(
+        "redis.memory.used", "By", "Memory used by the primary.");
+
+    private static readonly Gauge<long> s_maxMemory = CoordinationDiagnostics.Meter.CreateGauge<long>(
+        "redis.maxmemory", "By", "Memory limit of the primary. Without a limit, this is the memory of its machine.");
+
+    private static readonly Counter<long> s_evicted = CoordinationDiagnostics.Meter.CreateCounter<long>(
+        "redis.keys.evicted", "{key}", "Keys that the primary evicted while this process monitored it.");
+
+    private static readonly Counter<long> s_rejected = CoordinationDiagnostics.Meter.CreateCounter<long>(
+        "redis.connections.rejected",
+        "{connection}",
+        "Connections that the primary rejected while this process monitored it.");
+
+    private static readonly Gauge<long> s_failing = CoordinationDiagnostics.Meter.CreateGauge<long>(
+        "redis.persistence.failing",
+        unit: null,
+        "1 if the primary's last attempt to write this file failed (aof, aof_rewrite, rdb); otherwise, 0.");
+
+    private static readonly Gauge<long> s_disk = CoordinationDiagnostics.Meter.CreateGauge<long>(
+        "redis.disk.free",
+        "By",
+        "Free space on the data disk. Reported for a primary on this machine, or from the key redis:disk.");
+
+    private static readonly Gauge<long> s_available = CoordinationDiagnostics.Meter.CreateGauge<long>(
+        "redis.primary.available",
+        unit: null,
+        "1 if the primary answered the last query of this process; otherwise, 0.");
+
+    private static readonly Gauge<long> s_backupAge = CoordinationDiagnostics.Meter.CreateGauge<long>(
+        "redis.backup.age", "s", "Time since the last backup, according to the key redis:backup.");
+
+    private readonly TagList _tags = key is null ? default : new TagList { { "redis.deployment", key } };
+    private readonly Dictionary<int, int> _replicas = [];
+    private bool? _quorum;
+    private bool _isDenied;
+    private bool _isConfigRefused;
+
+    /// <summary>Gets or sets the time between two readings. Tests shorten it before the host starts.</summary>
+    public TimeSpan Interval { get; set; } = TimeSpan.FromSeconds(5);
+
+    protected override Task ExecuteAsync(CancellationToken stoppingToken)
+        // The connection already logs that Redis is unavailable.
+        => Loop.EveryAsync(
+            Interval,
+            clock,
+            () => RefreshAsync(stoppingToken),
+            e => logger.LogDebug(e, "Could not read the state of the servers. This will be retried."),
+            stoppingToken,
+            startNow: true);
+
+    /// <summary>Reads the state of each primary once.</summary>
+    internal async Task RefreshAsync(CancellationToken cancellationToken)
+    {
+        await Task.WhenAny(deployment.WaitUntilStartedAsync(cancellationToken).AsTask()).ConfigureAwait(false);
+        var primaries = deployment.Primaries;
+        foreach (var emptiedShard in readings.Keys.Except(primaries.Select(primary => primary.Index)))
+        {
+            readings.TryRemove(emptiedShard, out _);
+        }
+
+        foreach (var primary in primaries)
+        {
+            TagList tags = deployment.IsCluster ? [.. _tags, new("redis.shard", primary.Index + 1)] : _tags;
+            var before = readings.GetValueOrDefault(primary.Index);
+            var reading = await ReadAsync(primary, before, tags, cancellationToken).ConfigureAwait(false);
+            LogNewProblems(reading, before);
+            readings[primary.Index] = reading;
+            Record(reading, tags);
+            if (await ReadReportedNumberAsync("redis:backup").ConfigureAwait(false) is { } backup)
+            {
+                s_backupAge.Record(clock.GetUtcNow().ToUnixTimeSeconds() - backup, tags);
+            }
+
+            LogReplicas(primary, reading.Replication.InSync.Count);
+            if (primary.Follower is { Primary: not null } follower)
+            {
+                CheckQuorum(follower);
+            }
+        }
+    }
+
+    private async Task<ServerReading> ReadAsync(
+        RedisPrimary primary,
+        ServerReading? before,
+        TagList tags,
+        CancellationToken cancellationToken)
+    {
+        var query = primary.InfoAsync("default", cancellationToken);
+        await ((Task)query).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!query.IsCanceled && !deployment.IsStandby)
+        {
+            // An error reply, for example NOPERM, also proves that the primary is available.
+            s_available.Record(query.Exception?.InnerException is null or RedisServerException ? 1 : 0, tags);
+        }
+
+        var (node, info) = await query.ConfigureAwait(false);
+        var reading = new ServerReading(node, NodeFields.OfInfo(info), before, clock.GetUtcNow());
+        if (await ReadReportedNumberAsync("redis:disk").ConfigureAwait(false) is { } freeDisk)
+        {
+            reading = reading with { FreeDisk = freeDisk };
+        }
+
+        if (reading.MostReplicas > 0)
+        {
+            reading = reading with { AppendFsync = await ReadAppendFsyncAsync(primary).ConfigureAwait(false) };
+        }
+
+        if (before is not { UnsupportedReason: null } || before.RunId != reading.RunId)
+        {
+            var reason = await CheckAsync(primary, before, cancellationToken).ConfigureAwait(false);
+            reading = reading with { UnsupportedReason = reason };
+        }
+
+        return reading;
+    }
+
+    /// <summary>Returns the reason why the library cannot work with a primary; null if it can.</summary>
+    private async Task<string?> CheckAsync(
+        RedisPrimary primary,
+        ServerReading? before,
+        CancellationToken cancellationToken)
+    {
+        if (before is not null)
+        {
+            // Another server may have taken the place of the previous one.
+            primary.ForgetCapabilities();
+        }
+
+        try
+        {
+            await ServerRequirements.CheckAsync(primary, durability.Configured ?? Durability.Memory, cancellationToken)
+                .ConfigureAwait(false);
+            return null;
+        }
+        catch (Exception e) when (e is NotSupportedException or DurabilityNotSupportedException)
+        {
+            return e.Message;
+        }
+    }
+
+    private void LogNewProblems(ServerReading reading, ServerReading? before)
+    {
+        if (reading.UnsupportedReason is { } reason && reason != before?.UnsupportedReason)
+        {
+            logger.LogError("The server {Primary} is not supported. {Reason}", reading.Node, reason);
+        }
+
+        if (reading.LacksAppendOnlyFile && before?.LacksAppendOnlyFile != true)
+        {
+            logger.LogWarning(
+                "{Primary} has no append-only file, so a crash can lose committed data. Set appendonly to yes.",
+                reading.Node);
+        }
+
+        if (reading.EvictionPolicy is { } policy && policy != before?.EvictionPolicy)
+        {
+            logger.LogWarning(
+                "When its memory is full, {Primary} deletes keys ({Policy}), so a lock can get two holders. "
+                + "Set its maxmemory-policy (the eviction policy) to noeviction.",
+                reading.Node,
+                policy);
+        }
+    }
+
+    /// <summary>
+    /// Returns the number at the start of a key's value; null if there is none. Scripts beside the servers report in such keys what
+    /// <c>INFO</c> does not contain.
+    /// </summary>
+    private async Task<long?> ReadReportedNumberAsync(string name)
+    {
+        if (_isDenied || deployment.IsCluster)
+        {
+            return null;
+        }
+
+        try
+        {
+            var value = (string?)await deployment.Database.StringGetAsync(name).ConfigureAwait(false);
+            return long.TryParse(value?.Split(' ')[0], CultureInfo.InvariantCulture, out var number) ? number : null;
+        }
+        catch (RedisServerException e)
+        {
+            // The keys are optional. Further attempts without permission would only fill the server's ACL log.
+            _isDenied = PermissionDenied.Is(e);
+            return null;
+        }
+    }
+
+    /// <summary>Returns a primary's setting <c>appendfsync</c>; null if this process cannot read it.</summary>
+    private async Task<string?> ReadAppendFsyncAsync(RedisPrimary primary)
+    {
+        // CONFIG GET reveals passwords, so the user of a service lacks it. An attempt would only fill the ACL log.
+        if (_isConfigRefused || !primary.IsDefaultUser)
+        {
+            return null;
+        }
+
+        try
+        {
+            var setting = await primary.Database.ExecuteAsync("CONFIG", "GET", "appendfsync").ConfigureAwait(false);
+            return setting.Length == 2 ? (string?)setting[1] : null;
+        }
+        catch (Exception e) when (e is RedisServerException or RedisCommandException)
+        {
+            _isConfigRefused = RedisFailure.Of(e) == RedisFailureKind.Final;
+            return null;
+        }
+    }
+
+    private static void Record(ServerReading reading, TagList tags)
+    {
+        s_memory.Record(reading.Memory, tags);
+        if (reading.MaxMemory > 0)
+        {
+            s_maxMemory.Record(reading.MaxMemory, tags);
+        }
+
+        s_evicted.Add(reading.NewlyEvicted, tags);
+        s_rejected.Add(reading.NewlyRejected, tags);
+        foreach (var file in ServerReading.Writes.Values)
+        {
+            var isFailing = reading.FailedWrites.Contains(file);
+            s_failing.Record(isFailing ? 1 : 0, [.. tags, new("redis.persistence.file", file)]);
+        }
+
+        if (reading.FreeDisk is { } free)
+        {
+            s_disk.Record(free, tags);
+        }
+
+        FailoverMetrics.Replicas.Record(reading.Replication.InSync.Count, tags);
+        if (reading.Replication.InSync.Count > 0)
+        {
+            FailoverMetrics.Lag.Record(reading.Replication.Lag.TotalSeconds, tags);
+            FailoverMetrics.LagBytes.Record(reading.Replication.LagBytes, tags);
+        }
+    }
+
+    private void LogReplicas(RedisPrimary primary, int replicas)
+    {
+        if (_replicas.TryGetValue(primary.Index, out var before) && before != replicas)
+        {
+            var address = primary.KnownEndPoint is { } known ? EndPointCollection.ToString(known) : "";
+            logger.Log(
+                replicas < before ? LogLevel.Warning : LogLevel.Information,
+                "The primary {Primary} now has {Replicas} replicas in sync. It had {Before} before.",
+                address,
+                replicas,
+                before);
+        }
+
+        _replicas[primary.Index] = replicas;
+    }
+
+    private void CheckQuorum(PrimaryFollower follower)
+    {
+        FailoverMetrics.Sentinels.Record(follower.ReachableSentinels, _tags);
+        var quorum = follower.HasQuorum() == true;
+        FailoverMetrics.Quorum.Record(quorum ? 1 : 0, _tags);
+        if (!quorum && _quorum != false)
+        {
+            logger.LogWarning(
+                "No Sentinel can start a failover. "
+                + "Each one is unavailable, lacks a quorum or is in TILT mode, or all replicas have priority 0.");
+        }
+        else if (quorum && _quorum == false)
+        {
+            logger.LogInformation("The Sentinels can start a failover again.");
+        }
+
+        _quorum = quorum;
+    }
+}

@@ -1,0 +1,265 @@
+using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
+using AspireRedis.Coordination.Common;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// A subscription to a channel. Disposing it cancels the running handler and drops the messages that are still in the
+/// buffer.
+/// </summary>
+/// <param name="connect">A function that returns the connection to the node that has the channel.</param>
+/// <param name="whenMoved">
+/// A function that returns a task, which completes when the channel may have moved to another node. Null if the channel
+/// never moves.
+/// </param>
+/// <param name="channel">The channel.</param>
+/// <param name="handler">The message handler.</param>
+/// <param name="logger">The logger.</param>
+internal sealed class ChannelSubscription<T>(
+    Func<IConnectionMultiplexer> connect,
+    Func<Task>? whenMoved,
+    ChannelType channel,
+    IChannelHandler<T> handler,
+    ILogger logger)
+    : IAsyncDisposable
+    where T : class
+{
+    private static readonly TimeSpan s_stopTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(50);
+
+    private readonly ChannelBuffer _buffer = new(channel.Capacity);
+    private readonly CancellationTokenSource _ending = new();
+    private IConnectionMultiplexer? _connection;
+    private SubscriptionWatch? _watch;
+    private ChannelMessageQueue? _queue;
+    private Task _handling = Task.CompletedTask;
+    private Task _following = Task.CompletedTask;
+
+    /// <summary>Subscribes to the channel, and returns after the server has confirmed the subscription.</summary>
+    public async Task BeginAsync()
+    {
+        while (_queue is null)
+        {
+            try
+            {
+                await SubscribeAsync(connect(), isResubscription: false).ConfigureAwait(false);
+            }
+            catch (Exception e)
+                when (whenMoved is not null && RedisFailure.IsOnOtherNode(e) && !_ending.IsCancellationRequested)
+            {
+                // The slot has just moved to another node.
+                await LeaveAsync(null).ConfigureAwait(false);
+                await Task.Delay(s_retryInterval).ConfigureAwait(false);
+            }
+        }
+
+        if (_ending.IsCancellationRequested)
+        {
+            // The caller disposed the subscription in the meantime.
+            await LeaveAsync(_queue).ConfigureAwait(false);
+            return;
+        }
+
+        _handling = Background.Run(HandleAllAsync);
+        if (whenMoved is not null)
+        {
+            _following = Background.Run(() => FollowAsync(whenMoved));
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        if (_ending.IsCancellationRequested)
+        {
+            return;
+        }
+
+        await _ending.CancelAsync().ConfigureAwait(false);
+        await Task.WhenAny(_following, Task.Delay(s_stopTimeout)).ConfigureAwait(false);
+        await LeaveAsync(_queue).ConfigureAwait(false);
+        _buffer.End();
+        await Task.WhenAny(_handling, Task.Delay(s_stopTimeout)).ConfigureAwait(false);
+    }
+
+    private async Task SubscribeAsync(IConnectionMultiplexer connection, bool isResubscription)
+    {
+        _watch = new SubscriptionWatch(connection, () => _buffer.AddGap(ChannelGapReason.Interrupted, 0), logger);
+        _connection = connection;
+
+        // StackExchange.Redis keeps the order of messages, but its queue has no size limit. Move messages to the
+        // limited buffer immediately.
+        var queue = await connection.GetSubscriber().SubscribeAsync(channel.Channel, CommandFlags.DemandMaster)
+            .ConfigureAwait(false);
+        if (isResubscription)
+        {
+            _buffer.AddGap(ChannelGapReason.Interrupted, 0);
+        }
+
+        queue.OnMessage(message =>
+        {
+            if (!_buffer.Add(message.Message))
+            {
+                ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "dropped"));
+            }
+        });
+        _queue = queue;
+    }
+
+    /// <summary>
+    /// Subscribes again whenever the channel moves to another node, and reports a gap, because messages may have been
+    /// lost.
+    /// </summary>
+    [SuppressMessage("Design", "CA1031", Justification = "Every failure is retried.")]
+    private async Task FollowAsync(Func<Task> moved)
+    {
+        while (!_ending.IsCancellationRequested)
+        {
+            var nextCheck = moved();
+            try
+            {
+                var connection = connect();
+                if (connection != _connection)
+                {
+                    var former = _queue;
+                    _queue = null;
+                    await LeaveAsync(former).ConfigureAwait(false);
+                    await SubscribeAsync(connection, isResubscription: true).ConfigureAwait(false);
+                }
+            }
+            catch (Exception e)
+            {
+                logger.LogDebug(
+                    e,
+                    "Could not subscribe to channel {Channel} again after it moved to another node. "
+                    + "This will be retried.",
+                    channel.Name);
+                await LeaveAsync(null).ConfigureAwait(false);
+                _connection = null;
+                nextCheck = Task.Delay(s_retryInterval);
+            }
+
+            await Task.WhenAny(nextCheck, Task.Delay(Timeout.Infinite, _ending.Token)).ConfigureAwait(false);
+        }
+    }
+
+    [SuppressMessage("Design", "CA1031", Justification = "A failure must not stop later messages.")]
+    private async Task HandleAllAsync()
+    {
+        while (!_ending.IsCancellationRequested)
+        {
+            try
+            {
+                var (payload, gap) = await _buffer.TakeAsync(_ending.Token).ConfigureAwait(false);
+                if (gap is null)
+                {
+                    await HandleAsync(payload).ConfigureAwait(false);
+                    continue;
+                }
+
+                ChannelMetrics.Gaps.Add(1, ChannelMetrics.Reason(channel.Name, gap.Reason));
+                if (gap.Reason == ChannelGapReason.Overflow)
+                {
+                    logger.LogWarning(
+                        "Dropped {Dropped} messages of channel {Channel}, because the handler is too slow.",
+                        gap.Dropped,
+                        channel.Name);
+                }
+
+                await handler.HandleGapAsync(gap, _ending.Token).ConfigureAwait(false);
+            }
+            catch (OperationCanceledException) when (_ending.IsCancellationRequested)
+            {
+                return;
+            }
+            catch (Exception e)
+            {
+                logger.LogWarning(e, "The handler of channel {Channel} failed to handle a gap.", channel.Name);
+            }
+        }
+    }
+
+    [SuppressMessage("Design", "CA1031", Justification = "A failure must not stop later messages.")]
+    private async Task HandleAsync(RedisValue payload)
+    {
+        object message;
+        string id;
+        ActivityContext publisher;
+        try
+        {
+            (message, id, publisher) = ChannelEnvelope.Read(channel, payload);
+        }
+        catch (StreamDecodeException e)
+        {
+            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "unreadable"));
+            logger.LogWarning("Dropped a message of channel {Channel}: {Reason}.", channel.Name, e.Message);
+            return;
+        }
+
+        using var activity = StartActivity(id, publisher);
+        try
+        {
+            await handler.HandleAsync((T)message, _ending.Token).ConfigureAwait(false);
+            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "handled"));
+        }
+        catch (OperationCanceledException) when (_ending.IsCancellationRequested)
+        {
+            throw;
+        }
+        catch (Exception e)
+        {
+            activity.Fail(e);
+            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "failed"));
+            logger.LogWarning(
+                e,
+                "The handler of channel {Channel} failed to handle message {MessageId}. "
+                + "The message will not be delivered again.",
+                channel.Name,
+                id);
+        }
+    }
+
+    private Activity? StartActivity(string id, ActivityContext publisher)
+    {
+        if (!CoordinationDiagnostics.ActivitySource.HasListeners())
+        {
+            return null;
+        }
+
+        // The publisher's span is both the parent and a link, as for streams.
+        var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
+            ActivityKind.Consumer,
+            publisher,
+            links: publisher == default ? null : [new ActivityLink(publisher)],
+            name: $"process {channel.Name}");
+        activity?.SetTag("messaging.system", "redis");
+        activity?.SetTag("messaging.operation.type", "process");
+        activity?.SetTag("messaging.operation.name", channel.IsSharded ? "SSUBSCRIBE" : "SUBSCRIBE");
+        activity?.SetTag("messaging.destination.name", channel.Name);
+        activity?.SetTag("messaging.message.id", id);
+        return activity;
+    }
+
+    private async Task LeaveAsync(ChannelMessageQueue? queue)
+    {
+        _watch?.Dispose();
+        if (queue is null)
+        {
+            return;
+        }
+
+        try
+        {
+            await queue.UnsubscribeAsync().WaitAsync(s_stopTimeout).ConfigureAwait(false);
+        }
+        catch (Exception e) when (e is ObjectDisposedException or TimeoutException || e.IsRedisError())
+        {
+            logger.LogDebug(
+                e,
+                "Could not unsubscribe from {Channel}. The subscription ends when its connection closes.",
+                channel.Name);
+        }
+    }
+}

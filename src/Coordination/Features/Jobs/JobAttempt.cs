@@ -1,0 +1,131 @@
+using System.Diagnostics;
+using System.Diagnostics.Metrics;
+using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Queue;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>One call of a job's code, which is cancelled when it must end.</summary>
+internal sealed class JobAttempt(
+    JobDefinition job,
+    RecurringJobState state,
+    ILease lease,
+    Delivery delivery,
+    JobEnvironment environment)
+{
+    private static readonly TimeSpan s_cancellationCheckInterval = TimeSpan.FromSeconds(1);
+
+    private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
+        "redis.job.run.duration",
+        "Duration of the runs of recurring jobs, by outcome.");
+
+    private readonly string _id = job.IdOf(state.Argument);
+    private readonly RecurringJobContext _context = new(job.Name, state.Argument, state.Open!.Occurrence) { Work = delivery };
+
+    /// <summary>Calls the job, and waits for it even if it ignores its cancellation. Never throws.</summary>
+    public async Task<AttemptResult> RunAsync(CancellationToken interrupted)
+    {
+        var clock = environment.Clock;
+        var start = clock.GetTimestamp();
+        using var timeLimit = new CancellationTokenSource(job.Options.TimeLimit, clock);
+        using var ending = CancellationTokenSource.CreateLinkedTokenSource(timeLimit.Token, lease.LostToken, interrupted);
+        using var ended = new CancellationTokenSource();
+        var watching = WatchForCancellationAsync(ending, ended.Token);
+        DescribeSpan();
+
+        var run = delivery.CallAsync(CallAsync, ending.Token);
+        await environment.Alarms.WatchAsync(run, job.Name, $"The job {_id}", ending.Token).ConfigureAwait(false);
+        var result = new AttemptResult(RecurringJobOutcome.Succeeded);
+        try
+        {
+            await run.ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            result = Classify(e, timeLimit.Token, interrupted, ending.Token);
+        }
+
+        var duration = clock.GetElapsedTime(start);
+        var outcome = result.Outcome.ToString().ToLowerInvariant();
+        s_duration.Record(duration.TotalSeconds, new("redis.job.name", job.Name), new("redis.job.outcome", outcome));
+        await ended.CancelAsync().ConfigureAwait(false);
+        await watching.ConfigureAwait(false);
+        return result with { Duration = duration };
+    }
+
+    private async Task CallAsync(Delivery _, CancellationToken cancellationToken)
+    {
+        // Leave the caller's thread, so that the caller can report a job that blocks and ignores cancellation.
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        delivery.Enter();
+        var scope = ScopedLease.CreateScope(environment.Scopes, lease);
+        await using var disposal = scope.ConfigureAwait(false);
+        var instance = job.Instance ?? (IRecurringJob)scope.ServiceProvider.GetRequiredService(job.Class);
+        await delivery.RunAsync(() => instance.RunAsync(_context, cancellationToken)).ConfigureAwait(false);
+    }
+
+    private AttemptResult Classify(
+        Exception thrown,
+        CancellationToken timeLimit,
+        CancellationToken interrupted,
+        CancellationToken ending)
+    {
+        if (timeLimit.IsCancellationRequested)
+        {
+            var error = new TimeoutException($"The run exceeded its time limit of {job.Options.TimeLimit}.");
+            return new AttemptResult(RecurringJobOutcome.Failed, error);
+        }
+
+        if (!lease.IsHeld)
+        {
+            return new AttemptResult(RecurringJobOutcome.Interrupted, new LeaseLostException(lease.Resource));
+        }
+
+        if (interrupted.IsCancellationRequested)
+        {
+            var error = new OperationCanceledException("The instance stopped before the run finished.");
+            return new AttemptResult(RecurringJobOutcome.Interrupted, error);
+        }
+
+        if (ending.IsCancellationRequested)
+        {
+            var error = new OperationCanceledException("The run was cancelled on request.");
+            return new AttemptResult(RecurringJobOutcome.Cancelled, error);
+        }
+
+        var isBlameless = thrown is RetryLaterException || DeliveryRules.IsInterruption(thrown);
+        return new AttemptResult(isBlameless ? RecurringJobOutcome.Interrupted : RecurringJobOutcome.Failed, thrown);
+    }
+
+    /// <summary>Cancels the run when an operator has cancelled its occurrence, or when its job was removed.</summary>
+    private Task WatchForCancellationAsync(CancellationTokenSource ending, CancellationToken ended)
+    {
+        return Background.Start(() => Loop.EveryAsync(s_cancellationCheckInterval, environment.Clock, CheckAsync, Log, ended));
+
+        async Task CheckAsync()
+        {
+            var current = await environment.Store.GetAsync(job, state.Argument, ended).ConfigureAwait(false);
+            if (current?.Open is not { IsCancelled: false } open || open.Token != lease.FencingToken)
+            {
+                await ending.CancelAsync().ConfigureAwait(false);
+            }
+        }
+
+        void Log(Exception e) => environment.Logger.LogDebug(e, "Could not check whether the job {Job} was cancelled.", _id);
+    }
+
+    private void DescribeSpan()
+    {
+        if (Activity.Current is not { } span)
+        {
+            return;
+        }
+
+        span.DisplayName = $"run {job.Name}";
+        span.SetTag("redis.job.argument", state.Argument)
+            .SetTag("redis.job.occurrence", $"{_context.Occurrence:O}")
+            .SetTag("redis.job.next_run", state.NextRun()?.ToString("O"));
+    }
+}

@@ -1,0 +1,220 @@
+using AspireRedis.Coordination.Common;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Compares the declared record types with their catalogs, and runs each due <see cref="Migration"/> as a job.</summary>
+/// <param name="store">The store.</param>
+/// <param name="host">The host, which has the name of this service.</param>
+/// <param name="region">The role of this region.</param>
+/// <param name="listWritersAsync">Returns the running instances of all services.</param>
+/// <param name="jobs">The jobs, which are created later, because they include the <see cref="JobDefinitions"/>.</param>
+/// <param name="logger">The logger.</param>
+internal sealed class RecordMigrations(
+    RedisStore store,
+    IHostEnvironment? host,
+    RegionRole region,
+    Func<CancellationToken, Task<List<RecordWriter>>> listWritersAsync,
+    Lazy<IRecurringJobs> jobs,
+    ILogger<RecordMigrations> logger) : BackgroundService, IRecordMigrations, IRecurringJob
+{
+    public const string JobArgument = "all";
+
+    // Runs are short, so that an operator's pause, a shutdown or a rollback takes effect soon.
+    private const string EveryFiveSeconds = "*/5 * * * * *";
+    private static readonly TimeSpan s_runPeriod = TimeSpan.FromSeconds(4);
+    private static readonly TimeSpan s_checkInterval = TimeSpan.FromSeconds(10);
+
+    private volatile IReadOnlyList<MigrationStatus> _unfinished = [];
+
+    /// <summary>Gets the result of the last <see cref="CheckAsync"/>.</summary>
+    public IReadOnlyList<MigrationStatus> Unfinished => _unfinished;
+
+    /// <summary>Gets a job without a schedule for each type that can need a migration.</summary>
+    public IEnumerable<JobDefinition> JobDefinitions => Types
+        .Where(type => type.Changes.Count > 0)
+        .Select(type => new JobDefinition(JobNameOf(type.Name), GetType(), Cron: null, new(), Instance: this));
+
+    // The Redis user may have no access to a type that is declared but unused. The types of this library never change.
+    private IEnumerable<RecordType> Types => store.Records.All
+        .Where(type => type.IsUsed || type.IsWriter)
+        .Where(type => type.Schema.Json.Type.Assembly != GetType().Assembly);
+
+    public static string JobNameOf(string record) => $"migrate-{record.Replace(':', '.')}";
+
+    public RecordWriter DescribeInstance()
+    {
+        var changes = Types.Where(type => type.IsWriter).ToDictionary(
+            type => type.Name,
+            type => type.Changes.Select(change => change.Text).Append(type.PropertyChecksum).ToArray());
+        var service = host?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
+        return new RecordWriter(service, $"{Environment.MachineName}-{Environment.ProcessId}", changes);
+    }
+
+    public async Task<IReadOnlyList<MigrationStatus>> ListAsync(CancellationToken cancellationToken = default)
+    {
+        var statuses = await Task.WhenAll(Types.Select(TryDescribeAsync)).ConfigureAwait(false);
+        return [.. statuses.OfType<MigrationStatus>()];
+
+        async Task<MigrationStatus?> TryDescribeAsync(RecordType type)
+        {
+            try
+            {
+                return await DescribeAsync(type, cancellationToken).ConfigureAwait(false);
+            }
+            catch (Exception e) when (e is not OperationCanceledException && !RedisFailure.IsOutage(e))
+            {
+                // One type must not stop the migrations of the others.
+                return new(type.Name, MigrationState.Outdated, $"This instance cannot use '{type.Name}': {e.Message}");
+            }
+        }
+    }
+
+    /// <summary>Updates <see cref="Unfinished"/>, and schedules the job of each migration that may run.</summary>
+    public async Task CheckAsync(CancellationToken cancellationToken)
+    {
+        if (region.IsStandby)
+        {
+            _unfinished = [];
+            return;
+        }
+
+        var statuses = await ListAsync(cancellationToken).ConfigureAwait(false);
+        LogChanges(statuses);
+        _unfinished = statuses;
+        foreach (var status in statuses.Where(MayRun))
+        {
+            var name = JobNameOf(status.RecordName);
+            if (await jobs.Value.GetAsync(name, JobArgument, cancellationToken).ConfigureAwait(false) is null)
+            {
+                await jobs.Value.SetAsync(name, JobArgument, EveryFiveSeconds, null, cancellationToken).ConfigureAwait(false);
+            }
+        }
+    }
+
+    async Task IRecurringJob.RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
+    {
+        var type = Types.First(type => JobNameOf(type.Name) == context.Name);
+        if (MayRun(await DescribeAsync(type, cancellationToken).ConfigureAwait(false)))
+        {
+            await new Migration(store, type).ContinueAsync(s_runPeriod, cancellationToken).ConfigureAwait(false);
+            return;
+        }
+
+        await jobs.Value.RemoveAsync(context.Name, JobArgument, cancellationToken).ConfigureAwait(false);
+    }
+
+    protected override Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        return Loop.EveryAsync(s_checkInterval, store.Clock, () => CheckAsync(stoppingToken), Log, stoppingToken, startNow: true);
+
+        void Log(Exception e)
+        {
+            // The connection already logs that Redis is unavailable.
+            var level = RedisFailure.IsOutage(e) ? LogLevel.Debug : LogLevel.Warning;
+            logger.Log(level, "Starting the migrations of records failed and will be retried: {Reason}", e.Message);
+        }
+    }
+
+    private static bool MayRun(MigrationStatus? status) => status?.State is MigrationState.Running or MigrationState.Blocked;
+
+    private static string? FindObstacle(MigrationProgress? progress, RecurringJobStatus? job)
+    {
+        if (job is { IsPaused: true })
+        {
+            return $"Its job '{job.Name}' is paused. Resume it.";
+        }
+
+        var lastRun = job?.History.FirstOrDefault(run => run.Outcome != RecurringJobOutcome.Running);
+        if (lastRun?.Outcome is RecurringJobOutcome.Failed or RecurringJobOutcome.GivenUp)
+        {
+            return $"Its last run has failed: {lastRun.Error}";
+        }
+
+        if (progress?.BlockingRecords.Count > 0)
+        {
+            return $"It is blocked by at least {progress.BlockingRecords.Count} of them. Change, replace or delete "
+                + "these records. The page for operators and IRecordMigrations list them.";
+        }
+
+        return null;
+    }
+
+    private async Task<MigrationStatus?> DescribeAsync(RecordType type, CancellationToken cancellationToken)
+    {
+        var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
+        if (catalogs.Select(catalog => catalog.FindOutdatedDeclaration()).OfType<string>().FirstOrDefault() is { } problem)
+        {
+            return new(type.Name, MigrationState.Outdated, problem);
+        }
+
+        var unfinished = catalogs.SelectMany(catalog => catalog.ChangesBefore(ChangeStage.Finished)).ToList();
+        var changes = unfinished.Select(change => change.Text).Distinct().ToList();
+        if (changes.Count == 0)
+        {
+            return null;
+        }
+
+        var subject = $"The migration of '{type.Name}' ({string.Join(", ", changes)})";
+        if (await FindWriterWithoutAsync(type, changes, cancellationToken).ConfigureAwait(false) is { } writer)
+        {
+            var reason = $"{subject} waits for {writer.Service} on {writer.Process}. Upgrade or stop that instance.";
+            return new(type.Name, MigrationState.Waiting, reason);
+        }
+
+        // Any writer may run the job. One whose class has fewer properties would convert the records without the others.
+        if (unfinished.Exists(change => change.Version > 0)
+            && await FindWriterWithoutAsync(type, [type.PropertyChecksum], cancellationToken).ConfigureAwait(false) is { } other)
+        {
+            var reason = $"{subject} waits, because {other.Service} on {other.Process} declares other properties for this "
+                + "version. Declare all properties in every service.";
+            return new(type.Name, MigrationState.Waiting, reason);
+        }
+
+        var progress = await new Migration(store, type).ReadProgressAsync(cancellationToken).ConfigureAwait(false);
+        var job = await jobs.Value.GetAsync(JobNameOf(type.Name), JobArgument, cancellationToken).ConfigureAwait(false);
+        var obstacle = FindObstacle(progress, job);
+        var state = obstacle is null ? MigrationState.Running : MigrationState.Blocked;
+        var count = progress?.CheckedRecords ?? 0;
+        return new(type.Name, state, $"{subject} has checked {count} records. {obstacle}".TrimEnd())
+        {
+            CheckedRecords = count,
+            BlockingRecords = progress?.BlockingRecords ?? [],
+        };
+    }
+
+    /// <summary>Returns a running instance that may write a type, but lacks one of its changes; null if there is none.</summary>
+    private async Task<RecordWriter?> FindWriterWithoutAsync(
+        RecordType type,
+        List<string> changes,
+        CancellationToken cancellationToken)
+    {
+        var instances = await listWritersAsync(cancellationToken).ConfigureAwait(false);
+
+        // If one instance of a service writes the type, its other instances will probably write it too.
+        var writingServices = instances
+            .Append(DescribeInstance())
+            .Where(instance => instance.Changes.ContainsKey(type.Name))
+            .Select(instance => instance.Service)
+            .ToHashSet();
+        return instances
+            .Where(instance => writingServices.Contains(instance.Service))
+            .FirstOrDefault(instance => changes.Except(instance.Changes.GetValueOrDefault(type.Name, [])).Any());
+    }
+
+    private void LogChanges(IReadOnlyList<MigrationStatus> statuses)
+    {
+        var known = _unfinished.Select(status => (status.RecordName, status.State));
+        foreach (var status in statuses.ExceptBy(known, status => (status.RecordName, status.State)))
+        {
+            var needsHelp = status.State is MigrationState.Blocked or MigrationState.Outdated;
+            logger.Log(needsHelp ? LogLevel.Warning : LogLevel.Information, "{Migration}", status.Description);
+        }
+
+        foreach (var name in known.Select(status => status.RecordName).Except(statuses.Select(status => status.RecordName)))
+        {
+            logger.LogInformation("The migration of '{Record}' has finished.", name);
+        }
+    }
+}

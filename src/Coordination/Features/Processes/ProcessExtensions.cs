@@ -1,0 +1,68 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>Starts, signals and cancels processes in a transaction. See docs/guides/processes.md.</summary>
+/// <remarks>The type argument is the state of the process. The service must have called <c>AddProcess</c> for it.</remarks>
+public static class ProcessExtensions
+{
+    /// <summary>Starts a process when the transaction commits. If a process with this id exists, the call has no effect.</summary>
+    /// <param name="tx">The transaction.</param>
+    /// <param name="id">The id of the process, and of the record with its state.</param>
+    /// <param name="state">The first state.</param>
+    public static void Start<T>(this IRedisTransaction tx, string id, T state)
+        where T : class
+    {
+        var (transaction, process) = Open<T>(tx);
+        var start = process.CreateStart(id, state);
+        transaction.Defer(process.Store.KeyOf(id), () => process.StartAsync<T>(transaction, start));
+    }
+
+    /// <summary>Sends a signal to a process, which keeps it until a <c>WaitFor</c> step consumes it.</summary>
+    /// <param name="tx">The transaction.</param>
+    /// <param name="id">The id of the process.</param>
+    /// <param name="signal">The signal.</param>
+    /// <param name="signalId">Signals with the same type and id count once. If this is null, equal signals count once.</param>
+    /// <exception cref="ArgumentException">The process has no wait for this type of signal.</exception>
+    public static void Signal<T>(this IRedisTransaction tx, string id, object signal, string? signalId = null)
+        where T : class
+    {
+        ArgumentNullException.ThrowIfNull(signal);
+        var (transaction, process) = Open<T>(tx);
+        var type = process.Records.Records.Of(signal.GetType());
+        var steps = process.Definition.Steps;
+        if (steps.Count > 0 && !steps.Exists(step => step.Signal == type.Schema.Json.Type))
+        {
+            throw new ArgumentException($"The process {typeof(T)} has no WaitFor for a {signal.GetType()}.", nameof(signal));
+        }
+
+        var payload = ProcessPayload.Of(type, signal);
+        var hash = ProcessRecord.HashOf($"{type.Name} {signalId ?? payload.Value.GetRawText()}");
+        process.Store.Send(transaction, process.CreateMessage(id, ProcessCommand.Signal) with { Tag = hash, Payload = payload });
+    }
+
+    /// <summary>Undoes a process, unless it has ended by then. An attempt that is running or queued ends first.</summary>
+    /// <param name="tx">The transaction.</param>
+    /// <param name="id">The id of the process.</param>
+    /// <param name="reason">The value for <see cref="ProcessInfo.UndoReason"/>.</param>
+    public static void Cancel<T>(this IRedisTransaction tx, string id, string reason)
+        where T : class
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(reason);
+        var (transaction, process) = Open<T>(tx);
+        process.Store.Send(transaction, process.CreateMessage(id, ProcessCommand.Cancel) with { Reason = reason });
+    }
+
+    /// <summary>Starts a process through an event. An outbox needs this, because it cannot read from Redis.</summary>
+    internal static void SendStart<T>(this IRedisTransaction tx, string id, T state)
+        where T : class
+    {
+        var (transaction, process) = Open<T>(tx);
+        process.Store.Send(transaction, process.CreateStart(id, state));
+    }
+
+    private static (Transaction, DeclaredProcess) Open<T>(IRedisTransaction tx)
+    {
+        var transaction = tx as Transaction
+            ?? throw new ArgumentException("A process needs a real transaction. In tests, call UseInMemoryRedis.", nameof(tx));
+        return (transaction, DeclaredProcess.Of<T>(transaction.Store));
+    }
+}

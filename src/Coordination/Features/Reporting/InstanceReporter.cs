@@ -1,0 +1,121 @@
+using System.Text.Json;
+using AspireRedis.Coordination.Common;
+using Microsoft.Extensions.Hosting;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Stores the report of this instance in Redis every five seconds.
+/// </summary>
+internal sealed class InstanceReporter(
+    RedisDeployment deployment,
+    EventTypes events,
+    DeclaredProcesses processes,
+    ConsumerGroupService consumers,
+    JobService jobs,
+    RecordMigrations migrations,
+    TimeProvider clock,
+    IHostEnvironment? host = null,
+    HealthProbe? probe = null) : BackgroundService
+{
+    private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_contentionInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_lastReportTimeout = TimeSpan.FromSeconds(1);
+    private static readonly RedisScript s_reportScript
+        = RedisScript.Load<InstanceReporter>("report-instance", repeatable: true);
+
+    private readonly bool _isDevelopment = host?.IsDevelopment() == true;
+    private readonly Guid _instance = Guid.NewGuid();
+    private volatile IReadOnlyList<FailedCheck> _failedChecks = [];
+    private volatile string? _failure;
+
+    /// <summary>Gets the reason why the last report was not stored; null if it was stored.</summary>
+    public string? Failure => _failure;
+
+    public InstanceReport Describe()
+    {
+        var streamReports = events.Streams.Select(stream => new StreamReport(stream.Name, stream.Layout.Partitions));
+        var jobReports = jobs.Monitors
+            .Select(monitor => monitor.Job)
+            .Select(job => new JobReport(job.Name, job.Options.OverdueAfter, job.Options.FreesMemory));
+        var writer = migrations.DescribeInstance();
+        return new InstanceReport(
+            Id: $"{_instance:N}{writer.Service}",
+            Service: writer.Service,
+            Process: writer.Process,
+            IsRunning: true,
+            Streams: [.. streamReports],
+            Processes: [.. processes.All.Select(process => process.Store.Type)],
+            Groups: consumers.Registrations,
+            Jobs: [.. jobReports],
+            RecordChanges: writer.Changes,
+            Migrations: migrations.Unfinished,
+            FailedChecks: _failedChecks)
+        {
+            // The name of a lock can contain personal data, and all services can read the reports.
+            Locks = [.. WaiterCount.ReadAll().Select(locks => _isDevelopment ? locks : locks with { Lock = null })],
+        };
+    }
+
+    /// <summary>Runs the health checks, and stores the report.</summary>
+    public async Task ReportAsync(CancellationToken cancellationToken)
+    {
+        _failedChecks = await RunChecksAsync(cancellationToken).ConfigureAwait(false);
+        await StoreAsync(Describe(), cancellationToken).ConfigureAwait(false);
+        _failure = null;
+    }
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        // A health check that ran before the connection is open would report an outage.
+        await deployment.WaitUntilStartedAsync(stoppingToken).AsTask()
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var contention = _isDevelopment ? ReportContentionAsync(stoppingToken) : Task.CompletedTask;
+        await Loop.EveryAsync(
+            s_interval,
+            clock,
+            () => ReportAsync(stoppingToken),
+            e => _failure = e.Message,
+            stoppingToken,
+            startNow: true).ConfigureAwait(false);
+        await contention.ConfigureAwait(false);
+
+        using var timeout = new CancellationTokenSource(s_lastReportTimeout);
+        var lastReport = Describe() with { IsRunning = false };
+        await StoreAsync(lastReport, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <summary>Reports more often while callers wait for locks, so that the Aspire dashboard shows them at once.</summary>
+    private Task ReportContentionAsync(CancellationToken stoppingToken) => Loop.EveryAsync(
+        s_contentionInterval,
+        clock,
+        () => WaiterCount.ReadAll().Any() ? StoreAsync(Describe(), stoppingToken) : Task.CompletedTask,
+        e => _failure = e.Message,
+        stoppingToken);
+
+    private async Task<IReadOnlyList<FailedCheck>> RunChecksAsync(CancellationToken cancellationToken)
+    {
+        if (probe is not null)
+        {
+            return await probe(cancellationToken).ConfigureAwait(false);
+        }
+
+        var problems = consumers.Failures.Concat(jobs.Problems);
+        return [.. problems.Select(problem => new FailedCheck("background work", problem))];
+    }
+
+    private async Task StoreAsync(InstanceReport report, CancellationToken cancellationToken)
+    {
+        if (deployment.IsStandby)
+        {
+            return;
+        }
+
+        var json = JsonSerializer.Serialize(report, ReportJson.Default.InstanceReport);
+        var own = deployment.UserKeys;
+        RedisValue[] arguments = [report.Id, json, (long)InstanceReports.MaxAge.TotalMilliseconds, own.User];
+        await deployment.EvaluateAsync(s_reportScript, [own.Reports, UserKeys.Reporters], arguments, cancellationToken)
+            .ConfigureAwait(false);
+    }
+}

@@ -1,0 +1,93 @@
+namespace AspireRedis.Coordination.Queue;
+
+/// <summary>One call of an <see cref="IBatchHandler{T}"/>.</summary>
+/// <remarks>
+/// The batch uses the final commit of its first event. This commit also marks each other event as handled, as that
+/// event's own commit would.
+/// </remarks>
+internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
+{
+    private volatile bool _isApplied;
+
+    public IReadOnlyList<Delivery> Deliveries => deliveries;
+
+    public Delivery First => deliveries[0];
+
+    /// <summary>Calls the handler with the events that are new.</summary>
+    /// <returns>true if all events can be acknowledged; false if each must be delivered again by itself.</returns>
+    /// <param name="all">The events, which may include duplicates.</param>
+    /// <param name="route">The route of the events.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    public static async Task<bool> RunAsync(List<Delivery> all, EventRoute route, CancellationToken cancellationToken)
+    {
+        var distinct = all.DistinctBy(delivery => delivery.Context.EventId).ToList();
+        var resuming = distinct.Select(delivery => delivery.TryResumeAsync(cancellationToken));
+        var isHandled = await Task.WhenAll(resuming).ConfigureAwait(false);
+        var unhandled = distinct.Where((_, i) => !isHandled[i]).ToList();
+        if (unhandled.Count == 0)
+        {
+            return true;
+        }
+
+        var batch = new BatchDelivery(unhandled);
+        if (unhandled.Exists(delivery => delivery.Mark.Partition != batch.First.Mark.Partition))
+        {
+            return false;
+        }
+
+        try
+        {
+            await batch.First.CallAsync((_, token) => route.HandleBatchAsync!(batch, token), cancellationToken)
+                .ConfigureAwait(false);
+        }
+        catch (BatchConflictException)
+        {
+            return false;
+        }
+
+        return batch._isApplied || !batch.First.HasCommitted;
+    }
+
+    /// <inheritdoc cref="EventBatch{T}.CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
+    public async Task<bool> CommitAsync(
+        Func<IRedisTransaction, Task> function,
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
+    {
+        try
+        {
+            _isApplied = await First.CommitAsync(tx => RunAsync(tx, function), options, cancellationToken)
+                .ConfigureAwait(false);
+            return _isApplied;
+        }
+        catch (BatchConflictException)
+        {
+            return false;
+        }
+    }
+
+    private async Task RunAsync(IRawTransaction tx, Func<IRedisTransaction, Task> function)
+    {
+        var others = deliveries.Skip(1).ToList();
+        foreach (var other in others)
+        {
+            other.MayHaveMark = true;
+            tx.Prefetch(other.Mark.Key);
+        }
+
+        await function(tx).ConfigureAwait(false);
+
+        foreach (var other in others)
+        {
+            if (await other.Mark.ReadAsync(tx).ConfigureAwait(false) is not null)
+            {
+                throw new BatchConflictException();
+            }
+
+            other.Mark.Write(tx, Mark.Handled);
+        }
+    }
+
+    /// <summary>Ends a batch that cannot commit as a whole.</summary>
+    private sealed class BatchConflictException : Exception;
+}

@@ -1,0 +1,48 @@
+using System.Collections.Concurrent;
+
+namespace AspireRedis.Coordination.Queue;
+
+/// <summary>A handler's declaration of the partition of its final commit.</summary>
+/// <param name="Description">The text that must be the same in all instances.</param>
+/// <param name="TagOf">Returns the hash tag for a delivery.</param>
+internal sealed record CommitPartition(string Description, Func<Delivery, string> TagOf);
+
+/// <summary>
+/// Refuses a changed <see cref="CommitPartition"/>, because the instance would look for earlier marks in the wrong place. The
+/// first final commit stores the declaration in Redis. Safe for concurrent use.
+/// </summary>
+internal sealed class CommitPartitions(IMarkStore store, string stream, ConsumerGroupOptions options)
+{
+    private const string Remedy = "With another CommitIn, events could take effect twice. Restore the earlier "
+        + "declaration. To change it, let the group catch up, and call IConsumerGroups.RestartAsync; see docs/explanation/once.md. Give a job a new name instead.";
+
+    private readonly ConcurrentDictionary<(EventType Type, long Epoch), PartitionLayout> _layouts = [];
+
+    /// <exception cref="CommitPartitionChangedException">A different declaration is stored in Redis.</exception>
+    public async Task CheckAsync(EventType type, long epoch, bool isCommitting, CancellationToken cancellationToken)
+    {
+        var layout = _layouts.GetOrAdd((type, epoch), CreateLayout);
+        try
+        {
+            await store.EnsureAsync(layout, store: isCommitting, cancellationToken).ConfigureAwait(false);
+        }
+        catch (PartitionException e)
+        {
+            throw new CommitPartitionChangedException(e.Message);
+        }
+    }
+
+    private PartitionLayout CreateLayout((EventType Type, long Epoch) key)
+    {
+        var declared = options.CommitPartitions.GetValueOrDefault(key.Type.Type);
+        var name = $"{stream}:commits:{StreamKeys.Escape(options.Group)}:{key.Epoch}:{key.Type.Name}";
+        return new PartitionLayout(name, partitions: null)
+        {
+            Description = declared?.Description ?? "the partition of each event",
+            Remedy = Remedy,
+        };
+    }
+}
+
+/// <summary>Makes an event wait for an instance with the stored declaration. It does not count as a failed delivery.</summary>
+internal sealed class CommitPartitionChangedException(string message) : InvalidOperationException(message);

@@ -1,0 +1,148 @@
+using AspireRedis.Coordination.Queue;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>A handler that the application has added.</summary>
+internal sealed record HandlerRegistration(
+    Type Event, string Group, Func<EventType, IServiceScopeFactory, EventRoute> CreateRoute);
+
+/// <summary>A consumer group that an instance runs.</summary>
+internal sealed record ConsumerGroupRegistration(string Stream, string Group);
+
+/// <summary>Runs the consumer groups of one deployment for the lifetime of the host.</summary>
+internal sealed class ConsumerGroupService : BackgroundService
+{
+    private readonly List<Consumer> _groups = [];
+    private readonly IHostApplicationLifetime? _host;
+
+    /// <exception cref="InvalidOperationException">The handlers or options of a group contradict each other.</exception>
+    public ConsumerGroupService(
+        IEnumerable<HandlerRegistration> handlers,
+        EventTypes events,
+        Func<GroupContext, IEventQueue> createQueue,
+        IMarkStore marks,
+        TimeProvider clock,
+        ILogger logger,
+        IOptionsMonitor<ConsumerGroupOptions> groupOptions,
+        IServiceScopeFactory scopes,
+        IHostApplicationLifetime? host)
+    {
+        _host = host;
+        foreach (var group in handlers.GroupBy(handler => handler.Group))
+        {
+            var options = groupOptions.Get(group.Key);
+            options.Group = group.Key;
+            options.Validate();
+
+            var types = group.Select(handler => events.Of(handler.Event));
+            var fairStreams = types.Where(type => type.HasFairnessKey).Select(type => type.Stream).Distinct().ToList();
+            ValidateFairness(options, fairStreams);
+            foreach (var stream in group.GroupBy(handler => events.Of(handler.Event).Stream))
+            {
+                ValidateTypes(group.Key, stream, events);
+                EventRoute[] routes = [.. stream.Select(handler => handler.CreateRoute(events.Of(handler.Event), scopes))];
+                ValidateOrder(group.Key, routes);
+                var context = new GroupContext(stream.Key, new EventRoutes(routes, options), options, marks, clock, logger)
+                {
+                    SharesTenants = fairStreams.Count > 1,
+                };
+                _groups.Add(new Consumer(context, createQueue(context)));
+            }
+        }
+
+        Registrations = [.. _groups.Select(group => group.Registration)];
+    }
+
+    public IReadOnlyList<ConsumerGroupRegistration> Registrations { get; }
+
+    /// <summary>
+    /// Gets an error message for each kind of work that a group in this process keeps trying without success.
+    /// </summary>
+    public IEnumerable<string> Failures => _groups.SelectMany(group => group.Problems);
+
+    public override async Task StartAsync(CancellationToken cancellationToken)
+    {
+        await Task.WhenAll(_groups.Select(group => group.CreateAsync(cancellationToken))).ConfigureAwait(false);
+        await base.StartAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        // The web server starts last. If its port is in use, the process ends at once, which would interrupt the handlers.
+        var applicationStarted = _host?.ApplicationStarted ?? new CancellationToken(canceled: true);
+        using var started = CancellationTokenSource.CreateLinkedTokenSource(applicationStarted, stoppingToken);
+        await Task.Delay(Timeout.Infinite, started.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        // If one group fails, this ends the others, so that the host learns of the failure.
+        using var ending = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken);
+        await Task.WhenAll(_groups.Select(RunAsync)).ConfigureAwait(false);
+
+        async Task RunAsync(Consumer group)
+        {
+            try
+            {
+                await group.RunAsync(ending.Token).ConfigureAwait(false);
+            }
+            finally
+            {
+                await ending.CancelAsync().ConfigureAwait(false);
+            }
+        }
+    }
+
+    private static void ValidateTypes(string group, IEnumerable<HandlerRegistration> handlers, EventTypes events)
+    {
+        HashSet<Type> seen = [];
+        foreach (var type in handlers.Select(handler => handler.Event))
+        {
+            if (events.Of(type).Type != type)
+            {
+                throw new InvalidOperationException(
+                    $"{type} is published as its base class. Add a handler for that class.");
+            }
+
+            if (!seen.Add(type))
+            {
+                throw new InvalidOperationException(
+                    $"The consumer group '{group}' has two handlers for {type}, which would share the events. "
+                    + "Give each handler a group of its own.");
+            }
+        }
+    }
+
+    private static void ValidateFairness(ConsumerGroupOptions options, List<EventStream> fairStreams)
+    {
+        var hasKeyLimits = options.MaxKeyRate is not null || options.MaxKeyConcurrency is not null;
+        if (hasKeyLimits && fairStreams.Count == 0)
+        {
+            throw new InvalidOperationException(
+                $"The consumer group '{options.Group}' has MaxKeyRate or MaxKeyConcurrency, but its events have no "
+                + "FairnessKey. Set it with ConfigureEvent.");
+        }
+
+        if (fairStreams.Find(stream => !TagsOf(stream).SequenceEqual(TagsOf(fairStreams[0]))) is { } other)
+        {
+            throw new InvalidOperationException(
+                $"The consumer group '{options.Group}' cannot limit a tenant in both '{fairStreams[0].Name}' and "
+                + $"'{other.Name}', because they are partitioned differently. Give them the same Partitions, or use two groups.");
+        }
+
+        static IEnumerable<string> TagsOf(EventStream stream) => stream.Parts.Select(part => HashTag.Of(part.Key));
+    }
+
+    // An ordering key orders only the events of one tenant.
+    private static void ValidateOrder(string group, EventRoute[] routes)
+    {
+        var ordered = routes.Select(route => route.Type).Where(type => type.OrderingKeyOf is not null).ToList();
+        if (ordered.Exists(type => type.HasFairnessKey) && ordered.Find(type => !type.HasFairnessKey) is { } other)
+        {
+            throw new InvalidOperationException(
+                $"The consumer group '{group}' handles events with a FairnessKey, but '{other.Name}' in the same "
+                + "stream has none. Their order would be lost. Give all these events a FairnessKey.");
+        }
+    }
+}

@@ -1,0 +1,205 @@
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination.Queue;
+
+/// <summary>One call of a handler.</summary>
+/// <remarks>
+/// No commit acknowledges the event. The entry stays pending until the commit is durable, so a failover cannot let a later event with the
+/// same ordering key overtake it. Only the acknowledgement shortens the lifetime of the <see cref="Mark"/>.
+/// </remarks>
+internal sealed class Delivery : UnitOfWork
+{
+    private const string RemedyForWrite = "A handler or a job can run again, so it ends with one commit: "
+        + "context.CommitAsync(...), or batch.CommitAsync(...). Move this write there, or set IsRepeatable in its "
+        + "options if it may happen in each attempt.";
+
+    private const string RemedyForPartition = "A final commit is in the partition of its event or job. Give the "
+        + "records the same partitions and key, or declare theirs with CommitIn in the options of the group or job.";
+
+    private readonly GroupContext _group;
+    private readonly QueuedEvent _queued;
+    private CancellationToken _handlerToken;
+
+    private Delivery(GroupContext group, EventRun run, QueuedEvent queued, EventContext context)
+        : base(RemedyForWrite)
+    {
+        Run = run;
+        _group = group;
+        _queued = queued;
+        MayExceedMemory = group.Options.MayExceedMemory;
+        Fence = new WriteFence(run.Fence, EventRun.FenceVersion);
+        FaultAfterWrite = queued.FaultAfterWrite;
+        Context = context with { Work = this };
+    }
+
+    public EventRun Run { get; }
+
+    public EventContext Context { get; }
+
+    /// <summary>Gets the event; null if no handler is called.</summary>
+    public object? Event { get; private init; }
+
+    /// <summary>Gets a value indicating whether this is a call of an <see cref="IGiveUpHandler{T}"/>.</summary>
+    public bool IsGivingUp => _queued.Attempts.GivenUp is not null;
+
+    /// <inheritdoc cref="QueuedEvent.IsRepeated"/>
+    public bool IsRepeated => _queued.IsRepeated;
+
+    // Many handlers make no final commit, so the key is computed only on first use.
+    public Mark Mark => field ??= Mark.Of(FindCommitPartition(), _group.Stream.Name, _queued.EventName, Context);
+
+    /// <summary>Gets or sets a value indicating whether this attempt has found a mark, or has tried to write one.</summary>
+    public bool MayHaveMark { get; set; }
+
+    private EventType? Type { get; init; }
+
+    /// <exception cref="StreamDecodeException">This instance cannot read the entry.</exception>
+    public static Delivery Decode(GroupContext group, EventRun run, QueuedEvent queued, EventRoute? route)
+    {
+        if (route is null)
+        {
+            throw new StreamDecodeException($"unknown event type '{queued.EventName}'")
+            {
+                UnknownFormat = new EventFormat(queued.EventName!, EventType.VersionOf(queued.Fields)),
+            };
+        }
+
+        var context = ContextOf(group, run, queued, StreamFields.HeadersOf(queued.Fields));
+        return new Delivery(group, run, queued, context) { Type = route.Type, Event = route.Type.Decode(queued.Fields) };
+    }
+
+    /// <summary>Returns a delivery that can only look for an earlier commit.</summary>
+    public static Delivery WithoutEvent(GroupContext group, EventRun run, QueuedEvent queued)
+        => new(group, run, queued, ContextOf(group, run, queued, StreamFields.NoHeaders));
+
+    /// <summary>Calls a handler. Throws if the event needs another delivery.</summary>
+    public async Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        _handlerToken = cancellationToken;
+        try
+        {
+            await handlerAsync(this, cancellationToken).ConfigureAwait(false);
+            CommitFailure?.Throw();
+        }
+        catch (Exception e) when (HasCommitted)
+        {
+            _group.Logger.LogWarning(
+                e,
+                "A handler of group {Group} failed after its final commit. Entry {EntryId} of {Stream} is not retried.",
+                Context.Group, Context.EntryId, Context.Stream);
+        }
+        catch (RetryLaterException e) when (e.Scope == RetryScope.FairnessKey && Context.FairnessKey is null)
+        {
+            throw new InvalidOperationException(
+                "RetryScope.FairnessKey needs an event with a FairnessKey. Set it with ConfigureEvent.", e);
+        }
+        catch (RetryLaterException e) when (e.Scope == RetryScope.FairnessKey && Context.FairnessKey is "")
+        {
+            // The event was published without its key. The other such events may belong to other tenants.
+            throw new RetryLaterException(e.Delay);
+        }
+
+        if (!HasCommitted)
+        {
+            // A handler may return normally when it is cancelled, and leave its work unfinished.
+            cancellationToken.ThrowIfCancellationRequested();
+        }
+    }
+
+    /// <inheritdoc cref="AttemptContext.CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
+    public Task<bool> CommitAsync(
+        Func<IRawTransaction, Task> function,
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
+    {
+        MayHaveMark = true;
+        return RunFinalCommitAsync(
+            () => _group.Marks.TransactAsync(this, tx => ApplyOnceAsync(tx, function), options, cancellationToken));
+    }
+
+    /// <summary>Returns true if an earlier delivery has finished the event, so that only the acknowledgement is missing.</summary>
+    /// <remarks>Call it before giving up too, because the last delivery may have committed although it failed.</remarks>
+    public async Task<bool> TryResumeAsync(CancellationToken cancellationToken)
+    {
+        if (IsRepeated && Type is not null)
+        {
+            await CheckCommitPartitionAsync(isCommitting: false, cancellationToken).ConfigureAwait(false);
+        }
+
+        if (await _group.Marks.PeekAsync(Mark.Key, cancellationToken).ConfigureAwait(false) is null)
+        {
+            return false;
+        }
+
+        // Unlike the read above, a transaction waits until the mark is durable.
+        MayHaveMark = true;
+        var mark = await _group.Marks.TransactAsync(work: null, Mark.ReadAsync, options: null, cancellationToken)
+            .ConfigureAwait(false);
+        return mark == Mark.Handled;
+    }
+
+    /// <summary>Runs the application's function, and keeps its changes only if no earlier commit has left its mark.</summary>
+    private async Task<bool> ApplyOnceAsync(IRawTransaction tx, Func<IRawTransaction, Task> function)
+    {
+        tx.Use(Mark.Key, RemedyForPartition);
+        tx.Prefetch(Mark.Key);
+        var failure = await TransactionFunction.TryRunAsync(() => function(tx)).ConfigureAwait(false);
+
+        var mark = await Mark.ReadAsync(tx).ConfigureAwait(false);
+        var isDuplicate = IsGivingUp ? mark is not null : mark == Mark.Handled;
+        if (isDuplicate)
+        {
+            tx.DiscardChanges();
+            return false;
+        }
+
+        if (mark == Context.EntryId)
+        {
+            throw new PermanentFailureException("The give-up handler has already committed for this entry.");
+        }
+
+        failure?.Throw();
+        await CheckCommitPartitionAsync(isCommitting: true, CancellationToken.None).ConfigureAwait(false);
+        if (Mark.Partition != HashTag.Of(Context.Stream))
+        {
+            // In another partition, Redis cannot check whether this instance has lost the event.
+            _handlerToken.ThrowIfCancellationRequested();
+        }
+
+        Mark.Write(tx, IsGivingUp ? Context.EntryId : Mark.Handled);
+        return true;
+    }
+
+    private Task CheckCommitPartitionAsync(bool isCommitting, CancellationToken cancellationToken)
+        => _group.CommitPartitions.CheckAsync(Type!, Context.Epoch, isCommitting, cancellationToken);
+
+    private string FindCommitPartition()
+    {
+        if (Type is not null && _group.Options.CommitPartitions.TryGetValue(Type.Type, out var declared))
+        {
+            return declared.TagOf(this);
+        }
+
+        return HashTag.Of(Context.Stream);
+    }
+
+    private static EventContext ContextOf(
+        GroupContext group,
+        EventRun run,
+        QueuedEvent queued,
+        IReadOnlyDictionary<string, string> headers)
+    {
+        return new EventContext(queued.Field(StreamFields.RawEventId) ?? $"{run.Part.Key}:{queued.Id}")
+        {
+            DeliveryCount = queued.Attempts.Counted,
+            FairnessKey = group.Routes.HasFairnessKey ? queued.Field(StreamFields.RawFairnessKey) ?? "" : null,
+            Group = group.Name,
+            Epoch = run.Epoch,
+            Stream = run.Part.Key,
+            EntryId = queued.Id,
+            OccurredAt = StreamFields.OccurredAtOf(queued.Id, queued.Fields),
+            Headers = headers,
+        };
+    }
+}

@@ -1,0 +1,297 @@
+using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
+
+namespace AspireRedis.Coordination.Queue;
+
+/// <summary>A few events of one tenant, which one worker handles in order. Safe for concurrent use.</summary>
+/// <remarks>The worker records the outcomes here, and the consumer reports them to the queue.</remarks>
+[SuppressMessage("Design", "CA1001", Justification = "A handler that ignores its token may outlive the run.")]
+internal sealed class EventRun(GroupContext group, StreamPart part, string id, long epoch, QueuedEvent[] events)
+{
+    /// <summary>The version that <see cref="Fence"/> has while the run belongs to its consumer.</summary>
+    public const string FenceVersion = "0000000000000000";
+
+    /// <summary>The age at which a run returns its unstarted events, so that a slow handler does not hold them back.</summary>
+    public static readonly TimeSpan MaxAge = TimeSpan.FromMilliseconds(50);
+
+    // The time that a cancelled handler gets to end.
+    private static readonly TimeSpan s_gracePeriod = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _lock = new();
+    private readonly long _receivedAt = Stopwatch.GetTimestamp();
+    private readonly DeliveryDecision[] _decisions = new DeliveryDecision[events.Length];
+    private readonly CancellationTokenSource _cancellation = new(Timeout.InfiniteTimeSpan, group.Clock);
+    private HashSet<string>? _stoppedLanes;
+    private TaskCompletionSource? _saving;
+    private RunReport? _confirmed;
+    private long? _cancelledAt;
+    private int _next;
+
+    // Counts the changes that the queue must learn of.
+    private int _version;
+
+    public string Id => id;
+
+    public StreamPart Part => part;
+
+    /// <inheritdoc cref="EventContext.Epoch"/>
+    public long Epoch => epoch;
+
+    public IReadOnlyList<QueuedEvent> Events => events;
+
+    /// <summary>Gets the fairness key of the events; null or empty if they have none.</summary>
+    public string? Tenant => events[0].Field(StreamFields.RawFairnessKey);
+
+    /// <summary>Gets the run's record in the queue, which each commit in the partition checks.</summary>
+    public HashField Fence { get; } = new(StreamKeys.RunsOf(part.Key, group.Name), id);
+
+    /// <summary>Gets or sets the permit of <see cref="ConsumerGroupOptions.MaxGroupConcurrency"/>, if there is one.</summary>
+    public IDisposable? Permit { get; set; }
+
+    /// <summary>Gets a callback that runs in the worker's context. Only the queue in memory has one.</summary>
+    public Action? OnStart { get; init; }
+
+    /// <summary>Gets the handlers' token. It is cancelled by <see cref="Cancel"/> or on a timeout.</summary>
+    public CancellationToken Token => _cancellation.Token;
+
+    /// <summary>Gets a value indicating whether the consumer has cancelled the run, which is no fault of its events.</summary>
+    public bool IsCancelled { get; private set; }
+
+    /// <summary>Gets the deadline of the last <see cref="LimitTime"/>, at which a test's fake clock must stop.</summary>
+    public DateTimeOffset LimitedUntil { get; private set; }
+
+    public bool HasEnded { get; private set; }
+
+    /// <summary>Gets a value indicating whether the queue has stored the outcomes of all events.</summary>
+    public bool IsSettled => _confirmed is { IsFinal: true };
+
+    public bool NeedsReport => _version > (_confirmed?.Version ?? 0);
+
+    /// <summary>Gets a value indicating whether unstarted events may have to return to the queue at <see cref="MaxAge"/>.</summary>
+    public bool MayStall => events.Length > 1 && _version == 0;
+
+    public TimeSpan Age => Stopwatch.GetElapsedTime(_receivedAt);
+
+    /// <summary>Returns the events for the next call of a handler, and starts its time limit. Returns none at the end.</summary>
+    public ArraySegment<QueuedEvent> TakeNext()
+    {
+        lock (_lock)
+        {
+            // The rate limits count runs, so a run may then make only one call.
+            if (_next > 0 && (group.Options.HasRateLimit || Token.IsCancellationRequested || Age > MaxAge))
+            {
+                ReturnRest();
+            }
+
+            while (_next < events.Length && IsStopped(events[_next]))
+            {
+                ReturnNext();
+            }
+
+            if (_next == events.Length)
+            {
+                return [];
+            }
+
+            var first = _next;
+            var batchRoute = group.Routes.BatchRouteOf(events[first]);
+            do
+            {
+                _next++;
+            }
+            while (batchRoute is not null && MayJoinBatch(batchRoute));
+
+            _cancellation.CancelAfter(group.Options.HandlerTimeout ?? Timeout.InfiniteTimeSpan);
+            return new ArraySegment<QueuedEvent>(events, first, _next - first);
+        }
+    }
+
+    /// <summary>Replaces the time limit of the running handler.</summary>
+    public void LimitTime(TimeSpan timeout)
+    {
+        LimitedUntil = group.Clock.GetUtcNow() + timeout;
+        _cancellation.CancelAfter(timeout);
+    }
+
+    /// <summary>Records the outcome of an event. Unless it was a success, the rest of its lane returns to the queue.</summary>
+    public void Finish(int index, DeliveryDecision decision)
+    {
+        lock (_lock)
+        {
+            if (HasEnded)
+            {
+                return;
+            }
+
+            _decisions[index] = decision;
+            if (decision.Scope != RetryScope.Event)
+            {
+                ReturnRest();
+            }
+            else if (!decision.IsAcknowledged && events[index].Lane is { Length: > 0 } lane)
+            {
+                _stoppedLanes ??= [];
+                _stoppedLanes.Add(lane);
+            }
+        }
+    }
+
+    /// <summary>Returns the events of a failed batch to the queue, without counting a failure.</summary>
+    /// <remarks>A report must never return an event while a later one of its lane still runs, so this is one step.</remarks>
+    public void DeferRunning()
+    {
+        lock (_lock)
+        {
+            foreach (var index in RunningIndexes())
+            {
+                Finish(index, new DeliveryDecision(EntryOutcome.Deferred, events[index].Attempts));
+            }
+        }
+    }
+
+    /// <summary>Ends a run that has not started, and makes its tenant wait.</summary>
+    public void HoldTenant(TimeSpan delay)
+    {
+        lock (_lock)
+        {
+            ReturnRest();
+            var later = new RetryLaterException(delay, RetryScope.FairnessKey);
+            Finish(0, group.Options.Decide(events[0].Attempts, later, isCancelled: false));
+        }
+
+        End();
+    }
+
+    /// <summary>Returns a task that completes when the queue has stored the attempts of a running event.</summary>
+    public Task SaveAsync(int index, EntryAttempts attempts)
+    {
+        lock (_lock)
+        {
+            Finish(index, new DeliveryDecision(EntryOutcome.Running, attempts));
+            ReturnRest();
+            _version++;
+            _saving = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            return _saving.Task.WaitAsync(Token);
+        }
+    }
+
+    /// <summary>Gives up all events except those whose handler is running.</summary>
+    public void Shorten()
+    {
+        lock (_lock)
+        {
+            if (_version == 0)
+            {
+                ReturnRest();
+                _version++;
+            }
+        }
+    }
+
+    public void Cancel()
+    {
+        lock (_lock)
+        {
+            if (HasEnded)
+            {
+                return;
+            }
+
+            Shorten();
+            IsCancelled |= !Token.IsCancellationRequested;
+            _ = _cancellation.CancelAsync();
+        }
+    }
+
+    /// <summary>Returns true if a handler still runs although an earlier call found its token cancelled long ago.</summary>
+    public bool IgnoresCancellation()
+    {
+        if (HasEnded || !Token.IsCancellationRequested)
+        {
+            return false;
+        }
+
+        _cancelledAt ??= Stopwatch.GetTimestamp();
+        return Stopwatch.GetElapsedTime(_cancelledAt.Value) >= s_gracePeriod;
+    }
+
+    /// <summary>Frees the worker. An event whose handler is still running counts as cancelled or timed out.</summary>
+    public void End()
+    {
+        lock (_lock)
+        {
+            if (HasEnded)
+            {
+                return;
+            }
+
+            ReturnRest();
+            if (RunningIndexes() is [var index])
+            {
+                Finish(index, group.Options.Decide(events[index].Attempts, group.Options.TimeoutOf(null), IsCancelled));
+            }
+
+            // Any event of a hung batch could be the cause.
+            DeferRunning();
+            _cancellation.CancelAfter(Timeout.InfiniteTimeSpan);
+            _version++;
+            HasEnded = true;
+        }
+
+        Permit?.Dispose();
+    }
+
+    public RunReport CreateReport()
+    {
+        lock (_lock)
+        {
+            return new RunReport(this, HasEnded ? _decisions : [.. _decisions], HasEnded, _version);
+        }
+    }
+
+    /// <summary>Records that the queue has received a report. Returns the previous one, if there was one.</summary>
+    public RunReport? Confirm(RunReport report)
+    {
+        lock (_lock)
+        {
+            if (report.Version == _version)
+            {
+                _saving?.TrySetResult();
+            }
+
+            return Interlocked.Exchange(ref _confirmed, report);
+        }
+    }
+
+    private List<int> RunningIndexes()
+        => [.. Enumerable.Range(0, _next).Where(index => _decisions[index].Outcome == EntryOutcome.Running)];
+
+    private bool IsStopped(QueuedEvent queued) => _stoppedLanes?.Contains(queued.Lane) == true;
+
+    private bool MayJoinBatch(EventRoute route)
+        => _next < events.Length && group.Routes.BatchRouteOf(events[_next]) == route && !IsStopped(events[_next]);
+
+    private void ReturnNext()
+    {
+        _decisions[_next] = new DeliveryDecision(EntryOutcome.Returned);
+        _next++;
+    }
+
+    private void ReturnRest()
+    {
+        while (_next < events.Length)
+        {
+            ReturnNext();
+        }
+    }
+}
+
+/// <summary>The outcomes that a run has at one moment. Immutable.</summary>
+/// <param name="Run">The run.</param>
+/// <param name="Decisions">The outcome of each event, including those of earlier reports.</param>
+/// <param name="IsFinal">true if the run has ended.</param>
+/// <param name="Version">A number that increases with each change of the run.</param>
+internal sealed record RunReport(EventRun Run, DeliveryDecision[] Decisions, bool IsFinal, int Version)
+{
+    public bool HasAllOutcomes => Array.TrueForAll(Decisions, decision => decision.Outcome != EntryOutcome.Running);
+}

@@ -1,0 +1,37 @@
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination.Queue;
+
+/// <summary>The handlers, options and services of one instance of a group in one stream.</summary>
+internal sealed record GroupContext(
+    EventStream Stream,
+    EventRoutes Routes,
+    ConsumerGroupOptions Options,
+    IMarkStore Marks,
+    TimeProvider Clock,
+    ILogger Logger)
+{
+    public string Name => Options.Group;
+
+    /// <summary>Gets the unique name of this instance in Redis.</summary>
+    public string Consumer { get; } = $"{Environment.MachineName}-{Environment.ProcessId}-{Guid.NewGuid().ToString("N")[..8]}";
+
+    /// <summary>Gets a value indicating whether the group also serves its tenants in another stream.</summary>
+    public bool SharesTenants { get; init; }
+
+    public CommitPartitions CommitPartitions { get; } = new(Marks, Stream.Name, Options);
+
+    public GroupFailures Failures { get; } = new(Options.Group, Clock, Logger);
+
+    /// <summary>Gets or sets a value indicating whether this instance leaves all new events to the others.</summary>
+    public bool IsSuspended { get; set; }
+
+    /// <summary>
+    /// Gets a function that runs before an event is acknowledged or becomes a dead letter, and returns the final decision.
+    /// It also runs if the handler was skipped because of an earlier commit.
+    /// </summary>
+    public Func<QueuedEvent, DeliveryDecision, CancellationToken, Task<DeliveryDecision>>? FinishAsync { get; init; }
+
+    /// <summary>Gets the callback with which a test learns that the queue has stored an outcome.</summary>
+    public Action<EntryOutcome>? OnSettled { get; init; }
+}

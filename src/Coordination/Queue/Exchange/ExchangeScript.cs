@@ -1,0 +1,245 @@
+using System.Buffers;
+using System.Globalization;
+using System.Text.Json;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Queue;
+
+/// <summary>Calls <c>exchange.lua</c> for one consumer in one partition. Not safe for concurrent use.</summary>
+internal sealed class ExchangeScript(GroupContext group, StreamPart part, string channelPrefix)
+{
+    private const int MaxStackTrace = 2_000;
+
+    // The time for which operators can still read an exception after the retry was due.
+    private static readonly TimeSpan s_failureGrace = TimeSpan.FromMinutes(10);
+
+    // The script is not repeatable, because a second run would give the same run ids to other events.
+    private static readonly RedisScript s_exchange = RedisScript.Load<ExchangeScript>("exchange");
+
+    private readonly RedisKey[] _keys = StreamKeys.QueueOf(part.Key, group.Name);
+    private readonly ReadOnlyMemory<byte> _settings = ToJson(json => WriteSettings(json, group, part, channelPrefix));
+    private List<EventFormat> _readable = [];
+    private long _sequence;
+
+    /// <returns>The reply; null if the group does not exist.</returns>
+    public async Task<ExchangeReply?> RunAsync(
+        DurableWriter writer,
+        ExchangeRequest request,
+        Durability durability,
+        CancellationToken cancellationToken)
+    {
+        _sequence++;
+        List<RedisKey> keys = [.. _keys];
+        RedisValue[] arguments = [group.Name, _settings, ToJson(json => WriteRequest(json, request, keys))];
+        var result = await writer.EvaluateAsync(s_exchange, [.. keys], arguments, durability, cancellationToken)
+            .ConfigureAwait(false);
+        return result.IsNull ? null : ReadReply(result);
+    }
+
+    private static ReadOnlyMemory<byte> ToJson(Action<Utf8JsonWriter> writeProperties)
+    {
+        var buffer = new ArrayBufferWriter<byte>(512);
+        using var json = new Utf8JsonWriter(buffer);
+        json.WriteStartObject();
+        writeProperties(json);
+        json.WriteEndObject();
+        json.Flush();
+        return buffer.WrittenMemory;
+    }
+
+    private static void WriteSettings(Utf8JsonWriter json, GroupContext group, StreamPart part, string channelPrefix)
+    {
+        var options = group.Options;
+        json.WriteString("consumer", group.Consumer);
+        json.WriteString("channel", channelPrefix + StreamKeys.ChannelOf(part.Key));
+        WriteTime(json, "minIdle", options.MinIdle);
+        WriteTime(json, "heartbeat", options.HeartbeatInterval);
+        WriteTime(json, "deduplicationPeriod", options.DeduplicationPeriod);
+        WriteTime(json, "unreadableTimeout", options.UnreadableTimeout);
+        json.WriteBoolean("hasBatches", group.Routes.HasBatches);
+        json.WriteBoolean("deletesHandled", options.DeleteHandled);
+
+        // A permit of the group's rate must not be spent on an entry that then turns out to be blocked or skipped.
+        json.WriteBoolean("sortsAhead", group.Routes.HasFairnessKey || options.MaxGroupRate is not null);
+        if (group.Routes.HasFairnessKey)
+        {
+            json.WriteBoolean("sharesTenants", group.SharesTenants);
+            json.WriteNumber("tenantConcurrency", options.KeyConcurrency);
+        }
+
+        if (options.MaxKeyRate is not null)
+        {
+            json.WriteNumber("tenantInterval", options.KeyInterval.TotalMilliseconds);
+        }
+
+        json.WriteString("withoutType", TreatmentOf(group.Routes.Of([])!));
+        json.WriteString("otherTypes", options.SkipOtherEvents ? "skipped" : "unknown");
+        json.WriteStartObject("types");
+        foreach (var name in options.SkippedEvents)
+        {
+            json.WriteString(name, "skipped");
+        }
+
+        foreach (var route in group.Routes.All)
+        {
+            json.WriteString(route.Type.Name, TreatmentOf(route));
+        }
+
+        json.WriteEndObject();
+
+        static string TreatmentOf(EventRoute route) => route.Type.OrderingKeyOf is null ? "unordered" : "ordered";
+    }
+
+    private static void WriteTime(Utf8JsonWriter json, string name, TimeSpan time)
+        => json.WriteNumber(name, (long)Math.Ceiling(time.TotalMilliseconds));
+
+    private static byte CodeOf(DeliveryDecision decision) => decision.Outcome switch
+    {
+        EntryOutcome.Handled or EntryOutcome.Skipped => (byte)'d',
+        EntryOutcome.Running => (byte)'k',
+        EntryOutcome.DeadLettered => (byte)'x',
+        _ => (byte)'-',
+    };
+
+    private static void WriteMarks(Utf8JsonWriter json, RunReport report, List<RedisKey> keys)
+    {
+        var marks = report.Decisions.Select(decision => decision.Mark).OfType<Mark>()
+            .Where(mark => mark.Partition == HashTag.Of(report.Run.Part.Key))
+            .ToList();
+        if (marks.Count == 0)
+        {
+            return;
+        }
+
+        json.WriteNumber("firstMark", keys.Count + 1);
+        keys.AddRange(marks.Select(mark => (RedisKey)mark.Key));
+        json.WriteNumber("lastMark", keys.Count);
+    }
+
+    private void WriteRequest(Utf8JsonWriter json, ExchangeRequest request, List<RedisKey> keys)
+    {
+        json.WriteString("sequence", _sequence.ToString(CultureInfo.InvariantCulture));
+        json.WriteNumber("workers", request.Workers);
+        json.WriteNumber("runLength", request.RunLength);
+        if (request.Held is { } held)
+        {
+            json.WriteStartArray("held");
+            foreach (var id in held)
+            {
+                json.WriteStringValue(id);
+            }
+
+            json.WriteEndArray();
+        }
+
+        json.WriteStartObject("readable");
+        _readable.ForEach(format => json.WriteBoolean(format.Key, true));
+        json.WriteEndObject();
+
+        json.WriteStartArray("reports");
+        foreach (var report in request.Reports)
+        {
+            WriteReport(json, report, keys);
+        }
+
+        json.WriteEndArray();
+    }
+
+    private void WriteReport(Utf8JsonWriter json, RunReport report, List<RedisKey> keys)
+    {
+        json.WriteStartObject();
+        json.WriteString("run", report.Run.Id);
+        json.WriteString("codes", Array.ConvertAll(report.Decisions, CodeOf));
+        WriteMarks(json, report, keys);
+        json.WriteStartObject("details");
+        for (var i = 0; i < report.Decisions.Length; i++)
+        {
+            if (report.Decisions[i] is not { Attempts: null, Failure: null })
+            {
+                WriteDetail(json, report.Run.Events[i].Id, report.Decisions[i], keys);
+            }
+        }
+
+        json.WriteEndObject();
+        json.WriteEndObject();
+    }
+
+    private void WriteDetail(Utf8JsonWriter json, string entryId, DeliveryDecision decision, List<RedisKey> keys)
+    {
+        json.WriteStartObject(entryId);
+        if (decision.Attempts is { } attempts)
+        {
+            json.WriteString("attempts", attempts.ToRecord());
+        }
+
+        if (decision.UnknownFormat is { } format)
+        {
+            json.WriteString("format", format.Key);
+        }
+        else if (decision.Failure is { } failure)
+        {
+            keys.Add(StreamKeys.FailureOf(part.Key, group.Name, entryId));
+            json.WriteNumber("failureKey", keys.Count);
+            json.WriteString("failure", DeliveryRules.Describe(failure, MaxStackTrace));
+            WriteTime(json, "failureTtl", decision.Delay + s_failureGrace);
+        }
+
+        if (decision.Delay > TimeSpan.Zero)
+        {
+            // If a handler pauses its group or tenant, its event waits for the same pause, so resuming releases both.
+            var name = decision.Scope switch
+            {
+                RetryScope.Group => "groupHold",
+                RetryScope.FairnessKey => "tenantHold",
+                _ => "delay",
+            };
+            WriteTime(json, name, decision.DelayWithJitter());
+        }
+
+        json.WriteEndObject();
+    }
+
+    private ExchangeReply ReadReply(RedisResult result)
+    {
+        if ((long[])result[0]! is not [var epoch, var hasMore, var backlog, var wait, var recovered, var retries, var skipped])
+        {
+            throw new InvalidDataException("The queue has sent an invalid reply.");
+        }
+
+        StreamMetrics.CountQueued(part, group.Name, recovered, retries, skipped);
+        List<EventRun> runs = [];
+        for (var i = 0; i < result[1].Length; i += 2)
+        {
+            var events = new PackedEntries((byte[])result[1][i + 1]!).Read();
+            runs.Add(new EventRun(group, part, (string)result[1][i]!, epoch, events));
+        }
+
+        var unreadable = Array.ConvertAll((RedisResult[])result[3]!, ReadUnreadable);
+        var readable = unreadable.Select(events => events.Format).Where(group.Routes.Knows).ToList();
+        var canReadMore = !readable.TrueForAll(_readable.Contains);
+        _readable = readable;
+        return new ExchangeReply(runs, Lost: (string[])result[2]!, HasMore: hasMore == 1 || canReadMore)
+        {
+            HasCaughtUp = backlog == 0,
+            IsIdle = (long)result[5] == 0 && hasMore == 0,
+            NextDue = wait < 0 ? null : TimeSpan.FromMilliseconds(Math.Min(wait, int.MaxValue)),
+            Unreadable = unreadable,
+            Refused = ReadRefused((string[])result[4]!),
+        };
+
+        static UnreadableEvents ReadUnreadable(RedisResult row)
+            => new(EventFormat.Parse((string)row[0]!), Count: (long)row[1], IsExpired: (bool)row[2]);
+    }
+
+    private string[] ReadRefused(string[] idsAndErrors)
+    {
+        if (idsAndErrors.Length == 0)
+        {
+            return [];
+        }
+
+        group.Failures.Report(part, "store dead letters", RedisFailure.OfReply(idsAndErrors[1]), LogLevel.Warning);
+        return [.. idsAndErrors.Chunk(2).Select(pair => pair[0])];
+    }
+}

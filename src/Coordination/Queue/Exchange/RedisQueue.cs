@@ -1,0 +1,249 @@
+using System.Diagnostics;
+using AspireRedis.Coordination.Common;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Queue;
+
+/// <summary>The queue in Redis. Its rules are in <c>exchange.lua</c>.</summary>
+/// <remarks>
+/// Each exchange is a durable write. Replicas receive writes in order, so a handler starts only when they have its event,
+/// its run, and the commits of the earlier events in its lane.
+/// </remarks>
+internal sealed class RedisQueue(
+    GroupContext group,
+    RedisDeployment deployment,
+    DurableWriter writer,
+    DefaultDurability defaults,
+    IRateLimiters limiters) : IEventQueue
+{
+    private static readonly TimeSpan s_startupWait = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_checkInterval = TimeSpan.FromSeconds(4);
+    private static readonly TimeSpan s_subscribePause = TimeSpan.FromSeconds(1);
+
+    private readonly Partition[] _partitions =
+    [
+        .. group.Stream.Parts.Select(part => new Partition(part, new ExchangeScript(group, part, deployment.ChannelPrefix))),
+    ];
+
+    private StartPosition _startAt = group.Options.StartAt;
+
+    public async Task CreateAsync(CancellationToken cancellationToken)
+    {
+        var startsAtEnd = _startAt == StartPosition.End;
+        if (startsAtEnd)
+        {
+            // If the group is created later, it must not skip the events that were published in the meantime.
+            _startAt = StartPosition.At(group.Clock.GetUtcNow());
+        }
+
+        if (deployment.IsStandby || deployment.IsDisconnected)
+        {
+            return;
+        }
+
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        timeout.CancelAfter(s_startupWait);
+        try
+        {
+            await group.Stream.Layout.EnsureAsync(deployment, store: true, timeout.Token).ConfigureAwait(false);
+            if (startsAtEnd)
+            {
+                var creating = group.Stream.Parts.Select(part => CreateGroupAsync(part, StartPosition.End, timeout.Token));
+                await Task.WhenAll(creating).ConfigureAwait(false);
+            }
+        }
+        catch (Exception e) when (e is not PartitionException)
+        {
+            // The first exchange repeats these steps, and reports their failure.
+        }
+    }
+
+    public Task WatchAsync(Action<int> wake, CancellationToken stopped)
+        => Task.WhenAll(_partitions.Select((partition, number) => WatchAsync(partition, () => wake(number), stopped)));
+
+    public async Task<ExchangeReply> ExchangeAsync(ExchangeRequest request, CancellationToken cancellationToken)
+    {
+        var partition = _partitions[request.Partition];
+        if (Stopwatch.GetElapsedTime(partition.CheckedAt) > s_checkInterval || deployment.IsStandby)
+        {
+            await CheckAsync(partition, cancellationToken).ConfigureAwait(false);
+        }
+
+        _ = HoldOtherPartitionsAsync(partition.Part, request, cancellationToken);
+        if (partition.Limits is { } limits)
+        {
+            return await limits.ExchangeAsync(request, limited => SendAsync(partition, limited, cancellationToken))
+                .ConfigureAwait(false);
+        }
+
+        return await SendAsync(partition, request, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Waits until the region is active, and throws if the group must not consume.</summary>
+    private async Task CheckAsync(Partition partition, CancellationToken cancellationToken)
+    {
+        await deployment.WaitUntilActiveAsync(cancellationToken).ConfigureAwait(false);
+        await group.Stream.Layout.EnsureAsync(deployment, store: true, cancellationToken).ConfigureAwait(false);
+        if (await RestoreHold.IsActiveAsync(deployment, cancellationToken).ConfigureAwait(false))
+        {
+            throw new InvalidOperationException(RestoreHold.Reason);
+        }
+
+        partition.CheckedAt = Stopwatch.GetTimestamp();
+    }
+
+    private async Task<ExchangeReply> SendAsync(Partition partition, ExchangeRequest request, CancellationToken cancellationToken)
+    {
+        var durability = group.Options.Durability
+            ?? await defaults.ForAsync(partition.Part.Key, cancellationToken).ConfigureAwait(false);
+        while (true)
+        {
+            if (await partition.Script.RunAsync(writer, request, durability, cancellationToken).ConfigureAwait(false) is { } reply)
+            {
+                partition.HasExisted = true;
+                ExpireMarksInOtherPartitions(partition.Part, request, reply);
+                return reply;
+            }
+
+            // A group that has disappeared starts again at the beginning, so that it misses no event.
+            var startAt = partition.HasExisted ? StartPosition.Beginning : _startAt;
+            await CheckAsync(partition, cancellationToken).ConfigureAwait(false);
+            await CreateGroupAsync(partition.Part, startAt, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Sets the expiry of acknowledged events' marks in other partitions, which the script cannot access.</summary>
+    /// <remarks>The calls are not awaited, so that a slow shard cannot delay the consumer. If one fails, its marks stay longer.</remarks>
+    private void ExpireMarksInOtherPartitions(StreamPart own, ExchangeRequest request, ExchangeReply reply)
+    {
+        if (group.Options.CommitPartitions.Count == 0)
+        {
+            return;
+        }
+
+        var options = new TransactionOptions { Durability = Durability.Memory };
+        var marks = request.Reports
+            .Where(report => !reply.Lost.Contains(report.Run.Id))
+            .SelectMany(report => report.Decisions, (_, decision) => decision.Mark)
+            .OfType<Mark>()
+            .Where(mark => mark.Partition != HashTag.Of(own.Key));
+        foreach (var ofPartition in marks.GroupBy(mark => mark.Partition))
+        {
+            _ = group.Marks.TransactAsync(work: null, tx => ExpireAsync(tx, ofPartition), options, default).Observed();
+        }
+
+        Task<bool> ExpireAsync(IRawTransaction tx, IEnumerable<Mark> handled)
+        {
+            foreach (var mark in handled)
+            {
+                tx.Expire(mark.Key, group.Options.DeduplicationPeriod);
+            }
+
+            return Task.FromResult(true);
+        }
+    }
+
+    private Task<bool> CreateGroupAsync(StreamPart part, StartPosition from, CancellationToken cancellationToken)
+        => RedisConsumerGroups.CreateAsync(deployment, part, group.Name, from, cancellationToken);
+
+    /// <summary>Passes on a handler's request that the whole group waits. The exchange holds its own partition.</summary>
+    private async Task HoldOtherPartitionsAsync(StreamPart own, ExchangeRequest request, CancellationToken cancellationToken)
+    {
+        if (_partitions.Length == 1)
+        {
+            return;
+        }
+
+        var hold = request.Reports
+            .SelectMany(report => report.Decisions)
+            .Where(decision => decision.Scope == RetryScope.Group)
+            .Max(decision => (TimeSpan?)decision.Delay);
+        if (hold is null)
+        {
+            return;
+        }
+
+        try
+        {
+            var holding = group.Stream.Parts.Except([own])
+                .Select(part => RedisConsumerGroups.HoldAsync(deployment, part, group.Name, hold.Value, cancellationToken));
+            await Task.WhenAll(holding).ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            group.Failures.Report(own, "hold back its other partitions", e);
+        }
+    }
+
+    private async Task WatchAsync(Partition partition, Action wake, CancellationToken stopped)
+    {
+        const string Subscribing = "subscribe";
+        const string Sampling = "measure its lag";
+        var part = partition.Part;
+        var hasLimits = group.Options.MaxGroupRate is not null || group.Options.MaxGroupConcurrency is not null;
+        using var limits = hasLimits ? new GroupLimits(limiters, group, part, wake, stopped) : null;
+        partition.Limits = limits;
+
+        StreamMetrics.Begin(StreamTelemetry.Tags(part, group.Name));
+        var listening = Loop.KeepRunningAsync(
+            s_subscribePause, group.Clock, ListenAsync, e => group.Failures.Report(part, Subscribing, e), stopped);
+        var sampling = Loop.EveryAsync(
+            group.Options.MinIdle / 3, group.Clock, SampleAsync, e => group.Failures.Report(part, Sampling, e), stopped);
+        await Task.WhenAll(listening, sampling).ConfigureAwait(false);
+        GroupGauges.Forget(part, group.Name);
+
+        Task ListenAsync()
+            => SubscribeAsync(part, wake, () => group.Failures.Clear(part, Subscribing), stopped);
+
+        async Task SampleAsync()
+        {
+            if (!group.Options.MeasuresLag)
+            {
+                return;
+            }
+
+            await GroupGauges.SampleAsync(deployment, part, group.Name, stopped).ConfigureAwait(false);
+            group.Failures.Clear(part, Sampling);
+        }
+    }
+
+    /// <summary>Receives the messages about new work. If one is lost, the next heartbeat finds the work.</summary>
+    private async Task SubscribeAsync(StreamPart part, Action wake, Action onSubscribed, CancellationToken stopped)
+    {
+        await deployment.WaitUntilActiveAsync(stopped).ConfigureAwait(false);
+        var primary = deployment.PrimaryOf(part.Key);
+        var subscriber = primary.Connection.GetSubscriber();
+        var channel = RedisChannel.Literal(StreamKeys.ChannelOf(part.Key));
+        RedisValue forThisGroup = $"group {group.Name}";
+        using var watch = new SubscriptionWatch(primary.Connection, wake, group.Logger);
+        try
+        {
+            await subscriber.SubscribeAsync(channel, OnMessage).WaitAsync(stopped).ConfigureAwait(false);
+            onSubscribed();
+            wake();
+            await deployment.WaitUntilMovedAsync(part.Key, primary, stopped).ConfigureAwait(false);
+        }
+        finally
+        {
+            // Do not wait for the reply, because Redis may be unavailable.
+            await subscriber.UnsubscribeAsync(channel, OnMessage, CommandFlags.FireAndForget).ConfigureAwait(false);
+        }
+
+        void OnMessage(RedisChannel _, RedisValue message)
+        {
+            if (!message.StartsWith("group "u8) || message == forThisGroup)
+            {
+                wake();
+            }
+        }
+    }
+
+    private sealed record Partition(StreamPart Part, ExchangeScript Script)
+    {
+        public GroupLimits? Limits { get; set; }
+
+        public long CheckedAt { get; set; }
+
+        public bool HasExisted { get; set; }
+    }
+}

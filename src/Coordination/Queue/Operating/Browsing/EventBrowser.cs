@@ -1,0 +1,378 @@
+using System.Globalization;
+using System.Runtime.CompilerServices;
+using AspireRedis.Coordination.Queue;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Selects the events of a stream that are in one state.</summary>
+/// <param name="Stream">The name of the stream.</param>
+/// <param name="Group">The group. Without one, all entries count as waiting. Dead and scheduled events need none.</param>
+/// <param name="State">The state of the events.</param>
+/// <param name="Cursor">The cursor of the entry after which to start; null to start at the beginning.</param>
+internal sealed record EventQuery(string Stream, string? Group, EventState State, string? Cursor)
+{
+    /// <summary>Gets a value indicating whether to read only the entry at the cursor or, if it is gone, the next one.</summary>
+    public bool IsSingle { get; init; }
+
+    /// <summary>Gets a value indicating whether to load large values. Otherwise, see <see cref="StoredEvent.IsPartial"/>.</summary>
+    public bool IsWhole { get; init; }
+
+    /// <summary>Gets the value that a field of the event must have; null for any event.</summary>
+    public string? Id { get; init; }
+
+    /// <summary>Gets the key of the only partition to read; null for all partitions.</summary>
+    public string? PartitionKey { get; init; }
+
+    /// <summary>Gets the number of the only partition to read, as an alternative to <see cref="PartitionKey"/>.</summary>
+    public int? PartitionNumber { get; init; }
+}
+
+/// <summary>Reads the events of a stream for operators, in commands that are too small to delay other clients.</summary>
+internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events)
+{
+    public const int MaxEntries = 200;
+
+    private const CommandFlags Flags = CommandFlags.DemandMaster;
+
+    // A script unpacks each scheduled event, which takes much longer than reading an entry.
+    private const int MaxTimers = 50;
+
+    // Each pending entry needs a command of its own, so nothing limits their total size.
+    private const int MaxPending = 16;
+
+    private static readonly RedisScript s_retryNow = RedisScript.Load<EventBrowser>("retry-now", repeatable: true);
+    private static readonly RedisScript s_entries
+        = RedisScript.Load<EventBrowser>("read-entries", repeatable: true).ForAnyRegion();
+    private static readonly RedisScript s_scheduled
+        = RedisScript.Load<EventBrowser>("list-scheduled", repeatable: true).ForAnyRegion();
+
+    /// <summary>Returns the groups of a stream, and the numbers of its entries and dead letters.</summary>
+    public async Task<(string[] Groups, long Length, long Dead)> DescribeAsync(
+        string stream,
+        CancellationToken cancellationToken)
+    {
+        var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
+        var naming = parts.Select(part => RedisConsumerGroups.NamesAsync(deployment, part, cancellationToken));
+        var names = await Task.WhenAll(naming).ConfigureAwait(false);
+        string[] groups = [.. names.SelectMany(ofPart => ofPart).Distinct().Order(StringComparer.Ordinal)];
+
+        var length = await SumLengthsAsync(part => part.Key).ConfigureAwait(false);
+        var dead = await SumLengthsAsync(part => StreamKeys.DeadLettersOf(part.Key)).ConfigureAwait(false);
+        return (groups, length, dead);
+
+        async Task<long> SumLengthsAsync(Func<StreamPart, string> keyOf)
+        {
+            var counting = parts.Select(
+                part => RunAsync(part, database => database.StreamLengthAsync(keyOf(part), Flags), cancellationToken));
+            var lengths = await Task.WhenAll(counting).ConfigureAwait(false);
+            return lengths.Sum();
+        }
+    }
+
+    /// <summary>Reads one partition after another. Dead and done events come newest first, and the others oldest first.</summary>
+    /// <returns>A row for each entry, so that the caller can limit the work. The event is null if it is not selected.</returns>
+    /// <exception cref="ArgumentException">The cursor is invalid.</exception>
+    public async IAsyncEnumerable<(StoredEvent? Event, string Cursor)> ReadAsync(
+        EventQuery query,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var parts = await events.PartsOfAsync(query.Stream, deployment, cancellationToken).ConfigureAwait(false);
+        var (first, position) = Parse(query.Cursor, query.State);
+        first = query.PartitionNumber ?? first;
+        var last = query.PartitionNumber ?? parts.Count - 1;
+        if (query.PartitionKey is not null)
+        {
+            first = events.StreamOf(query.Stream).Layout.NumberOf(query.PartitionKey);
+            last = first;
+        }
+
+        for (var number = first; number <= last; number++, position = null)
+        {
+            var part = parts[number];
+            StreamGroupInfo? group = null;
+            if (query.State is not (EventState.Dead or EventState.Scheduled))
+            {
+                group = await FindGroupAsync(part, query.Group, cancellationToken).ConfigureAwait(false);
+            }
+
+            while (true)
+            {
+                var rows = await ReadRowsAsync(query, part, group, position, cancellationToken).ConfigureAwait(false);
+                if (rows.Length == 0)
+                {
+                    break;
+                }
+
+                foreach (var row in rows)
+                {
+                    position = row.Position;
+                    var selected = IsSelected(query, row.Event) ? row.Event : null;
+                    yield return (selected, $"{number}/{position}");
+                }
+
+                if (query.IsSingle)
+                {
+                    yield break;
+                }
+            }
+        }
+    }
+
+    /// <summary>Ends the delay before an entry's retry. Returns false if the entry is not pending.</summary>
+    public async Task<bool> RetryAsync(
+        StreamPart part,
+        string group,
+        string entryId,
+        CancellationToken cancellationToken)
+    {
+        var keys = StreamKeys.QueueOf(part.Key, group);
+        RedisValue[] arguments = [group, entryId, deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key)];
+        return (bool)await deployment.EvaluateAsync(s_retryNow, keys, arguments, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Reads the first entries of a range, up to about 256 KB. Only an empty result means that the range has ended.</summary>
+    /// <remarks>If the range ends with <c>-</c>, the newest entries come first.</remarks>
+    public static async Task<StreamEntryReply[]> RangeAsync(
+        RedisDeployment deployment,
+        RedisKey key,
+        string start,
+        string end,
+        int count,
+        bool isWhole,
+        CancellationToken cancellationToken)
+    {
+        RedisValue[] arguments = [start, end, count, end == "-", isWhole];
+        var reply = await deployment.EvaluateAsync(s_entries, [key], arguments, cancellationToken)
+            .ConfigureAwait(false);
+        return StreamEntryReply.ParseAll(reply);
+    }
+
+    private static (int Part, string? Position) Parse(string? cursor, EventState state)
+    {
+        if (cursor is null)
+        {
+            return (0, null);
+        }
+
+        if (cursor.Split('/', 2) is [var part, var position]
+            && int.TryParse(part, NumberStyles.None, CultureInfo.InvariantCulture, out var number)
+            && IsPosition(position, state))
+        {
+            return (number, position);
+        }
+
+        throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
+    }
+
+    private static bool IsPosition(string position, EventState state)
+    {
+        if (state != EventState.Scheduled)
+        {
+            return StreamEntryId.IsValid(position);
+        }
+
+        return position.Split('/', 2) is [var due, _] && long.TryParse(due, CultureInfo.InvariantCulture, out _);
+    }
+
+    private static Row DeadLetterRowOf(StreamPart part, StreamEntryReply entry)
+    {
+        var letter = RedisDeadLetters.Read(part, entry);
+        return new Row(entry.Id, letter is null ? null : StoredEvent.Of(letter));
+    }
+
+    private static bool IsSelected(EventQuery query, StoredEvent? stored)
+    {
+        if (stored is null)
+        {
+            return false;
+        }
+
+        if (query.Id is not null && !stored.Fields.Values.Contains(query.Id))
+        {
+            return false;
+        }
+
+        var addressee = stored.Group ?? stored.Fields.GetValueOrDefault(StreamFields.OnlyFor);
+        return query.Group is null || addressee is null || addressee == query.Group;
+    }
+
+    private static StoredEvent EventOf(StreamPart part, StreamEntryReply entry)
+    {
+        return new(
+            RedisDeadLetters.IdOf(part, entry.Id),
+            StreamFields.AppendedAt(entry.Id),
+            StreamFields.ToText(entry.Fields));
+    }
+
+    private async Task<StreamGroupInfo?> FindGroupAsync(
+        StreamPart part,
+        string? group,
+        CancellationToken cancellationToken)
+    {
+        var groups = await RedisConsumerGroups.InfoAsync(deployment, part, cancellationToken).ConfigureAwait(false);
+        foreach (var info in groups)
+        {
+            if (info.Name == group)
+            {
+                return info;
+            }
+        }
+
+        return null;
+    }
+
+    private async Task<Row[]> ReadRowsAsync(
+        EventQuery query,
+        StreamPart part,
+        StreamGroupInfo? group,
+        string? position,
+        CancellationToken token)
+    {
+        var start = position is null || query.IsSingle ? position : $"({position}";
+        switch (query.State)
+        {
+            case EventState.Scheduled:
+                return await ScheduledAsync(query, part, position, token).ConfigureAwait(false);
+            case EventState.Dead:
+                var letters = await ReadRangeAsync(StreamKeys.DeadLettersOf(part.Key), start ?? "+", "-")
+                    .ConfigureAwait(false);
+                return Array.ConvertAll(letters, entry => DeadLetterRowOf(part, entry));
+            case EventState.Waiting:
+                start ??= $"({group?.LastDeliveredId ?? "0-0"}";
+                var waiting = await ReadRangeAsync(part.Key, start, "+").ConfigureAwait(false);
+                return Array.ConvertAll(waiting, entry => new Row(entry.Id, EventOf(part, entry)));
+            case EventState.Done when group is { } found:
+                var delivered = await ReadRangeAsync(part.Key, start ?? found.LastDeliveredId!, "-")
+                    .ConfigureAwait(false);
+                return await DoneAsync(query, part, found, delivered, token).ConfigureAwait(false);
+            case EventState.Pending when group is { } found:
+                var pending = await ListPendingAsync(
+                    part, found, start ?? "-", "+", query.IsSingle ? 1 : MaxPending, token).ConfigureAwait(false);
+                return await Task.WhenAll(pending.Select(reply => PendingAsync(query, part, found, reply, token)))
+                    .ConfigureAwait(false);
+            default:
+                return [];
+        }
+
+        Task<StreamEntryReply[]> ReadRangeAsync(string key, string from, string to)
+        {
+            return RangeAsync(deployment, key, from, to, query.IsSingle ? 1 : MaxEntries, query.IsWhole, token);
+        }
+    }
+
+    private async Task<Row[]> DoneAsync(
+        EventQuery query,
+        StreamPart part,
+        StreamGroupInfo group,
+        StreamEntryReply[] entries,
+        CancellationToken token)
+    {
+        HashSet<string> pending = [];
+        if (entries.Length > 0 && group.PendingMessageCount > 0)
+        {
+            // A deleted entry can still be pending, so the range can have more pending ids than entries.
+            var replies = await ListPendingAsync(part, group, entries[^1].Id, entries[0].Id, 2 * MaxEntries, token)
+                .ConfigureAwait(false);
+            pending = [.. replies.Select(reply => (string)reply[0]!)];
+        }
+
+        return await Task.WhenAll(entries.Select(RowOfAsync)).ConfigureAwait(false);
+
+        async Task<Row> RowOfAsync(StreamEntryReply entry)
+        {
+            var stored = pending.Contains(entry.Id) ? null : EventOf(part, entry);
+
+            // Looking up the failure costs a command, so a list of many events does without it.
+            if ((query.Id is not null || query.IsSingle) && IsSelected(query, stored))
+            {
+                stored = await WithFailureAsync(stored!, part, query.Group!, entry.Id, token).ConfigureAwait(false);
+            }
+
+            return new Row(entry.Id, stored);
+        }
+    }
+
+    private async Task<Row> PendingAsync(
+        EventQuery query,
+        StreamPart part,
+        StreamGroupInfo group,
+        RedisResult reply,
+        CancellationToken token)
+    {
+        var id = (string)reply[0]!;
+        var entries = await RangeAsync(deployment, part.Key, id, id, 1, query.IsWhole, token).ConfigureAwait(false);
+        if (entries is not [var entry])
+        {
+            return new Row(id, null);
+        }
+
+        var key = StreamKeys.AttemptsOf(part.Key, group.Name);
+        var record = await RunAsync(part, database => database.HashGetAsync(key, id, Flags), token)
+            .ConfigureAwait(false);
+        var attempts = EntryAttempts.Parse((byte[]?)record);
+        var isRunning = (string?)reply[1] != "(backlog)";
+        var stored = EventOf(part, entry) with
+        {
+            Consumer = isRunning ? (string?)reply[1] : null,
+            Deliveries = isRunning ? attempts.Counted : attempts.Failures + attempts.Crashes,
+        };
+        return new Row(id, await WithFailureAsync(stored, part, query.Group!, id, token).ConfigureAwait(false));
+    }
+
+    private async Task<StoredEvent> WithFailureAsync(
+        StoredEvent stored,
+        StreamPart part,
+        string group,
+        string entryId,
+        CancellationToken token)
+    {
+        var key = StreamKeys.FailureOf(part.Key, group, entryId);
+        var failure = (string?)await RunAsync(part, database => database.StringGetAsync(key, Flags), token)
+            .ConfigureAwait(false);
+        return stored with { Error = failure?.Split('\n')[0].TrimEnd(), StackTrace = failure };
+    }
+
+    private async Task<RedisResult[]> ListPendingAsync(
+        StreamPart part,
+        StreamGroupInfo group,
+        string from,
+        string to,
+        int count,
+        CancellationToken cancellationToken)
+    {
+        object[] arguments = [(RedisKey)part.Key, group.Name, from, to, count];
+        var reply = await RunAsync(
+            part, database => database.ExecuteAsync("XPENDING", arguments, Flags), cancellationToken)
+            .ConfigureAwait(false);
+        return (RedisResult[])reply!;
+    }
+
+    private async Task<Row[]> ScheduledAsync(
+        EventQuery query,
+        StreamPart part,
+        string? position,
+        CancellationToken token)
+    {
+        var count = query.IsSingle ? 1 : MaxTimers;
+        RedisValue[] arguments = [count, query.IsWhole, !query.IsSingle, .. position?.Split('/', 2) ?? []];
+        var reply = await deployment.EvaluateAsync(s_scheduled, StreamKeys.ScheduleOf(part.Key), arguments, token)
+            .ConfigureAwait(false);
+        return Array.ConvertAll(StreamEntryReply.ParseAll(reply), RowOf);
+
+        static Row RowOf(StreamEntryReply timer)
+        {
+            var dueAndId = timer.Id.Split('/', 2);
+            var due = StreamFields.AppendedAt($"{dueAndId[0]}-0");
+            var stored = new StoredEvent(dueAndId[1], due, StreamFields.ToText(timer.Fields));
+            return new Row(timer.Id, stored);
+        }
+    }
+
+    private Task<T> RunAsync<T>(StreamPart part, Func<IDatabase, Task<T>> command, CancellationToken cancellationToken)
+    {
+        return deployment.RunAsync(part.Key, command, repeatable: true, cancellationToken);
+    }
+
+    private sealed record Row(string Position, StoredEvent? Event);
+}

@@ -1,0 +1,165 @@
+using AspireRedis.Coordination.Queue;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// The composition root of one deployment: creates the features on top of its <see cref="IBackend"/>.
+/// </summary>
+/// <remarks>
+/// Each part receives the other parts as constructor arguments, so it cannot get a part of another deployment. The
+/// service key is the connection name.
+/// </remarks>
+internal sealed class DeploymentRoot
+{
+    private readonly IServiceProvider _application;
+    private readonly IServiceScopeFactory _scopes;
+    private readonly ILeaseProvider _leases;
+
+    // These parts are created on first use, because they need the services of a host.
+    private readonly Lazy<ConsumerGroupService> _consumers;
+    private readonly Lazy<InstanceReporter> _reporter;
+
+    /// <param name="name">The connection name.</param>
+    /// <param name="types">The types of the deployment.</param>
+    /// <param name="backend">The backend of the deployment.</param>
+    /// <param name="leases">The leases that transactions and jobs acquire.</param>
+    /// <param name="application">The services that all deployments share, such as the clock and the loggers.</param>
+    public DeploymentRoot(
+        string name,
+        DeploymentTypes types,
+        IBackend backend,
+        ILeaseProvider leases,
+        IServiceProvider application)
+    {
+        _application = application;
+        _scopes = application.GetRequiredService<IServiceScopeFactory>();
+        _leases = leases;
+        _consumers = new(CreateConsumers);
+        _reporter = new(CreateReporter);
+
+        Name = name;
+        Types = types;
+        Backend = backend;
+        Clock = application.GetRequiredService<TimeProvider>();
+
+        Store = new RedisStore(
+            backend.Storage,
+            leases,
+            types.Records,
+            types.Events,
+            types.Channels,
+            Clock,
+            Logger<RedisStore>());
+        Processes = new DeclaredProcesses(Store, application.GetKeyedServices<ProcessDefinition>(name));
+        Publisher = new EventPublisher(Store);
+        ConsumerGroups = backend.CreateConsumerGroups(types.Events);
+        DeadLetters = backend.CreateDeadLetters(types.Events);
+
+        Migrations = new RecordMigrations(
+            Store,
+            application.GetService<IHostEnvironment>(),
+            backend.Region,
+            backend.ListWritersAsync,
+            new(() => Jobs!),
+            Logger<RecordMigrations>());
+
+        var jobs = application.GetKeyedServices<JobDefinition>(name).Concat(Migrations.JobDefinitions).ToList();
+        JobStore = new JobStore(Store, backend.Storage, types.Records, backend.JobClock, jobs, Logger<JobStore>());
+        JobAlarms = new JobAlarms(Clock, Logger<JobAlarms>());
+        var environment = new JobEnvironment(
+            JobStore, JobAlarms, backend.Region, leases, Store, _scopes, Clock, Logger<JobHandler>());
+        JobService = new JobService(environment, backend.CreateQueue);
+        Jobs = new RecurringJobs(JobService, JobStore);
+    }
+
+    public string Name { get; }
+
+    public DeploymentTypes Types { get; }
+
+    public IBackend Backend { get; }
+
+    /// <summary>Gets the backend, for features that need a Redis server.</summary>
+    /// <exception cref="NotSupportedException">The deployment runs in memory.</exception>
+    public RedisBackend Redis => Backend as RedisBackend ?? throw new NotSupportedException(
+        $"UseInMemoryRedis has replaced the deployment '{Name}', so there is no server for scripts, commands or the "
+        + "operators' page. Run this test against real Redis, or register your own IRedisCommands.");
+
+    public TimeProvider Clock { get; }
+
+    public RedisStore Store { get; }
+
+    public DeclaredProcesses Processes { get; }
+
+    public IEventPublisher Publisher { get; }
+
+    public IConsumerGroups ConsumerGroups { get; }
+
+    public IDeadLetters DeadLetters { get; }
+
+    public ConsumerGroupService Consumers => _consumers.Value;
+
+    public JobStore JobStore { get; }
+
+    public JobAlarms JobAlarms { get; }
+
+    public JobService JobService { get; }
+
+    public IRecurringJobs Jobs { get; }
+
+    public RecordMigrations Migrations { get; }
+
+    public InstanceReporter Reporter => _reporter.Value;
+
+    public ConnectionMonitor CreateConnectionMonitor() => new(Redis.Deployment, Logger<ConnectionMonitor>());
+
+    /// <param name="key">The service key of the deployment; null for the first deployment.</param>
+    public ServerMonitor CreateServerMonitor(string? key)
+        => new(Redis.Deployment, Redis.Readings, Redis.Durability, Clock, Logger<ServerMonitor>(), key);
+
+    public ServerRequirements CreateServerRequirements()
+        => new(Redis.Deployment, Types.Options.Durability ?? Durability.Memory, Logger<ServerRequirements>());
+
+    public StreamMaintenance CreateStreamMaintenance()
+        => new(Redis.Deployment, Types.Events, Redis.CreateDeadLetters(Types.Events), Clock, Logger<StreamMaintenance>());
+
+    public IndexSweeper CreateIndexSweeper() => new(Redis.Deployment, Store, Logger<IndexSweeper>());
+
+    public ChannelHandlerService<TMessage, THandler> CreateChannelHandlerService<TMessage, THandler>()
+        where TMessage : class
+        where THandler : class, IChannelHandler<TMessage>
+        => new(Backend.Region, Backend.Channels, _scopes, Clock, Logger<THandler>());
+
+    public LeaderService CreateLeaderService(
+        string leaseName,
+        LeaseOptions options,
+        Func<IServiceProvider, BackgroundService> create)
+        => new(leaseName, options, create, _scopes, Backend.Region, _leases, JobAlarms, Clock, Logger<LeaderService>());
+
+    private ConsumerGroupService CreateConsumers() => new(
+        Types.Options.Handlers,
+        Types.Events,
+        Backend.CreateQueue,
+        Store,
+        Clock,
+        Logger<Consumer>(),
+        _application.GetRequiredService<IOptionsMonitor<ConsumerGroupOptions>>(),
+        _scopes,
+        _application.GetService<IHostApplicationLifetime>());
+
+    private InstanceReporter CreateReporter() => new(
+        Redis.Deployment,
+        Types.Events,
+        Processes,
+        Consumers,
+        JobService,
+        Migrations,
+        Clock,
+        _application.GetService<IHostEnvironment>(),
+        _application.GetService<HealthProbe>());
+
+    private ILogger<T> Logger<T>() => _application.GetRequiredService<ILogger<T>>();
+}

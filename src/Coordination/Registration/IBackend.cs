@@ -1,0 +1,37 @@
+using AspireRedis.Coordination.Queue;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The parts of a deployment that depend on where its data is: in Redis or, in tests, in memory.</summary>
+/// <remarks>The setters let a test inject faults before the <see cref="DeploymentRoot"/> is created.</remarks>
+internal interface IBackend
+{
+    RegionRole Region { get; }
+
+    IStorage Storage { get; set; }
+
+    IJobClock JobClock { get; set; }
+
+    ILeaseProvider Leases { get; }
+
+    ISharedLeaseProvider SharedLeases { get; }
+
+    ISemaphoreProvider Semaphores { get; }
+
+    ILeaseInspector LeaseInspector { get; }
+
+    IDeploymentInspector Inspector { get; }
+
+    IRateLimiters RateLimiters { get; }
+
+    IChannels Channels { get; }
+
+    IConsumerGroups CreateConsumerGroups(EventTypes events);
+
+    IDeadLetters CreateDeadLetters(EventTypes events);
+
+    /// <summary>Returns the running instances of all services.</summary>
+    Task<List<RecordWriter>> ListWritersAsync(CancellationToken cancellationToken);
+
+    IEventQueue CreateQueue(GroupContext group);
+}

@@ -1,0 +1,99 @@
+using AspireRedis.Coordination.Queue;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Creates and owns the parts of a deployment that send commands to Redis.</summary>
+internal sealed class RedisBackend : IBackend, IAsyncDisposable
+{
+    private readonly RedisLeaseProvider _leases;
+    private readonly SharedLeaseProvider _sharedLeases;
+    private readonly SemaphoreProvider _semaphores;
+    private readonly RedisRateLimiters _rateLimiters;
+
+    public RedisBackend(
+        RedisDeployment deployment,
+        DeploymentTypes types,
+        IOptions<DurableWriterOptions> writerOptions,
+        TimeProvider clock,
+        ILoggerFactory loggers)
+    {
+        Writer = new DurableWriter(deployment, writerOptions);
+        _leases = new RedisLeaseProvider(deployment, Writer, clock, loggers.CreateLogger<RedisLeaseProvider>());
+        _sharedLeases = new SharedLeaseProvider(deployment, clock, loggers.CreateLogger<SharedLeaseProvider>());
+        _semaphores = new SemaphoreProvider(deployment, clock, loggers.CreateLogger<SemaphoreProvider>());
+        _rateLimiters = new RedisRateLimiters(deployment, clock, loggers.CreateLogger<RedisRateLimiters>());
+
+        Deployment = deployment;
+        Durability = new DefaultDurability(deployment, types.Options.Durability);
+        Instances = new InstanceReports(deployment);
+        Region = new RegionRole(deployment);
+        Storage = new RedisStorage(deployment, Writer, Durability);
+        JobClock = new RedisJobClock(deployment);
+        LeaseInspector = new LeaseInspector(deployment);
+        Inspector = new DeploymentInspector(deployment);
+        Channels = new RedisChannels(deployment, types.Channels, loggers.CreateLogger<RedisChannels>());
+        Commands = new RedisCommands(deployment, Writer, Durability, _leases);
+    }
+
+    public RedisDeployment Deployment { get; }
+
+    public DurableWriter Writer { get; }
+
+    public DefaultDurability Durability { get; }
+
+    public IRedisCommands Commands { get; }
+
+    public ServerReadings Readings { get; } = new();
+
+    public InstanceReports Instances { get; }
+
+    public RegionRole Region { get; }
+
+    public IStorage Storage { get; set; }
+
+    public IJobClock JobClock { get; set; }
+
+    public ILeaseProvider Leases => _leases;
+
+    public ISharedLeaseProvider SharedLeases => _sharedLeases;
+
+    public ISemaphoreProvider Semaphores => _semaphores;
+
+    public ILeaseInspector LeaseInspector { get; }
+
+    public IDeploymentInspector Inspector { get; }
+
+    public IRateLimiters RateLimiters => _rateLimiters;
+
+    public IChannels Channels { get; }
+
+    public RedisConsumerGroups CreateConsumerGroups(EventTypes events)
+        => new(Deployment, events, Writer, Durability, Instances.CountConsumersAsync);
+
+    public RedisDeadLetters CreateDeadLetters(EventTypes events) => new(Deployment, events, Commands);
+
+    public IEventQueue CreateQueue(GroupContext group) => new RedisQueue(group, Deployment, Writer, Durability, _rateLimiters);
+
+    public async Task<List<RecordWriter>> ListWritersAsync(CancellationToken cancellationToken)
+    {
+        var reports = await Instances.ReadAllAsync(cancellationToken).AsReadAsync().ConfigureAwait(false);
+        var running = reports.FindAll(report => report.IsRunning);
+        return running.ConvertAll(report => new RecordWriter(report.Service, report.Process, report.RecordChanges));
+    }
+
+    IConsumerGroups IBackend.CreateConsumerGroups(EventTypes events)
+        => CreateConsumerGroups(events);
+
+    IDeadLetters IBackend.CreateDeadLetters(EventTypes events) => CreateDeadLetters(events);
+
+    public async ValueTask DisposeAsync()
+    {
+        await _rateLimiters.DisposeAsync().ConfigureAwait(false);
+        await _semaphores.DisposeAsync().ConfigureAwait(false);
+        await _sharedLeases.DisposeAsync().ConfigureAwait(false);
+        await _leases.DisposeAsync().ConfigureAwait(false);
+        await Writer.DisposeAsync().ConfigureAwait(false);
+    }
+}

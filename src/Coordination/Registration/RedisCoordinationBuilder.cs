@@ -1,0 +1,290 @@
+using System.Diagnostics.CodeAnalysis;
+using AspireRedis.Coordination.Queue;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Adds handlers, jobs and settings to one Redis deployment. <c>AddRedisCoordination</c> returns it.</summary>
+public sealed class RedisCoordinationBuilder
+{
+    private const DynamicallyAccessedMemberTypes Constructors = DynamicallyAccessedMemberTypes.PublicConstructors;
+
+    internal RedisCoordinationBuilder(IServiceCollection services, string connectionName)
+    {
+        Services = services;
+        ConnectionName = connectionName;
+    }
+
+    /// <summary>Gets the service collection.</summary>
+    public IServiceCollection Services { get; }
+
+    /// <summary>Gets the name of the deployment's connection string.</summary>
+    public string ConnectionName { get; }
+
+    /// <summary>Configures the default durability, the default retention and the JSON options.</summary>
+    public RedisCoordinationBuilder Configure(Action<RedisCoordinationOptions> configure)
+    {
+        ArgumentNullException.ThrowIfNull(configure);
+        Services.Configure(ConnectionName, configure);
+        return this;
+    }
+
+    /// <summary>
+    /// Describes a record type, which is then checked when the host starts. Types without settings need no call.
+    /// </summary>
+    public RedisCoordinationBuilder Record<T>(Action<RecordBuilder<T>> configure)
+        where T : class
+    {
+        ArgumentNullException.ThrowIfNull(configure);
+        return ConfigureType(options => options.Records, typeof(T), record => configure(new RecordBuilder<T>(record)));
+    }
+
+    /// <summary>
+    /// Starts a list of the types that live in the same partitions. All other types are in the default partition.
+    /// </summary>
+    /// <inheritdoc cref="Partitions(string, int)"/>
+    public PartitionBuilder Partition(string name, int count) => Partition(new Partitions(name, count));
+
+    /// <summary>
+    /// Starts a list of the types that live in the same partitions. All other types are in the default partition.
+    /// </summary>
+    public PartitionBuilder Partition(Partitions partitions)
+    {
+        ArgumentNullException.ThrowIfNull(partitions);
+        return new PartitionBuilder(this, partitions);
+    }
+
+    /// <summary>
+    /// Configures the stream, version, order or retention of an event type. Types without settings need no call.
+    /// </summary>
+    public RedisCoordinationBuilder ConfigureEvent<T>(Action<EventOptions<T>> configure)
+        where T : class
+    {
+        ArgumentNullException.ThrowIfNull(configure);
+        return Configure(options =>
+        {
+            options.Events.TryAdd(typeof(T), new EventOptions<T>());
+            configure((EventOptions<T>)options.Events[typeof(T)]);
+        });
+    }
+
+    /// <summary>Configures the channel of a message type. Types without settings need no call.</summary>
+    public RedisCoordinationBuilder ConfigureChannel<T>(Action<ChannelOptions> configure)
+        where T : class
+        => ConfigureType(options => options.Channels, typeof(T), configure);
+
+    /// <summary>
+    /// Runs a handler for the lifetime of the host. The handler is a scoped service, unless you have registered it.
+    /// </summary>
+    /// <typeparam name="TEvent">The event type.</typeparam>
+    /// <typeparam name="THandler">
+    /// The handler, which may be an <see cref="ITransactionalHandler{T}"/>. It may also implement
+    /// <see cref="IGiveUpHandler{T}"/>.
+    /// </typeparam>
+    /// <param name="group">
+    /// The name of the consumer group. Each group gets every event, and its instances share the work. A group can have
+    /// one handler for each event type; a second one makes the host's start fail.
+    /// </param>
+    /// <param name="configure">Configures the group, for all its event types; null for the defaults.</param>
+    public RedisCoordinationBuilder AddHandler<TEvent, [DynamicallyAccessedMembers(Constructors)] THandler>(
+        string group,
+        Action<ConsumerGroupOptions>? configure = null)
+        where TEvent : class
+        where THandler : class, IEventHandler<TEvent>
+        => Add<THandler>(new(typeof(TEvent), group, EventRoute.To<TEvent, THandler>), group, configure);
+
+    /// <summary>
+    /// Runs a handler that takes batches of events. The handler is a scoped service, unless you have registered it.
+    /// </summary>
+    /// <typeparam name="TEvent">The event type.</typeparam>
+    /// <typeparam name="THandler">The handler. It may also implement <see cref="IGiveUpHandler{T}"/>.</typeparam>
+    /// <inheritdoc cref="AddHandler" path="/param"/>
+    public RedisCoordinationBuilder AddBatchHandler<TEvent, [DynamicallyAccessedMembers(Constructors)] THandler>(
+        string group,
+        Action<ConsumerGroupOptions>? configure = null)
+        where TEvent : class
+        where THandler : class, IBatchHandler<TEvent>
+        => Add<THandler>(new(typeof(TEvent), group, EventRoute.ToBatches<TEvent, THandler>), group, configure);
+
+    /// <summary>Adds a process: steps that run in order, and are undone in reverse if one fails. See docs/guides/processes.md.</summary>
+    /// <typeparam name="T">The state of the process. It is a record, and its partitions are those of the process.</typeparam>
+    /// <param name="configure">Adds the steps. Without steps, this service can only use the processes of another one.</param>
+    /// <exception cref="ArgumentException">The process was already added, or a step is invalid.</exception>
+    public RedisCoordinationBuilder AddProcess<T>(Action<ProcessBuilder<T>>? configure = null)
+        where T : class
+    {
+        var process = new ProcessBuilder<T>(Services);
+        configure?.Invoke(process);
+        Reserve(ProcessType.StreamOf(process.Definition.Name));
+        new ProcessRegistration<T>(this, process).Register();
+        return this;
+    }
+
+    /// <summary>
+    /// Subscribes a handler for the lifetime of the host. The handler is a scoped service, unless you have registered
+    /// it.
+    /// </summary>
+    /// <remarks>
+    /// If Redis is unavailable, the host starts anyway. The handler receives a gap as soon as it is subscribed.
+    /// </remarks>
+    /// <typeparam name="TMessage">The message type.</typeparam>
+    /// <typeparam name="THandler">The handler.</typeparam>
+    public RedisCoordinationBuilder AddChannelHandler<TMessage, [DynamicallyAccessedMembers(Constructors)] THandler>()
+        where TMessage : class
+        where THandler : class, IChannelHandler<TMessage>
+    {
+        Services.TryAddScoped<THandler>();
+        Services.AddSingleton<IHostedService>(
+            provider => RootOf(provider).CreateChannelHandlerService<TMessage, THandler>());
+        return this;
+    }
+
+    /// <summary>
+    /// Runs a background service on exactly one instance of your application: the one that holds a lease. When that
+    /// instance stops or loses the lease, another instance creates and starts the service. The service's constructor
+    /// can take an <see cref="ILease"/>, whose fencing token the service can pass to a database.
+    /// </summary>
+    /// <remarks>
+    /// If <c>ExecuteAsync</c> throws an exception, the service is started again after one second, possibly on another
+    /// instance. If the method returns, the service is not started again until the instance stops.
+    /// </remarks>
+    /// <typeparam name="TService">The service. Each start creates a new object in its own scope.</typeparam>
+    /// <param name="name">
+    /// The name of the service, which must be the same on all instances. The lease is named <c>leader:NAME</c>.
+    /// </param>
+    /// <param name="configure">
+    /// Configures the lease; null for the defaults. After a crash, another instance takes over when
+    /// <see cref="LeaseOptions.Ttl"/> has expired.
+    /// </param>
+    /// <exception cref="ArgumentException">
+    /// The name is empty or already used by another leader service, or an option is out of range.
+    /// </exception>
+    public RedisCoordinationBuilder AddLeaderService<[DynamicallyAccessedMembers(Constructors)] TService>(
+        string name,
+        Action<LeaseOptions>? configure = null)
+        where TService : BackgroundService
+    {
+        AddLeader(name, configure, scope => scope.GetRequiredService<TService>());
+        Services.TryAddScoped<TService>();
+        return this;
+    }
+
+    /// <summary>
+    /// Runs a job on the schedule of a cron expression. Each occurrence runs on one instance of your application, and
+    /// never while an earlier one is still running.
+    /// </summary>
+    /// <typeparam name="TJob">The job. Each run creates a new object in its own scope.</typeparam>
+    /// <param name="name">
+    /// The name of the job, without colons and braces. It must be the same on all instances, and unique among all
+    /// services.
+    /// </param>
+    /// <param name="cron">
+    /// A cron expression with five fields, or with six fields if it starts with the seconds. See
+    /// https://github.com/HangfireIO/Cronos. Pass null if the job runs only with the arguments and schedules of
+    /// <see cref="IRecurringJobs.SetAsync"/>.
+    /// </param>
+    /// <param name="configure">Configures the job, for example its time zone; null for the defaults.</param>
+    /// <exception cref="ArgumentException">
+    /// The name is invalid or already used by another job, or an option is out of range.
+    /// </exception>
+    /// <exception cref="FormatException">The cron expression is invalid.</exception>
+    public RedisCoordinationBuilder AddRecurringJob<[DynamicallyAccessedMembers(Constructors)] TJob>(
+        string name,
+        string? cron,
+        Action<RecurringJobOptions>? configure = null)
+        where TJob : class, IRecurringJob
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+
+        if (name.Length > 100 || name.AsSpan().ContainsAny(":{}"))
+        {
+            throw new ArgumentException(
+                $"The job name '{name}' must have at most 100 characters, and no colon or brace.",
+                nameof(name));
+        }
+
+        var options = new RecurringJobOptions();
+        configure?.Invoke(options);
+        options.Validate();
+        if (cron is not null)
+        {
+            // The constructor validates the expression.
+            _ = new CronSchedule(cron, options.TimeZone.Id, name);
+        }
+
+        Reserve($"job:{name}");
+        Services.AddKeyedSingleton(ConnectionName, new JobDefinition(name, typeof(TJob), cron, options));
+        Services.TryAddScoped<TJob>();
+        return this;
+    }
+
+    private RedisCoordinationBuilder Add<[DynamicallyAccessedMembers(Constructors)] THandler>(
+        HandlerRegistration handler,
+        string group,
+        Action<ConsumerGroupOptions>? configure)
+        where THandler : class
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(group);
+        Services.TryAddScoped<THandler>();
+        if (configure is not null)
+        {
+            Services.Configure(group, configure);
+        }
+
+        return Configure(options => options.Handlers.Add(handler));
+    }
+
+    private void AddLeader(
+        string name,
+        Action<LeaseOptions>? configure,
+        Func<IServiceProvider, BackgroundService> create)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+
+        var options = new LeaseOptions();
+        configure?.Invoke(options);
+        options.Validate();
+
+        var leaseName = $"leader:{name}";
+        LeaseKeys.Validate(leaseName);
+        Reserve(leaseName);
+        Services.AddSingleton<IHostedService>(
+            provider => RootOf(provider).CreateLeaderService(leaseName, options, create));
+    }
+
+    private DeploymentRoot RootOf(IServiceProvider provider) => provider.Deployment(ConnectionName);
+
+    /// <summary>Reserves the name of a leader service or a job, and lets its constructor request the lease.</summary>
+    private void Reserve(string name)
+    {
+        var reserved = new ReservedName(ConnectionName, name);
+        var reservations = Services.Where(service => service.ServiceType == typeof(ReservedName));
+        if (reservations.Any(service => reserved.Equals(service.ImplementationInstance)))
+        {
+            throw new ArgumentException(
+                $"'{name}' is already registered. Only one of them would run. Use another name.",
+                nameof(name));
+        }
+
+        Services.AddSingleton(reserved);
+        Services.TryAddScoped<ILease>(provider => provider.GetRequiredService<ScopedLease>());
+    }
+
+    private RedisCoordinationBuilder ConfigureType<TOptions>(
+        Func<RedisCoordinationOptions, Dictionary<Type, TOptions>> all,
+        Type type,
+        Action<TOptions> configure)
+        where TOptions : new()
+    {
+        ArgumentNullException.ThrowIfNull(configure);
+        return Configure(options =>
+        {
+            all(options).TryAdd(type, new TOptions());
+            configure(all(options)[type]);
+        });
+    }
+
+    private sealed record ReservedName(string ConnectionName, string Name);
+}

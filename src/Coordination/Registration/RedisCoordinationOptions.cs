@@ -1,0 +1,88 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
+using AspireRedis.Coordination.Common;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// The options of one Redis deployment. In a host, the configuration section <c>Redis</c> overrides them.
+/// </summary>
+public sealed class RedisCoordinationOptions
+{
+    /// <summary>
+    /// Gets or sets the default durability of transactions, scripts and handlers. The default is null, which means
+    /// <see cref="Coordination.Durability.Replica"/> if there are Sentinels, or this process knows of a replica, and
+    /// otherwise <see cref="Coordination.Durability.Memory"/>.
+    /// </summary>
+    /// <remarks>
+    /// Behind a single address, set it in production. A process that starts while all replicas are down cannot know
+    /// of them.
+    /// </remarks>
+    public Durability? Durability { get; set; }
+
+    /// <summary>Gets or sets the default for <see cref="EventOptions.RetentionPeriod"/>, which is 7 days.</summary>
+    public TimeSpan StreamRetentionPeriod { get; set; } = TimeSpan.FromDays(7);
+
+    /// <summary>
+    /// Gets the JSON options of records, events and channel messages. By default, names are in camel case, fields are
+    /// included, and enums are written as names. For source-generated JSON, add your context to
+    /// <see cref="JsonSerializerOptions.TypeInfoResolverChain"/>.
+    /// </summary>
+    public JsonSerializerOptions SerializerOptions { get; } = new(JsonSerializerDefaults.Web)
+    {
+        IncludeFields = true,
+        NumberHandling = JsonNumberHandling.Strict,
+    };
+
+    internal Action<StackExchange.Redis.ConfigurationOptions>? ConfigureConnection { get; set; }
+
+    internal Dictionary<Type, RecordDeclaration> Records { get; } = [];
+
+    internal Dictionary<Type, EventOptions> Events { get; } = [];
+
+    internal Dictionary<Type, ChannelOptions> Channels { get; } = [];
+
+    internal List<HandlerRegistration> Handlers { get; } = [];
+
+    /// <summary>Checks the options, and completes the JSON options.</summary>
+    [UnconditionalSuppressMessage(
+        "Trimming",
+        "IL2026",
+        Justification = "A trimmed application has reflection switched off.")]
+    internal void Complete()
+    {
+        OptionRange.CheckDefined(Durability);
+        OptionRange.Check(StreamRetentionPeriod, TimeSpan.Zero, TimeSpan.MaxValue);
+        if (SerializerOptions.IsReadOnly)
+        {
+            return;
+        }
+
+        if (JsonSerializer.IsReflectionEnabledByDefault)
+        {
+            SerializerOptions.TypeInfoResolverChain.Add(new DefaultJsonTypeInfoResolver());
+            SerializerOptions.Converters.Add(new EnumNames());
+        }
+        else
+        {
+            SerializerOptions.TypeInfoResolverChain.Add(JobJson.Default);
+        }
+
+        SerializerOptions.MakeReadOnly();
+    }
+
+    /// <summary>
+    /// Writes enums as names, unless they have a converter of their own. Numbers would change when a member is
+    /// inserted.
+    /// </summary>
+    private sealed class EnumNames : JsonConverterFactory
+    {
+        public override bool CanConvert(Type typeToConvert)
+            => typeToConvert.IsEnum && !typeToConvert.IsDefined(typeof(JsonConverterAttribute), inherit: false);
+
+        public override JsonConverter? CreateConverter(Type typeToConvert, JsonSerializerOptions options)
+            => new JsonStringEnumConverter().CreateConverter(typeToConvert, options);
+    }
+}
