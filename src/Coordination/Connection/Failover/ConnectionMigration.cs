@@ -49,6 +49,7 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
 
     public async Task RunAsync()
     {
+        var nextChange = route.Changed;
         try
         {
             await Task.WhenAll(route.Attached.Select(DrainAsync)).ConfigureAwait(false);
@@ -69,10 +70,17 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
             route.OpenGate();
         }
 
-        if (planned)
+        if (!planned)
         {
-            // Give the dedicated connections time to receive their last replies.
-            await Task.Delay(s_stepTimeout, route.Clock).ConfigureAwait(false);
+            return;
+        }
+
+        // Give the dedicated connections time to receive their last replies.
+        await Task.Delay(s_stepTimeout, route.Clock).ConfigureAwait(false);
+
+        // After a second switchover, this would also close connections that still wait for their replies.
+        if (!nextChange.IsCompleted)
+        {
             route.Fence(dedicated: true);
         }
     }
