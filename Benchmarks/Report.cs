@@ -4,24 +4,32 @@ using OxyPlot;
 
 namespace AspireRedis.Benchmarks;
 
-/// <summary>Writes a suite's results to a page with a table and charts.</summary>
+/// <summary>Writes a suite's results to its page, and keeps the text above them.</summary>
 internal static class Report
 {
+    private const string Results = "## Results";
+
     public static async Task WriteAsync(string folder, ISuite suite, SuiteResult result, bool quick)
     {
         Directory.CreateDirectory(folder);
-        var page = new StringBuilder();
-        page.AppendLine(CultureInfo.InvariantCulture, $"# Benchmark: {suite.Name}");
+        var path = Path.Combine(folder, suite.Name + ".md");
+        var earlier = File.Exists(path) ? await File.ReadAllTextAsync(path) : $"# Benchmark: {suite.Name}\n\n";
+        var page = new StringBuilder(earlier.Split(Results)[0]);
+        page.AppendLine(Results);
         page.AppendLine();
         page.AppendLine(CultureInfo.InvariantCulture,
             $"`dotnet run -c Release --project Benchmarks -- {suite.Name}{(quick ? " --quick" : "")}`, "
-            + $"{DateTime.UtcNow:yyyy-MM-dd}, {Environment.ProcessorCount} cores. [What the names mean](README.md)");
+            + $"{DateTime.UtcNow:yyyy-MM-dd}, {Environment.ProcessorCount} cores. [How to read the figures](README.md)");
+        page.AppendLine();
+        var missed = result.Measurements.Where(m => m.MissesTarget()).Select(m => $"`{m.Name}`").DefaultIfEmpty("none");
+        page.AppendLine(CultureInfo.InvariantCulture, $"**Missed targets:** {string.Join(", ", missed)}.");
         page.AppendLine();
         page.AppendLine("| name | value | unit | target |");
         page.AppendLine("|---|---:|---|---|");
         foreach (var m in result.Measurements)
         {
-            page.AppendLine(CultureInfo.InvariantCulture, $"| `{m.Name}` | {m.Value:0.###} | {m.Unit} | {m.Target} |");
+            var target = m.MissesTarget() ? $"{m.Target}: **missed**" : m.Target;
+            page.AppendLine(CultureInfo.InvariantCulture, $"| `{m.Name}` | {m.Value:0.###} | {m.Unit} | {target} |");
         }
         foreach (var chart in result.Charts)
         {
@@ -35,6 +43,6 @@ internal static class Report
             page.AppendLine();
             page.AppendLine(CultureInfo.InvariantCulture, $"![{chart.Caption}]({file})");
         }
-        await File.WriteAllTextAsync(Path.Combine(folder, suite.Name + ".md"), page.ToString());
+        await File.WriteAllTextAsync(path, page.ToString());
     }
 }
