@@ -24,7 +24,7 @@ public sealed partial class LayerTests
             "Deployment < Switchover",
         ],
         ["src/Coordination/Commits"] = ["Serialization < Partitioning < Publishing < Records < Storage < Transactions", "Scripts"],
-        ["src/Coordination/Queue"] = ["Consuming < Operating < Exchange"],
+        ["src/Coordination/Queue"] = ["Consuming < Exchange < Operating"],
         ["src/Coordination/Features"] = ["Channels", "Jobs < Migrations < Reporting", "Processes < Reporting"],
         ["src/AspNetCore"] = ["Health", "RateLimiting", "Idempotency", "Operations"],
         ["src/Hosting"] = ["Resources < Containers", "Resources < Processes", "Resources < Health < Commands < Rows"],

@@ -104,7 +104,7 @@ internal sealed class TestClient : IAsyncDisposable
 
     public IConsumerGroups GroupsOf(TestTopic<Numbered> topic)
         => new RedisConsumerGroups(
-            Deployment, topic.Types, Writer, Defaults, new InstanceReports(Deployment).CountConsumersAsync);
+            Deployment, topic.Types, Commands, new InstanceReports(Deployment).CountConsumersAsync);
 
     public IDeadLetters DeadLettersOf(TestTopic<Numbered> topic) => new RedisDeadLetters(Deployment, topic.Types, Commands);
 

@@ -23,7 +23,7 @@ public sealed class LateWorkerTests
         var groups = shop.Orders[0].Get<IConsumerGroups>();
         await Eventually.TrueAsync(async () => await groups.DescribeAsync(ShopSystem.Mails, "mailers") is { Lag: 1 }, "the email waits");
 
-        await new StreamTrimmer(deployment).TrimAsync("email_stream:{orders:0}", keepFor: TimeSpan.Zero);
+        await new StreamTrimmer(deployment).TrimAsync("email_stream:{orders:0}", retentionPeriod: TimeSpan.Zero);
         await shop.Notifications[0].StartAsync();
 
         await Eventually.TrueAsync(() => Directory.GetFiles(shop.MailDirectory, "*.eml").Length == 1, "the email is sent");

@@ -70,7 +70,7 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
     public IChannels Channels { get; }
 
     public RedisConsumerGroups CreateConsumerGroups(EventTypes events)
-        => new(Deployment, events, Writer, Durability, Instances.CountConsumersAsync);
+        => new(Deployment, events, Commands, Instances.CountConsumersAsync);
 
     public RedisDeadLetters CreateDeadLetters(EventTypes events) => new(Deployment, events, Commands);
 

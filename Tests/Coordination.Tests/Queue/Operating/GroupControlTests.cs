@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Http.Json;
+using AspireRedis.Coordination.Queue;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using Microsoft.AspNetCore.Builder;
@@ -33,13 +34,13 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
         var topic = Numbered.Topic("half", 2);
         var (groups, first, second) = (client.GroupsOf(topic), topic.Type.Stream.Parts[0], topic.Type.Stream.Parts[1]);
         Assert.False(await groups.PauseAsync("half", "g"));
-        await RedisConsumerGroups.CreateAsync(client.Deployment, first, "g", StartPosition.Beginning, default);
+        await new RedisGroup(client.Deployment, first, "g").CreateAsync(StartPosition.Beginning, default);
         Assert.False((await groups.DescribeAsync("half", "g"))!.IsPaused);
 
         Assert.True(await groups.PauseAsync("half", "g"));
 
         await groups.CreateAsync("half", "g", StartPosition.Beginning);
-        Assert.True((await RedisConsumerGroups.DescribeAsync(client.Deployment, second, "g", default))!.IsPaused);
+        Assert.True((await new RedisGroup(client.Deployment, second, "g").DescribeAsync(default))!.IsPaused);
     }
 
     [Fact]

@@ -16,7 +16,7 @@ public class EventOptions
 
     /// <summary>
     /// Gets or sets the name of the stream. The default is <c>events:</c> followed by <see cref="Name"/>. Several event types can share a
-    /// stream; a consumer group then skips the types for which it has no handler.
+    /// stream; a consumer group must then handle or skip each of them.
     /// </summary>
     public string? Stream { get; set; }
 

@@ -6,5 +6,6 @@ namespace AspireRedis.Coordination;
 /// <param name="Number">The number of the partition; null if the stream has only one.</param>
 internal sealed record StreamPart(string Key, string Stream, int? Number)
 {
-    public static StreamPart Whole(string key) => new(key, key, null);
+    /// <summary>Returns the full name of the channel on which a script wakes the consumers.</summary>
+    public string ChannelIn(RedisDeployment deployment) => deployment.ChannelPrefix + StreamKeys.ChannelOf(Key);
 }

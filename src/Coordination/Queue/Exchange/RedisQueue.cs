@@ -144,7 +144,7 @@ internal sealed class RedisQueue(
     }
 
     private Task<bool> CreateGroupAsync(StreamPart part, StartPosition from, CancellationToken cancellationToken)
-        => RedisConsumerGroups.CreateAsync(deployment, part, group.Name, from, cancellationToken);
+        => new RedisGroup(deployment, part, group.Name).CreateAsync(from, cancellationToken);
 
     /// <summary>Passes on a handler's request that the whole group waits. The exchange holds its own partition.</summary>
     private async Task HoldOtherPartitionsAsync(StreamPart own, ExchangeRequest request, CancellationToken cancellationToken)
@@ -166,7 +166,7 @@ internal sealed class RedisQueue(
         try
         {
             var holding = group.Stream.Parts.Except([own])
-                .Select(part => RedisConsumerGroups.HoldAsync(deployment, part, group.Name, hold.Value, cancellationToken));
+                .Select(part => new RedisGroup(deployment, part, group.Name).HoldAsync(hold.Value, cancellationToken));
             await Task.WhenAll(holding).ConfigureAwait(false);
         }
         catch (Exception e)

@@ -15,7 +15,7 @@ public interface IBatchHandler<T>
     /// <summary>Handles a batch. All its events are acknowledged if the task succeeds, or if the final commit has succeeded.</summary>
     /// <param name="batch">The events.</param>
     /// <param name="cancellationToken">
-    /// A token that is cancelled when the drain timeout or the handler timeout expires, or another instance takes over the partition.
+    /// A token that is cancelled when the drain timeout or the handler timeout expires, or another instance takes over the event.
     /// </param>
     Task HandleAsync(EventBatch<T> batch, CancellationToken cancellationToken);
 }

@@ -24,7 +24,7 @@ public interface IEventHandler<in T>
     /// <param name="message">The event.</param>
     /// <param name="context">The id, the headers and the delivery count of the event.</param>
     /// <param name="cancellationToken">
-    /// A token that is cancelled when the drain timeout or the handler timeout expires, or another instance takes over the partition.
+    /// A token that is cancelled when the drain timeout or the handler timeout expires, or another instance takes over the event.
     /// </param>
     Task HandleAsync(T message, EventContext context, CancellationToken cancellationToken);
 }

@@ -22,7 +22,6 @@ public enum RetryScope
 /// The exception that a handler throws to receive its event again after a delay, for example after HTTP status 429.
 /// The delivery does not count towards <see cref="ConsumerGroupOptions.MaxDeliveries"/>.
 /// </summary>
-/// <remarks>If a single event without a fairness key waits and its instance stops, another may deliver it earlier.</remarks>
 public sealed class RetryLaterException : Exception
 {
     private static readonly TimeSpan s_minDelay = TimeSpan.FromMilliseconds(1);

@@ -53,10 +53,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         CancellationToken cancellationToken)
     {
         var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
-        var naming = parts.Select(part => RedisConsumerGroups.NamesAsync(deployment, part, cancellationToken));
-        var names = await Task.WhenAll(naming).ConfigureAwait(false);
-        string[] groups = [.. names.SelectMany(ofPart => ofPart).Distinct().Order(StringComparer.Ordinal)];
-
+        var groups = await RedisGroup.ListNamesAsync(deployment, parts, cancellationToken).ConfigureAwait(false);
         var length = await SumLengthsAsync(part => part.Key).ConfigureAwait(false);
         var dead = await SumLengthsAsync(part => StreamKeys.DeadLettersOf(part.Key)).ConfigureAwait(false);
         return (groups, length, dead);
@@ -126,9 +123,8 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         string entryId,
         CancellationToken cancellationToken)
     {
-        var keys = StreamKeys.QueueOf(part.Key, group);
-        RedisValue[] arguments = [group, entryId, deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key)];
-        return (bool)await deployment.EvaluateAsync(s_retryNow, keys, arguments, cancellationToken).ConfigureAwait(false);
+        var target = new RedisGroup(deployment, part, group);
+        return (bool)await target.RunAsync(s_retryNow, [entryId, part.ChannelIn(deployment)], cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Reads the first entries of a range, up to about 256 KB. Only an empty result means that the range has ended.</summary>
@@ -210,7 +206,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         string? group,
         CancellationToken cancellationToken)
     {
-        var groups = await RedisConsumerGroups.InfoAsync(deployment, part, cancellationToken).ConfigureAwait(false);
+        var groups = await RedisGroup.ListAsync(deployment, part, cancellationToken).ConfigureAwait(false);
         foreach (var info in groups)
         {
             if (info.Name == group)

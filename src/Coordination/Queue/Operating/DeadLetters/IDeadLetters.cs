@@ -55,8 +55,7 @@ public interface IDeadLetters
     Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Appends a dead letter to its stream again, with the same event id. Only the group that could not handle it receives it. Named
-    /// writes that have already happened are not repeated.
+    /// Appends a dead letter to its stream again, with the same event id. Only the group that could not handle it receives it.
     /// </summary>
     /// <inheritdoc cref="FindAsync" path="/param"/>
     /// <returns>The id of the new stream entry, or null if the dead letter does not exist.</returns>

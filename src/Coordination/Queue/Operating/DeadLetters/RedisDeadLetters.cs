@@ -10,7 +10,7 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
 {
     private const int MaxScanned = 100_000;
 
-    // The fields that dead-letter.lua adds. They come first, because the event's fields may have the same names.
+    // The fields that settle.lua adds. They come first, because the event's fields may have the same names.
     private const int OwnFields = 7;
 
     private static readonly RedisScript s_requeue = RedisScript.Load<RedisDeadLetters>("requeue");
@@ -188,7 +188,7 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         RedisValue[] arguments,
         CancellationToken cancellationToken)
     {
-        RedisValue[] withChannel = [.. arguments, deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key)];
+        RedisValue[] withChannel = [.. arguments, part.ChannelIn(deployment)];
         return (string?)await deployment.EvaluateAsync(s_requeue, [KeyOf(part), part.Key], withChannel, cancellationToken)
             .ConfigureAwait(false);
     }

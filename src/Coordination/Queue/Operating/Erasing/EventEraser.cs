@@ -3,7 +3,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>Deletes the handled events that match a search, and then removes the bytes of all deleted entries.</summary>
-internal sealed class EventEraser(RedisDeployment deployment, EventTypes events, DurableWriter writer, DefaultDurability defaults)
+internal sealed class EventEraser(RedisDeployment deployment, EventTypes events, IRedisCommands commands)
 {
     private const int MaxRestarts = 3;
 
@@ -59,7 +59,7 @@ internal sealed class EventEraser(RedisDeployment deployment, EventTypes events,
             {
                 if (state == EventState.Waiting)
                 {
-                    erased += (long)await WriteAsync(s_erase, keys, ids, cancellationToken).ConfigureAwait(false);
+                    erased += (long)await commands.EvaluateAsync(s_erase, keys, ids, options: null, cancellationToken).ConfigureAwait(false);
                 }
             }
         }
@@ -74,7 +74,7 @@ internal sealed class EventEraser(RedisDeployment deployment, EventTypes events,
         var restarts = 0;
         while (restarts <= MaxRestarts)
         {
-            var reply = (string?)await WriteAsync(s_compact, keys, [], cancellationToken).ConfigureAwait(false);
+            var reply = (string?)await commands.EvaluateAsync(s_compact, keys, [], options: null, cancellationToken).ConfigureAwait(false);
             if (reply == "restarted")
             {
                 restarts++;
@@ -92,15 +92,5 @@ internal sealed class EventEraser(RedisDeployment deployment, EventTypes events,
     {
         RedisKey[] keys = [StreamKeys.DeadLettersOf(part.Key)];
         return (string?)await deployment.EvaluateAsync(s_version, keys, [], cancellationToken).ConfigureAwait(false);
-    }
-
-    private async Task<RedisResult> WriteAsync(
-        RedisScript script,
-        RedisKey[] keys,
-        RedisValue[] arguments,
-        CancellationToken cancellationToken)
-    {
-        var durability = await defaults.ForAsync(keys[0], cancellationToken).ConfigureAwait(false);
-        return await writer.EvaluateAsync(script, keys, arguments, durability, cancellationToken).ConfigureAwait(false);
     }
 }

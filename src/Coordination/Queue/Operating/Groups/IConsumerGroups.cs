@@ -143,34 +143,3 @@ public interface IConsumerGroups
     Task<ErasedEvents> EraseAsync<TEvent>(Func<TEvent, bool> predicate, CancellationToken cancellationToken = default)
         where TEvent : class;
 }
-
-/// <summary>The state of a consumer group.</summary>
-/// <remarks>If the stream has several partitions, each count of events is their sum. Each other value is the highest among them.</remarks>
-/// <param name="Stream">The name of the stream.</param>
-/// <param name="Group">The name of the group.</param>
-/// <param name="Lag">
-/// The number of events that wait for their turn, including overdue scheduled events; null if Redis cannot determine
-/// it, for example after entries were deleted.
-/// </param>
-/// <param name="Pending">The number of events that are running or wait for a retry.</param>
-/// <param name="OldestPendingAge">
-/// The age of the oldest unfinished event that the group has read, by the server's clock; null if there is none.
-/// </param>
-/// <param name="Consumers">The number of running instances. One that has crashed counts for up to 20 s more.</param>
-/// <param name="DeadLetters">The number of dead letters of the stream, for all groups.</param>
-/// <param name="SilentFor">
-/// The time for which events have waited without a call from any consumer; null if the lag is 0.
-/// </param>
-public sealed record ConsumerGroupStatus(
-    string Stream,
-    string Group,
-    long? Lag,
-    long Pending,
-    TimeSpan? OldestPendingAge,
-    long Consumers,
-    long DeadLetters,
-    TimeSpan? SilentFor)
-{
-    /// <summary>Gets a value indicating whether the group is paused.</summary>
-    public bool IsPaused { get; init; }
-}

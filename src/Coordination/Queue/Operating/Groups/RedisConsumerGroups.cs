@@ -1,24 +1,25 @@
 using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Queue;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Applies each call to all partitions of a stream. The static methods work on one partition.</summary>
-internal sealed partial class RedisConsumerGroups(
+/// <summary>Applies each call to all partitions of a stream.</summary>
+internal sealed class RedisConsumerGroups(
     RedisDeployment deployment,
     EventTypes events,
-    DurableWriter writer,
-    DefaultDurability defaults,
+    IRedisCommands commands,
     Func<ConsumerGroupRegistration, CancellationToken, Task<int>> countConsumersAsync) : IConsumerGroups
 {
     private const CommandFlags Flags = CommandFlags.DemandMaster;
 
-    private static readonly RedisScript s_change = Load("change-group");
     private static readonly RedisScript s_restart = Load("restart-group");
-    private static readonly RedisScript s_describe = Load("describe-group").ForAnyRegion();
+    private static readonly RedisScript s_listKeys = Load("list-keys").ForAnyRegion();
+    private static readonly RedisScript s_changeKey = Load("change-key");
+    private static readonly RedisScript s_deleteBacklog = Load("delete-backlog");
     private static readonly RedisScript s_changeTimer = RedisScript.Load<RedisConsumerGroups>("change-timer");
 
-    public async Task<IReadOnlyList<ConsumerGroupStatus>> ListAsync(CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<ConsumerGroupStatus>> ListAsync(CancellationToken cancellationToken)
     {
         var names = events.Streams.Select(stream => stream.Name).Order(StringComparer.Ordinal);
         var streams = await Task.WhenAll(names.Select(DescribeGroupsAsync)).ConfigureAwait(false);
@@ -26,70 +27,49 @@ internal sealed partial class RedisConsumerGroups(
 
         async Task<ConsumerGroupStatus?[]> DescribeGroupsAsync(string stream)
         {
-            var parts = await InEachPartAsync(
-                stream, part => NamesAsync(deployment, part, cancellationToken), cancellationToken)
-                .ConfigureAwait(false);
-            var groups = parts.SelectMany(ofPart => ofPart).Distinct().Order(StringComparer.Ordinal);
+            var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
+            var groups = await RedisGroup.ListNamesAsync(deployment, parts, cancellationToken).ConfigureAwait(false);
             return await Task.WhenAll(groups.Select(group => DescribeAsync(stream, group, cancellationToken)))
                 .ConfigureAwait(false);
         }
     }
 
-    public async Task<ConsumerGroupStatus?> DescribeAsync(
-        string stream,
-        string group,
-        CancellationToken cancellationToken = default)
+    public async Task<ConsumerGroupStatus?> DescribeAsync(string stream, string group, CancellationToken cancellationToken)
     {
-        ArgumentException.ThrowIfNullOrWhiteSpace(group);
-        var parts = await InEachPartAsync(
-            stream,
-            part => DescribeAsync(deployment, part, group, cancellationToken),
-            cancellationToken).ConfigureAwait(false);
+        var parts = await InEachPartAsync(stream, group, part => part.DescribeAsync(cancellationToken), cancellationToken)
+            .ConfigureAwait(false);
         var consumers = await countConsumersAsync(new(stream, group), cancellationToken).ConfigureAwait(false);
         return Sum([.. parts.OfType<ConsumerGroupStatus>()], consumers);
     }
 
-    public async Task<bool> CreateAsync(
-        string stream,
-        string group,
-        StartPosition from,
-        CancellationToken cancellationToken = default)
+    public async Task<bool> CreateAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken)
     {
-        ArgumentException.ThrowIfNullOrWhiteSpace(group);
-        var created = await InEachPartAsync(
-            stream,
-            part => CreateAsync(deployment, part, group, from, cancellationToken),
-            cancellationToken).ConfigureAwait(false);
+        var created = await InEachPartAsync(stream, group, part => part.CreateAsync(from, cancellationToken), cancellationToken)
+            .ConfigureAwait(false);
         return created.Contains(true);
     }
 
-    public async Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default)
+    public async Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken)
     {
         var exists = await ExistsAsync(stream, group, cancellationToken).ConfigureAwait(false);
-        var epochs = await InEachPartAsync(
-            stream,
-            part => EpochAsync(deployment, part, group, cancellationToken),
-            cancellationToken).ConfigureAwait(false);
-
-        // A later group with this name gets a new epoch number, so it does not skip the events that this one handled.
-        var next = epochs.Max() + (exists ? 1 : 0);
-        await RunDurablyAsync(s_change.EvenIfFull, stream, group, ["delete", next], cancellationToken)
+        var epochs = await InEachPartAsync(stream, group, part => part.ReadEpochAsync(cancellationToken), cancellationToken)
             .ConfigureAwait(false);
+
+        // A later group with this name gets a new epoch, so it does not skip the events that this one handled.
+        var next = epochs.Max() + (exists ? 1 : 0);
+        await ChangeAsync(RedisGroup.ChangeScript, stream, group, ["delete", next], cancellationToken).ConfigureAwait(false);
         return exists;
     }
 
-    public async Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)
+    public Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken)
+        => ChangeIfFoundAsync(RedisGroup.ChangeScript, stream, group, ["pause", ""], cancellationToken);
+
+    public async Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken)
     {
-        if (!await ExistsAsync(stream, group, cancellationToken).ConfigureAwait(false))
-        {
-            return false;
-        }
-
-        return await ChangeAsync(stream, group, "pause", cancellationToken).ConfigureAwait(false);
+        var existed = await ChangeAsync(RedisGroup.ChangeScript, stream, group, ["resume", ""], cancellationToken)
+            .ConfigureAwait(false);
+        return existed.Contains(1);
     }
-
-    public Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default)
-        => ChangeAsync(stream, group, "resume", cancellationToken);
 
     public async Task<long> RestartAsync(
         string stream,
@@ -109,7 +89,7 @@ internal sealed partial class RedisConsumerGroups(
 
         async Task<long> RunAsync(long epoch)
         {
-            var epochs = await RunDurablyAsync(s_restart, stream, group, [from.AfterId, epoch], cancellationToken)
+            var epochs = await ChangeAsync(s_restart, stream, group, [from.AfterId, epoch], cancellationToken)
                 .ConfigureAwait(false);
             if (epochs.Min() < 0)
             {
@@ -161,122 +141,79 @@ internal sealed partial class RedisConsumerGroups(
         bool cancel,
         CancellationToken cancellationToken)
     {
-        var results = await InEachPartAsync(stream, ChangeTimerInAsync, cancellationToken).ConfigureAwait(false);
-        return results.Contains(1);
+        var results = await InEachPartAsync(stream, ChangeInAsync, cancellationToken).ConfigureAwait(false);
+        return results.Any(isChanged => (bool)isChanged);
 
-        Task<long> ChangeTimerInAsync(StreamPart part)
+        Task<RedisResult> ChangeInAsync(StreamPart part)
         {
-            return WriteAsync(
-                s_changeTimer,
-                StreamKeys.ScheduleOf(part.Key),
-                [timer, eventId, cancel, ChannelOf(part)],
-                cancellationToken);
+            RedisValue[] arguments = [timer, eventId, cancel, part.ChannelIn(deployment)];
+            return commands.EvaluateAsync(s_changeTimer, StreamKeys.ScheduleOf(part.Key), arguments, options: null, cancellationToken);
         }
     }
 
-    public async Task<ErasedEvents> EraseAsync<TEvent>(
-        Func<TEvent, bool> predicate,
+    public async Task<IReadOnlyList<KeyBacklog>> ListBacklogsAsync(
+        string stream,
+        string group,
+        int count = 10,
         CancellationToken cancellationToken = default)
+    {
+        OptionRange.Check(count, 1, 1000);
+        var parts = await InEachPartAsync(stream, group, ListInAsync, cancellationToken).ConfigureAwait(false);
+        var backlogs = parts.SelectMany(ofPart => ofPart)
+            .GroupBy(backlog => backlog.Key)
+            .Select(sameKey => sameKey.First() with { Count = sameKey.Sum(backlog => backlog.Count) });
+        return KeyBacklog.Select(backlogs, count);
+
+        async Task<IEnumerable<KeyBacklog>> ListInAsync(RedisGroup part)
+        {
+            var rows = (RedisResult[]?)await part.RunAsync(s_listKeys, [count], cancellationToken).ConfigureAwait(false);
+            return rows!.Select(row => new KeyBacklog((string)row[0]!, (long)row[1], (bool)row[2])).Distinct();
+        }
+    }
+
+    public Task<bool> PauseKeyAsync(string stream, string group, string key, CancellationToken cancellationToken)
+    {
+        FairnessKeys.Validate(key);
+        return ChangeIfFoundAsync(s_changeKey, stream, group, [key, true], cancellationToken);
+    }
+
+    public Task<bool> ResumeKeyAsync(string stream, string group, string key, CancellationToken cancellationToken)
+    {
+        FairnessKeys.Validate(key);
+        return ChangeIfFoundAsync(s_changeKey, stream, group, [key, false], cancellationToken);
+    }
+
+    public async Task<long> DeleteBacklogAsync(string stream, string group, string key, CancellationToken cancellationToken)
+    {
+        FairnessKeys.Validate(key);
+        var counts = await InEachPartAsync(stream, group, DeleteInAsync, cancellationToken).ConfigureAwait(false);
+        return counts.Sum();
+
+        async Task<long> DeleteInAsync(RedisGroup part)
+        {
+            var cursor = RedisValue.EmptyString;
+            var count = 0L;
+            do
+            {
+                var reply = await commands.EvaluateAsync(s_deleteBacklog, part.Keys, [group, key, cursor], options: null, cancellationToken)
+                    .ConfigureAwait(false);
+                cursor = (RedisValue)reply[0];
+                count += (long)reply[1];
+            }
+            while (!cursor.IsNullOrEmpty);
+
+            return count;
+        }
+    }
+
+    public Task<ErasedEvents> EraseAsync<TEvent>(Func<TEvent, bool> predicate, CancellationToken cancellationToken)
         where TEvent : class
     {
         ArgumentNullException.ThrowIfNull(predicate);
-        var eraser = new EventEraser(deployment, events, writer, defaults);
-        return await eraser.EraseAsync(predicate, cancellationToken).ConfigureAwait(false);
-    }
-
-    /// <summary>Returns the state of a group without the number of its consumers, or null if the group does not exist.</summary>
-    public static async Task<ConsumerGroupStatus?> DescribeAsync(
-        RedisDeployment deployment,
-        StreamPart part,
-        string group,
-        CancellationToken cancellationToken)
-    {
-        var keys = KeysOf(part, group);
-        var reply = await deployment.EvaluateAsync(s_describe, keys, [group], cancellationToken).ConfigureAwait(false);
-        if ((long[])reply! is not [var lag, var pending, var oldest, var dead, var silence, var isPaused])
-        {
-            return null;
-        }
-
-        return new(part.Stream, group, lag < 0 ? null : lag, pending, Age(oldest), Consumers: 0, dead, Age(silence))
-        {
-            IsPaused = isPaused == 1,
-        };
-
-        static TimeSpan? Age(long milliseconds) => milliseconds < 0 ? null : TimeSpan.FromMilliseconds(milliseconds);
-    }
-
-    public static async Task<string[]> NamesAsync(
-        RedisDeployment deployment,
-        StreamPart part,
-        CancellationToken cancellationToken)
-    {
-        var groups = await InfoAsync(deployment, part, cancellationToken).ConfigureAwait(false);
-        return Array.ConvertAll(groups, group => group.Name);
-    }
-
-    public static async Task<StreamGroupInfo[]> InfoAsync(
-        RedisDeployment deployment,
-        StreamPart part,
-        CancellationToken cancellationToken)
-    {
-        try
-        {
-            return await deployment.RunAsync(
-                part.Key,
-                database => database.StreamGroupInfoAsync(part.Key, Flags),
-                repeatable: true,
-                cancellationToken).ConfigureAwait(false);
-        }
-        catch (RedisServerException e) when (e.HasCode("ERR no such key"))
-        {
-            return [];
-        }
-    }
-
-    /// <returns>true if the group was created; false if it already exists.</returns>
-    public static async Task<bool> CreateAsync(
-        RedisDeployment deployment,
-        StreamPart part,
-        string group,
-        StartPosition from,
-        CancellationToken cancellationToken)
-    {
-        RedisValue[] arguments = [group, "create", from.AfterId];
-        return (bool)await deployment.EvaluateAsync(s_change.EvenIfFull, KeysOf(part, group), arguments, cancellationToken)
-            .ConfigureAwait(false);
-    }
-
-    /// <summary>Keeps a group from starting events for a time, unless it must already wait longer.</summary>
-    public static Task HoldAsync(
-        RedisDeployment deployment,
-        StreamPart part,
-        string group,
-        TimeSpan duration,
-        CancellationToken cancellationToken)
-    {
-        var channel = deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key);
-        RedisValue[] arguments = [group, "hold", duration.TotalMilliseconds, channel];
-        return deployment.EvaluateAsync(s_change.EvenIfFull, KeysOf(part, group), arguments, cancellationToken);
-    }
-
-    public static async Task<long> EpochAsync(
-        RedisDeployment deployment,
-        StreamPart part,
-        string group,
-        CancellationToken cancellationToken)
-    {
-        var key = StreamKeys.StateOf(part.Key, group);
-        return (long)await deployment.RunAsync(
-            key,
-            database => database.HashGetAsync(key, "epoch", Flags),
-            repeatable: true,
-            cancellationToken).ConfigureAwait(false);
+        return new EventEraser(deployment, events, commands).EraseAsync(predicate, cancellationToken);
     }
 
     private static RedisScript Load(string name) => RedisScript.Load<RedisConsumerGroups>(name, repeatable: true);
-
-    private static RedisKey[] KeysOf(StreamPart part, string group) => StreamKeys.QueueOf(part.Key, group);
 
     private static ConsumerGroupStatus? Sum(List<ConsumerGroupStatus> parts, int consumers)
     {
@@ -298,51 +235,40 @@ internal sealed partial class RedisConsumerGroups(
         };
     }
 
-    private string ChannelOf(StreamPart part) => deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key);
-
     private async Task<bool> ExistsAsync(string stream, string group, CancellationToken cancellationToken)
-    {
-        return await DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false) is not null;
-    }
+        => await DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false) is not null;
 
-    private async Task<bool> ChangeAsync(
-        string stream,
-        string group,
-        string operation,
-        CancellationToken cancellationToken)
-    {
-        ArgumentException.ThrowIfNullOrWhiteSpace(group);
-        var existed = await RunDurablyAsync(s_change.EvenIfFull, stream, group, [operation, ""], cancellationToken)
-            .ConfigureAwait(false);
-        return existed.Contains(1);
-    }
-
-    /// <summary>Runs <c>change-group.lua</c> or <c>restart-group.lua</c> in each partition.</summary>
-    private Task<long[]> RunDurablyAsync(
+    private async Task<bool> ChangeIfFoundAsync(
         RedisScript script,
         string stream,
         string group,
         RedisValue[] arguments,
         CancellationToken cancellationToken)
     {
-        return InEachPartAsync(stream, RunAsync, cancellationToken);
-
-        Task<long> RunAsync(StreamPart part)
+        if (!await ExistsAsync(stream, group, cancellationToken).ConfigureAwait(false))
         {
-            return WriteAsync(script, KeysOf(part, group), [group, .. arguments, ChannelOf(part)], cancellationToken);
+            return false;
         }
+
+        await ChangeAsync(script, stream, group, arguments, cancellationToken).ConfigureAwait(false);
+        return true;
     }
 
-    /// <summary>Runs a script, and waits for the replicas, so that a failover does not undo it.</summary>
-    private async Task<long> WriteAsync(
+    /// <summary>Runs a script in each partition, and waits for the replicas, so that a failover does not undo it.</summary>
+    private Task<long[]> ChangeAsync(
         RedisScript script,
-        RedisKey[] keys,
+        string stream,
+        string group,
         RedisValue[] arguments,
         CancellationToken cancellationToken)
     {
-        var durability = await defaults.ForAsync(keys[0]!, cancellationToken).ConfigureAwait(false);
-        return (long)await writer.EvaluateAsync(script, keys, arguments, durability, cancellationToken)
-            .ConfigureAwait(false);
+        return InEachPartAsync(stream, group, RunAsync, cancellationToken);
+
+        async Task<long> RunAsync(RedisGroup target)
+        {
+            RedisValue[] all = [group, .. arguments, target.Part.ChannelIn(deployment)];
+            return (long)await commands.EvaluateAsync(script, target.Keys, all, options: null, cancellationToken).ConfigureAwait(false);
+        }
     }
 
     private Task<T[]> InEachScheduleAsync<T>(
@@ -357,6 +283,16 @@ internal sealed partial class RedisConsumerGroups(
             var key = StreamKeys.ScheduleOf(part.Key)[0];
             return deployment.RunAsync(key, database => readAsync(database, key), repeatable: true, cancellationToken);
         }
+    }
+
+    private Task<T[]> InEachPartAsync<T>(
+        string stream,
+        string group,
+        Func<RedisGroup, Task<T>> callAsync,
+        CancellationToken cancellationToken)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(group);
+        return InEachPartAsync(stream, part => callAsync(new RedisGroup(deployment, part, group)), cancellationToken);
     }
 
     private async Task<T[]> InEachPartAsync<T>(

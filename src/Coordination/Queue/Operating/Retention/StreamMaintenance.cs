@@ -1,4 +1,5 @@
 using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Queue;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
@@ -77,7 +78,7 @@ internal sealed class StreamMaintenance(
 
     private async Task SampleAsync(EventStream stream, StreamPart part, CancellationToken stopping)
     {
-        var groups = await RedisConsumerGroups.NamesAsync(deployment, part, stopping).ConfigureAwait(false);
+        var groups = await RedisGroup.ListNamesAsync(deployment, [part], stopping).ConfigureAwait(false);
         Forget(part, _sampled.GetValueOrDefault(part, []).Except(groups));
         _sampled[part] = groups;
         foreach (var group in groups)

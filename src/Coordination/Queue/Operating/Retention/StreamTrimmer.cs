@@ -11,15 +11,13 @@ namespace AspireRedis.Coordination;
 /// </para>
 /// </remarks>
 /// <param name="deployment">The Redis deployment. It connects on first use.</param>
-public sealed class StreamTrimmer(RedisDeployment deployment)
+internal sealed class StreamTrimmer(RedisDeployment deployment)
 {
     private static readonly RedisScript s_trim = RedisScript.Load<StreamTrimmer>("trim", repeatable: true);
 
-    private readonly RedisDeployment _deployment = deployment ?? throw new ArgumentNullException(nameof(deployment));
-
-    /// <summary>Removes the entries of a stream that every group has handled and that are older than <paramref name="keepFor"/>.</summary>
+    /// <summary>Removes the entries of a stream that every group has handled and that are older than <paramref name="retentionPeriod"/>.</summary>
     /// <param name="stream">The key of the stream.</param>
-    /// <param name="keepFor">
+    /// <param name="retentionPeriod">
     /// The time for which handled entries are kept, so that you can replay them. Zero removes them as soon as possible. Redis removes
     /// entries in blocks, so up to a hundred older entries may remain.
     /// </param>
@@ -29,17 +27,15 @@ public sealed class StreamTrimmer(RedisDeployment deployment)
     /// <returns>The number of removed entries, which is too low if a reply was lost.</returns>
     /// <exception cref="RedisUnavailableException">No primary accepted the command in time.</exception>
     /// <exception cref="RedisOutcomeUnknownException">No reply arrived in time; entries may have been removed.</exception>
-    public async Task<long> TrimAsync(string stream, TimeSpan keepFor, CancellationToken cancellationToken = default)
+    public async Task<long> TrimAsync(string stream, TimeSpan retentionPeriod, CancellationToken cancellationToken = default)
     {
-        ArgumentException.ThrowIfNullOrWhiteSpace(stream);
-        ArgumentOutOfRangeException.ThrowIfLessThan(keepFor, TimeSpan.Zero);
         // Each call removes a limited number of entries, so that it blocks the server only for a few milliseconds.
         var removed = 0L;
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            var step = (long)await _deployment.EvaluateAsync(
-                s_trim, [stream], [(long)keepFor.TotalMilliseconds], cancellationToken).ConfigureAwait(false);
+            var step = (long)await deployment.EvaluateAsync(
+                s_trim, [stream], [(long)retentionPeriod.TotalMilliseconds], cancellationToken).ConfigureAwait(false);
             if (step == 0)
             {
                 return removed;

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 
-namespace AspireRedis.Coordination;
+namespace AspireRedis.Coordination.Queue;
 
 /// <summary>Reports the latest sample of each consumer group that this instance runs or monitors.</summary>
 internal static class GroupGauges
@@ -45,8 +45,7 @@ internal static class GroupGauges
         string group,
         CancellationToken cancellationToken)
     {
-        var status = await RedisConsumerGroups.DescribeAsync(deployment, part, group, cancellationToken)
-            .ConfigureAwait(false);
+        var status = await new RedisGroup(deployment, part, group).DescribeAsync(cancellationToken).ConfigureAwait(false);
         if (status is not null)
         {
             s_groups[(part, group)] = status;

@@ -1,0 +1,84 @@
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Queue;
+
+/// <summary>A consumer group in one partition of a stream. Immutable.</summary>
+internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, string Name)
+{
+    public static readonly RedisScript ChangeScript = RedisScript.Load<RedisGroup>("change-group", repeatable: true).EvenIfFull;
+
+    private static readonly RedisScript s_describe = RedisScript.Load<RedisGroup>("describe-group", repeatable: true).ForAnyRegion();
+
+    /// <inheritdoc cref="StreamKeys.QueueOf"/>
+    public RedisKey[] Keys => StreamKeys.QueueOf(Part.Key, Name);
+
+    /// <summary>Returns the groups of a partition; none if the stream does not exist.</summary>
+    public static async Task<StreamGroupInfo[]> ListAsync(
+        RedisDeployment deployment,
+        StreamPart part,
+        CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await deployment.RunAsync(
+                part.Key,
+                database => database.StreamGroupInfoAsync(part.Key, CommandFlags.DemandMaster),
+                repeatable: true,
+                cancellationToken).ConfigureAwait(false);
+        }
+        catch (RedisServerException e) when (e.HasCode("ERR no such key"))
+        {
+            return [];
+        }
+    }
+
+    /// <summary>Returns the sorted names of the groups that exist in any of the partitions.</summary>
+    public static async Task<string[]> ListNamesAsync(
+        RedisDeployment deployment,
+        IEnumerable<StreamPart> parts,
+        CancellationToken cancellationToken)
+    {
+        var groups = await Task.WhenAll(parts.Select(part => ListAsync(deployment, part, cancellationToken))).ConfigureAwait(false);
+        var names = groups.SelectMany(ofPart => ofPart).Select(group => group.Name);
+        return [.. names.Distinct().Order(StringComparer.Ordinal)];
+    }
+
+    /// <summary>Returns the state of the group without the number of its consumers, or null if the group does not exist.</summary>
+    public async Task<ConsumerGroupStatus?> DescribeAsync(CancellationToken cancellationToken)
+    {
+        var reply = await RunAsync(s_describe, [], cancellationToken).ConfigureAwait(false);
+        if ((long[])reply! is not [var lag, var pending, var oldest, var dead, var silence, var isPaused])
+        {
+            return null;
+        }
+
+        return new(Part.Stream, Name, lag < 0 ? null : lag, pending, Age(oldest), Consumers: 0, dead, Age(silence))
+        {
+            IsPaused = isPaused == 1,
+        };
+
+        static TimeSpan? Age(long milliseconds) => milliseconds < 0 ? null : TimeSpan.FromMilliseconds(milliseconds);
+    }
+
+    /// <returns>true if the group was created; false if it already exists.</returns>
+    public async Task<bool> CreateAsync(StartPosition from, CancellationToken cancellationToken)
+        => (bool)await RunAsync(ChangeScript, ["create", from.AfterId], cancellationToken).ConfigureAwait(false);
+
+    /// <summary>Keeps the group from starting events for a time, unless it must already wait longer.</summary>
+    public Task HoldAsync(TimeSpan duration, CancellationToken cancellationToken)
+        => RunAsync(ChangeScript, ["hold", duration.TotalMilliseconds, Part.ChannelIn(Deployment)], cancellationToken);
+
+    public async Task<long> ReadEpochAsync(CancellationToken cancellationToken)
+    {
+        var key = StreamKeys.StateOf(Part.Key, Name);
+        return (long)await Deployment.RunAsync(
+            key,
+            database => database.HashGetAsync(key, "epoch", CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Runs a script that includes <c>queue-keys.lua</c>, without waiting for the replicas.</summary>
+    public Task<RedisResult> RunAsync(RedisScript script, RedisValue[] arguments, CancellationToken cancellationToken)
+        => Deployment.EvaluateAsync(script, Keys, [Name, .. arguments], cancellationToken);
+}
