@@ -36,7 +36,7 @@ public sealed class ClusterTests
         var resource = builder.CreateResourceBuilder(cluster);
         Assert.Equal("Primaries", Assert.Throws<ArgumentException>(() => resource.WithPrimaries(2)).ParamName);
         Assert.Equal("ReplicasPerPrimary", Assert.Throws<ArgumentException>(() => resource.WithReplicas(-1)).ParamName);
-        Assert.Equal("NodeTimeout", Assert.Throws<ArgumentException>(() => resource.WithNodeTimeout(TimeSpan.FromMilliseconds(10))).ParamName);
+        Assert.Equal("NodeTimeout", Assert.Throws<ArgumentException>(() => resource.WithCluster(o => o with { NodeTimeout = TimeSpan.FromMilliseconds(10) })).ParamName);
         Assert.Equal(9, cluster.Nodes.Count);
     }
 
@@ -107,7 +107,7 @@ public sealed class ClusterTests
     {
         using var bound = new CancellationTokenSource(s_bound);
         var builder = OwnModel.Create(mode);
-        var cluster = builder.AddRedisCluster("redis").WithNodeTimeout(TimeSpan.FromSeconds(1))
+        var cluster = builder.AddRedisCluster("redis").WithCluster(o => o with { NodeTimeout = TimeSpan.FromSeconds(1) })
             .WithPassword(builder.AddParameter("password", "s3cret", secret: true)).Resource;
         await using var app = builder.Build();
         await app.StartAsync(bound.Token);
@@ -126,7 +126,7 @@ public sealed class ClusterTests
 
         Assert.Equal("redis-shard-1-1 was killed; it was the primary.", await CommandAsync("crash-primary", ("shard", "1")));
         await WriteAsync("after");
-        await ShownAsync("redis", s => Property(s, "redis.shard-1") is "redis-shard-1-2, 0-5460" && Property(s, "redis.failovers") is "1");
+        await ShownAsync("redis", s => Property(s, "redis.shard-1") is "redis-shard-1-2, 0-5460");
         await app.ResourceCommands.ExecuteCommandAsync("redis-shard-1-1", "start", bound.Token);
         await ShownAsync("redis-shard-1-1", s => s.ResourceType == "Redis replica" && Property(s, "redis.link") is "up");
         await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);

@@ -39,7 +39,7 @@ public sealed class ContainerTests
             await Eventually.TrueAsync(async () => await database.StringSetAsync("after", "value"), "the new primary accepts writes",
                 TimeSpan.FromMinutes(1));
             Assert.Equal("value", await database.StringGetAsync("key"));
-            await ShownAsync(app, "solo", s => Property(s, "redis.failovers") is 1, bound.Token);
+            await ShownAsync(app, "solo", s => Property(s, "redis.primary") is "solo-2" or "solo-3", bound.Token);
 
             // The new container has the same address as the killed one. It must never be reported as a second primary.
             var primaries = StartedAppHost.PrimariesUntilInSyncAsync(app, "solo-1", bound.Token);
@@ -65,7 +65,7 @@ public sealed class ContainerTests
     {
         using var bound = new CancellationTokenSource(s_bound);
         var builder = OwnModel.Create("container");
-        var redis = builder.AddRedisSentinel("redis").WithReplicas(2).WithDownAfter(TimeSpan.FromSeconds(60)).Resource;
+        var redis = builder.AddRedisSentinel("redis").WithReplicas(2).WithTopology(o => o with { DownAfter = TimeSpan.FromSeconds(60) }).Resource;
         await using var app = builder.Build();
         await using var connection = await StartAsync(app, redis, bound.Token);
         await connection.GetDatabase().StringSetAsync("key", "value");
@@ -76,7 +76,7 @@ public sealed class ContainerTests
         await Eventually.TrueAsync(
             async () => await connection.GetDatabase().StringGetAsync("key") == "value", "the restarted primary has the acknowledged write",
             TimeSpan.FromMinutes(1));
-        await ShownAsync(app, "redis", s => Property(s, "redis.primary") is "redis-1" && Property(s, "redis.failovers") is 0,
+        await ShownAsync(app, "redis", s => Property(s, "redis.primary") is "redis-1",
             bound.Token);
     }
 
@@ -148,8 +148,9 @@ public sealed class ContainerTests
             var primary = Property(await host.ShownAsync("redis", s => Property(s, "redis.primary") is string name
                 && name.StartsWith("redis-", StringComparison.Ordinal)), "redis.primary");
 
+            bool IsNewPrimary(object? shown) => shown is "redis-1" or "redis-2" or "redis-3" && !shown.Equals(primary);
             var kill = host.CommandAsync("redis", "crash-primary");
-            while (placed.Count < 20 || Property(await host.ShownAsync("redis", _ => true), "redis.failovers") is 0)
+            while (placed.Count < 20 || !IsNewPrimary(Property(await host.ShownAsync("redis", _ => true), "redis.primary")))
             {
                 bound.Token.ThrowIfCancellationRequested();
                 placed.Add(await host.PlaceAsync("88", "container-chair"));

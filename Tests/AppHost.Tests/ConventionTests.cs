@@ -29,7 +29,7 @@ public sealed class ConventionTests
             AssemblyName = "AppHost",
             Args = ["--operation", "publish", "--publisher", "manifest", "--output-path", directory.Path],
         });
-        var redis = builder.AddRedisSentinel("redis").WithPassword().WithTls().WithUser("api", "+get").WithDataDirectory("data");
+        var redis = builder.AddRedisSentinel("redis").WithPassword().WithTls().WithUser("api", "+get").WithDataVolume();
         var cluster = builder.AddRedisCluster("cluster").WithDataVolume();
         var locks = builder.AddRedlockNodes("locks");
         var single = builder.AddRedisServer("single");

@@ -32,14 +32,6 @@ public sealed class KeptDataTests
         await using var later = await LocalRedis.StartAsync(topology, directory.Path);
         Assert.Equal("value", await later[topology.Primary].ExecuteAsync(default, "GET", "kept"));
 
-        Task PrepareAsync()
-        {
-            var builder = OwnModel.Create("executable");
-            var redis = builder.AddRedisSentinel("data").WithReplicas(1).Resource;
-            // WithDataDirectory would reserve the ports, which this test still holds.
-            redis.Runtime.KeepData(builder, redis, directory.Path);
-            redis.KeepsData = true;
-            return KeptData.RequireSafeStartAsync(redis, default);
-        }
+        Task PrepareAsync() => new KeptData(["sh"], directory.Path).CheckAsync("data", default);
     }
 }

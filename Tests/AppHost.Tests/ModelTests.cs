@@ -179,12 +179,14 @@ public sealed class ModelTests
         Assert.All(redis.Nodes.Skip(2), sentinel => Assert.Equal(["data-1", "data-2"], Waits(sentinel)));
         Assert.Equal(4, redis.Options.EffectiveQuorum);
 
-        Assert.Equal(TimeSpan.FromSeconds(20), builder.CreateResourceBuilder(redis).WithDownAfter(TimeSpan.FromSeconds(20))
+        Assert.Equal(TimeSpan.FromSeconds(20), builder.CreateResourceBuilder(redis)
+            .WithTopology(o => o with { DownAfter = TimeSpan.FromSeconds(20) })
             .Resource.Options.EffectiveFailoverTimeout);
         Assert.Equal("Quorum", Assert.Throws<ArgumentException>(() => builder.CreateResourceBuilder(redis).WithSentinels(3, quorum: 4))
             .ParamName);
         Assert.Equal("DownAfter",
-            Assert.Throws<ArgumentException>(() => builder.CreateResourceBuilder(redis).WithDownAfter(TimeSpan.FromSeconds(1))).ParamName);
+            Assert.Throws<ArgumentException>(
+                () => builder.CreateResourceBuilder(redis).WithTopology(o => o with { DownAfter = TimeSpan.FromSeconds(1) })).ParamName);
     }
 
     [Theory]
@@ -202,7 +204,7 @@ public sealed class ModelTests
             string.Join(',', locks.Nodes.Select(n => $"{{{n.Name}.bindings.tcp.host}}:{{{n.Name}.bindings.tcp.port}}"))
             + ",password={lock-password.value}",
             locks.ConnectionStringExpression.ValueExpression);
-        Assert.Equal(RedisPersistence.AofAlways, locks.Options.LockNodePersistence);
+        Assert.Equal(RedisPersistence.AofAlways, locks.Options.Persistence);
         Assert.Throws<ArgumentOutOfRangeException>(() => builder.AddRedlockNodes("even", 4));
     }
 
@@ -216,7 +218,6 @@ public sealed class ModelTests
         Assert.All(volumes, v => Assert.Equal((ContainerMountType.Volume, "/data"), (v.Type, v.Target)));
         Assert.Equal(7, volumes.Select(v => v.Source).Distinct().Count());
         Assert.Equal([0, 0, 0, 0, 4, 4, 4], redis.Nodes.Select(node => Waits(node).Count()));
-        Assert.Throws<InvalidOperationException>(() => builder.CreateResourceBuilder(redis).WithDataDirectory("data"));
     }
 
     [Fact]
@@ -225,14 +226,16 @@ public sealed class ModelTests
         using var directory = new TemporaryDirectory();
         var earlierPorts = new Queue<int>(PortsOfAnEarlierRun(6));
         var earlier = RedisTopology.Create(new RedisTopologyOptions(), (_, _) => new("127.0.0.1", earlierPorts.Dequeue()));
-        earlier.WriteConfiguration(directory.Path);
+        var kept = Path.Combine(directory.Path, ".redis", "data");
+        earlier.WriteConfiguration(kept);
         var builder = OwnModel.Create("executable");
-        var redis = builder.AddRedisSentinel("data").WithDataDirectory(directory.Path).Resource;
+        builder.Configuration["Aspire:Store:Path"] = directory.Path;
+        var redis = builder.AddRedisSentinel("data").WithDataVolume().Resource;
 
         Assert.Equal(
             earlier.Nodes.Select(n => (int?)n.Port),
             redis.Nodes.Select(n => n.Annotations.OfType<EndpointAnnotation>().Single().Port));
-        Assert.All(redis.Nodes, node => Assert.Equal(Path.Combine(directory.Path, node.NodeName),
+        Assert.All(redis.Nodes, node => Assert.Equal(Path.Combine(kept, node.NodeName),
             ((ExecutableResource)node).WorkingDirectory));
     }
 

@@ -43,9 +43,10 @@ public sealed class PortTests
         // The earlier run had two replicas. It used the ports that the nodes have now, but in reverse order.
         var reversed = new Stack<int>(Ports().Values);
         var earlier = RedisTopology.Create(new RedisTopologyOptions { Replicas = 2 }, (_, _) => new("127.0.0.1", reversed.Pop()));
-        earlier.WriteConfiguration(directory.Path);
+        earlier.WriteConfiguration(Path.Combine(directory.Path, ".redis", "data"));
+        redis.ApplicationBuilder.Configuration["Aspire:Store:Path"] = directory.Path;
 
-        redis.WithDataDirectory(directory.Path);
+        redis.WithDataVolume();
 
         Assert.All(earlier.Nodes, node => Assert.Equal(node.Port, Ports()[node.Name]));
         Assert.Distinct(Ports().Values);

@@ -16,7 +16,7 @@ public sealed class StatusRowTests
 
     [Fact]
     public Task Rows_of_a_cluster_show_waiters_groups_and_a_failover() => AssertRowsAsync(
-        builder => builder.AddRedisCluster("redis").WithNodeTimeout(TimeSpan.FromSeconds(2)),
+        builder => builder.AddRedisCluster("redis"),
         async app =>
         {
             await RunAsync(app, "redis-shard-2-1", "crash");
@@ -34,6 +34,29 @@ public sealed class StatusRowTests
             await RunAsync(app, "redis-1", "unfreeze");
             await app.ShowsAsync("redis-failovers", @"Healthy \| failovers 0");
         });
+
+    [Fact]
+    public async Task Command_of_a_row_fails_in_a_region_without_a_write_permit()
+    {
+        using var bound = new CancellationTokenSource(StartedAppHost.Bound);
+        var builder = OwnModel.Create("executable");
+        builder.AddRedisSentinel("redis").WithReplicas(0).WithSentinels(1).WithStandbyRegion("eu", builder.AddRedlockNodes("witnesses", 3));
+        await using var app = builder.Build();
+        await app.StartAsync(bound.Token);
+        await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
+
+        // No agent grants a write permit. The service can still create its groups, because it has no write guard.
+        using var service = CreateService(await app.GetConnectionStringAsync("redis", bound.Token));
+        await service.StartAsync(bound.Token);
+        await app.ResourceNotifications.WaitForResourceAsync(Packers, KnownResourceStates.Running, bound.Token);
+
+        var result = await app.ResourceCommands.ExecuteCommandAsync(Packers, "pause", bound.Token);
+
+        Assert.Contains("Region 'home' does not accept writes", result.Message, StringComparison.Ordinal);
+        Assert.DoesNotContain(await service.Services.GetRequiredService<IConsumerGroups>().ListAsync(), group => group.IsPaused);
+        await service.StopAsync();
+        await app.StopAsync();
+    }
 
     internal static async Task AssertRowsAsync(
         Action<IDistributedApplicationBuilder> addRedis,

@@ -1,7 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Text;
-using AspireRedis.Hosting.Processes;
+using AspireRedis.Hosting.Executables;
 
 namespace AspireRedis.LocalServers;
 

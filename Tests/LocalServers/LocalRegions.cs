@@ -60,16 +60,16 @@ public sealed class LocalRegions : IAsyncDisposable
         try
         {
             var common = options ?? new RedisTopologyOptions { Replicas = 1 };
-            var first = RedisTopology.Create(common with { ServiceName = active, Users = RedisRegionUsers.Create(), Password = null });
+            var first = RedisTopology.Create(common with { ServiceName = active, Users = CreateUsers(), Password = null });
             // A region can reach a node in the other region only if the node was added to the link.
             var head = regions.Link.Add(first.Primary.Address);
             var second = RedisTopology.Create(common with
             {
-                ServiceName = standby, Users = RedisRegionUsers.Create(), Password = null, Standby = new(head, first.Options.Users!),
+                ServiceName = standby, Users = CreateUsers(), Password = null, Standby = new(head, first.Options.Users!),
             });
             var witnesses = RedisTopology.Create(new()
             {
-                OnlyLockNodes = true, Replicas = 0, Sentinels = 0, LockNodes = 3, LockNodePersistence = RedisPersistence.AofAlways,
+                OnlyLockNodes = true, Replicas = 0, Sentinels = 0, LockNodes = 3,
                 Password = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(16)),
             });
             foreach (var node in first.Nodes.Concat(second.Nodes))
@@ -139,4 +139,6 @@ public sealed class LocalRegions : IAsyncDisposable
         await Task.WhenAll(_started.Select(s => s.DisposeAsync().AsTask()));
         await Link.DisposeAsync();
     }
+
+    private static DeploymentUsers CreateUsers() => new(RandomNumberGenerator.GetHexString(32));
 }

@@ -1,4 +1,4 @@
-using AspireRedis.Hosting.Processes;
+using AspireRedis.Hosting.Executables;
 using AspireRedis.Topology;
 
 namespace AspireRedis.LocalServers;

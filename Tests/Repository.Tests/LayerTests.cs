@@ -27,7 +27,13 @@ public sealed partial class LayerTests
         ["src/Coordination/Queue"] = ["Consuming < Exchange < Operating"],
         ["src/Coordination/Features"] = ["Channels", "Jobs < Migrations < Reporting", "Processes < Reporting"],
         ["src/AspNetCore"] = ["Health", "RateLimiting", "Idempotency", "Operations"],
-        ["src/Hosting"] = ["Resources < Containers", "Resources < Processes", "Resources < Health < Commands < Rows"],
+        ["src/Hosting"] = ["Resources < Containers", "Resources < Executables", "Resources < Health < Commands < Rows"],
+        ["src/Regions"] =
+        [
+            "Diagnostics < Options < Witnesses < Servers < Replication < Backups < Operations < Agent",
+            "Replication < WriteGuard",
+        ],
+        ["src/Topology"] = ["Security < Nodes < Probing < Sentinel < Regions", "Probing < Cluster"],
     };
 
     private static readonly string[] s_usualNamespaces =

@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using System.Text.RegularExpressions;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
@@ -51,9 +52,10 @@ public sealed class LocalRedisTests : IDisposable
     [Fact]
     public async Task Failed_start_leaves_no_process_behind_and_deletes_the_directory()
     {
-        // The servers start. The lock node, which starts last, fails because of its invalid setting.
-        var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1, Sentinels = 0, LockNodes = 1,
-            LockNodeSettings = ["no-such-setting 1"] });
+        // The servers start. The lock node, which starts last, fails because its port is in use.
+        var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1, Sentinels = 0, LockNodes = 1 });
+        using var otherProgram = new TcpListener(topology.LockNodes[0].Address.EndPoint);
+        otherProgram.Start();
 
         var error = await Assert.ThrowsAsync<StopWaitingException>(() => LocalRedis.StartAsync(topology));
 

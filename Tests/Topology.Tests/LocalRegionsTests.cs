@@ -30,10 +30,10 @@ public sealed class LocalRegionsTests(RegionsFixture fixture) : IClassFixture<Re
     }
 
     [Theory]
-    [InlineData(true, RedisRegionUsers.Sentinel, "WRONGPASS")]
-    [InlineData(true, RedisRegionUsers.Control, "WRONGPASS")]
-    [InlineData(false, RedisRegionUsers.Application, "NOPERM")]
-    [InlineData(false, RedisRegionUsers.Replication, "NOPERM")]
+    [InlineData(true, DeploymentUsers.Sentinel, "WRONGPASS")]
+    [InlineData(true, DeploymentUsers.Control, "WRONGPASS")]
+    [InlineData(false, DeploymentUsers.Application, "NOPERM")]
+    [InlineData(false, DeploymentUsers.Replication, "NOPERM")]
     [InlineData(false, null, "NOAUTH")]
     public async Task Only_the_administrator_of_the_standby_region_can_promote_its_servers(
         bool ofTheOther, string? user, string error)

@@ -1,5 +1,5 @@
 using AspireRedis.Harness;
-using AspireRedis.Hosting.Processes;
+using AspireRedis.Hosting.Executables;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;

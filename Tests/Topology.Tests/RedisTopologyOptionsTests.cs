@@ -20,7 +20,6 @@ public sealed class RedisTopologyOptionsTests
         { "FailoverTimeout", new() { FailoverTimeout = TimeSpan.FromSeconds(1) } },
         { "FailoverTimeout", new() { FailoverTimeout = TimeSpan.MaxValue } },
         { "Persistence", new() { Persistence = (RedisPersistence)9 } },
-        { "LockNodePersistence", new() { LockNodePersistence = (RedisPersistence)9 } },
         { "Host", new() { Host = "localhost" } },
         { "Host", new() { Host = null! } },
         { "Bind", new() { Bind = " " } },
@@ -34,8 +33,6 @@ public sealed class RedisTopologyOptionsTests
         { "Password", new() { Password = "a,b" } },
         { "Password", new() { Password = "a b" } },
         { "ServerSettings", new() { ServerSettings = [""] } },
-        { "SentinelSettings", new() { SentinelSettings = ["a\nb"] } },
-        { "LockNodeSettings", new() { LockNodeSettings = null! } },
     };
 
     [Theory]

@@ -145,10 +145,9 @@ public sealed class RedisTopologyTests
         sentinel parallel-syncs shop 1
         sentinel auth-user shop sentinel
         sentinel auth-pass shop 89582a2cfb25e4d31f3dd35de98ebee7
-        loglevel verbose
 
         """,
-        TextOf("sentinel-1", s_full with { Password = "s3cret", SentinelSettings = ["loglevel verbose"] }));
+        TextOf("sentinel-1", s_full with { Password = "s3cret" }));
 
     [Fact]
     public void Redlock_node_gets_the_expected_configuration() => Assert.Equal(
@@ -163,7 +162,7 @@ public sealed class RedisTopologyTests
         maxmemory 10mb
 
         """,
-        TextOf("lock-1", s_full with { LockNodePersistence = RedisPersistence.None, LockNodeSettings = ["maxmemory 10mb"] }));
+        TextOf("lock-1", s_full with { Persistence = RedisPersistence.None, ServerSettings = ["maxmemory 10mb"] }));
 
     [Fact]
     public void Node_is_started_with_its_own_configuration_file_as_the_argument()

@@ -6,8 +6,8 @@ namespace AspireRedis.Topology.Tests;
 /// <summary>Tests the configuration files for servers in two regions.</summary>
 public sealed class RegionTopologyTests
 {
-    private static readonly RedisRegionUsers s_users = RedisRegionUsers.FromSecret("the secret of the standby");
-    private static readonly RedisRegionUsers s_activeUsers = RedisRegionUsers.FromSecret("the secret of the active one");
+    private static readonly DeploymentUsers s_users = DeploymentUsers.OfRegion("the secret of the standby");
+    private static readonly DeploymentUsers s_activeUsers = DeploymentUsers.OfRegion("the secret of the active one");
     private static readonly RedisTopologyOptions s_standby = new()
     {
         ServiceName = "eu", Replicas = 1, Sentinels = 1, Users = s_users, Standby = new(new("127.0.0.1", 7100), s_activeUsers),
@@ -59,7 +59,7 @@ public sealed class RegionTopologyTests
         Refused(s_standby with { Password = "x" }, nameof(RedisTopologyOptions.Password));
         Refused(s_standby with { Sentinels = 0 }, nameof(RedisTopologyOptions.Users));
         Refused(s_standby with { LockNodes = 3 }, nameof(RedisTopologyOptions.Users));
-        Assert.Throws<ArgumentException>(() => RedisRegionUsers.FromSecret("short"));
+        Assert.Throws<ArgumentException>(() => DeploymentUsers.OfRegion("short"));
 
         static void Refused(RedisTopologyOptions options, string name)
             => Assert.Equal(name, Assert.Throws<ArgumentException>(options.Validate).ParamName);

@@ -1,6 +1,6 @@
 using Aspire.Hosting;
 using AspireRedis.Hosting.Containers;
-using AspireRedis.Hosting.Processes;
+using AspireRedis.Hosting.Executables;
 using AspireRedis.Hosting.Resources;
 
 namespace AspireRedis.Hosting;
@@ -17,23 +17,29 @@ internal static class NodeRuntimes
     /// </exception>
     public static INodeRuntime Create(IDistributedApplicationBuilder builder, string deploymentName)
     {
-        var mode = RedisModeSetting.Read(builder.Configuration);
+        var setting = builder.Configuration["Redis:Mode"];
+        var mode = string.IsNullOrWhiteSpace(setting) ? "auto" : setting.ToLowerInvariant();
+        if (mode is not ("auto" or "container" or "executable"))
+        {
+            throw new InvalidOperationException($"Redis:Mode is '{setting}', but must be auto, container or executable.");
+        }
+
         if (builder.ExecutionContext.IsPublishMode
-            || mode == RedisMode.Container
-            || (mode == RedisMode.Auto && ContainerEngine.Find(builder.Configuration) is not null))
+            || mode == "container"
+            || (mode == "auto" && ContainerEngine.Find(builder.Configuration) is not null))
         {
             return new ContainerRuntime(builder.Configuration);
         }
 
         try
         {
-            return new ProcessRuntime(deploymentName, RedisServerBinary.Find());
+            return new ExecutableRuntime(deploymentName, RedisServerBinary.Find());
         }
         catch (InvalidOperationException e)
         {
-            var otherwise = mode == RedisMode.Auto
+            var otherwise = mode == "auto"
                 ? "start Docker or Podman"
-                : $"set {RedisModeSetting.Key} to auto and start Docker or Podman";
+                : "set Redis:Mode to auto and start Docker or Podman";
             throw new InvalidOperationException($"{e.Message} Alternatively, {otherwise}.", e);
         }
     }

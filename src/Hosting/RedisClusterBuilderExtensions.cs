@@ -71,16 +71,6 @@ public static class RedisClusterBuilderExtensions
         int count)
         => builder.WithCluster(o => o with { SpareShards = count });
 
-    /// <summary>Sets the time after which the other nodes consider an unresponsive node failed. Default 2 seconds.</summary>
-    /// <param name="builder">The resource builder for the cluster.</param>
-    /// <param name="timeout">The time; at least <see cref="RedisClusterOptions.MinimumNodeTimeout"/>.</param>
-    /// <returns>The same builder.</returns>
-    /// <exception cref="ArgumentException">The time is too short.</exception>
-    public static IResourceBuilder<RedisClusterResource> WithNodeTimeout(
-        this IResourceBuilder<RedisClusterResource> builder,
-        TimeSpan timeout)
-        => builder.WithCluster(o => o with { NodeTimeout = timeout });
-
     /// <summary>Changes the options of the cluster.</summary>
     /// <param name="builder">The resource builder for the cluster.</param>
     /// <param name="change">Receives the current options and returns the new ones.</param>

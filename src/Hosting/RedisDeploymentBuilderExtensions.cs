@@ -36,7 +36,7 @@ public static class RedisDeploymentBuilderExtensions
     /// <returns>The same builder.</returns>
     public static IResourceBuilder<T> WithPersistence<T>(this IResourceBuilder<T> builder, RedisPersistence persistence)
         where T : RedisTopologyResource
-        => builder.WithTopology(_ => builder.Resource.With(persistence));
+        => builder.WithTopology(options => options with { Persistence = persistence });
 
     /// <summary>
     /// Protects all nodes with a password. By default, there is none, because the nodes accept connections only from this machine.
@@ -147,24 +147,9 @@ public static class RedisDeploymentBuilderExtensions
         where T : RedisDeploymentResource
     {
         ArgumentNullException.ThrowIfNull(builder);
-        return KeepData(builder, directory: null);
-    }
-
-    /// <summary>
-    /// Keeps the data and the current roles in a directory on this machine. This works only if the nodes are processes, not containers.
-    /// </summary>
-    /// <param name="builder">The resource builder for the deployment.</param>
-    /// <param name="path">The directory. A relative path is resolved from the AppHost's directory.</param>
-    /// <returns>The same builder.</returns>
-    /// <exception cref="InvalidOperationException">
-    /// The nodes are containers, or another program uses a port from the earlier run.
-    /// </exception>
-    public static IResourceBuilder<T> WithDataDirectory<T>(this IResourceBuilder<T> builder, string path)
-        where T : RedisDeploymentResource
-    {
-        ArgumentNullException.ThrowIfNull(builder);
-        ArgumentException.ThrowIfNullOrWhiteSpace(path);
-        return KeepData(builder, Path.GetFullPath(path, builder.ApplicationBuilder.AppHostDirectory));
+        builder.Resource.KeepsData = builder.Resource.Published is null;
+        RedisDeployments.Arrange(builder);
+        return builder;
     }
 
     /// <summary>
@@ -233,20 +218,6 @@ public static class RedisDeploymentBuilderExtensions
 
         builder.Resource.TlsEnabled = true;
         builder.Resource.GivenTls = given;
-        RedisDeployments.Arrange(builder);
-        return builder;
-    }
-
-    private static IResourceBuilder<T> KeepData<T>(IResourceBuilder<T> builder, string? directory)
-        where T : RedisDeploymentResource
-    {
-        if (builder.Resource.Published is not null)
-        {
-            return builder;
-        }
-
-        builder.Resource.Runtime.KeepData(builder.ApplicationBuilder, builder.Resource, directory);
-        builder.Resource.KeepsData = true;
         RedisDeployments.Arrange(builder);
         return builder;
     }

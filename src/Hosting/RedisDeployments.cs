@@ -88,6 +88,7 @@ internal static class RedisDeployments
             $"{builder.Resource.Name}_answers",
             token => resource.Probe.FindProblemAsync(resource.NodeOf(builder.Resource), token));
         builder
+            .WithAnnotation(new NodeState(resource.Runtime.InstanceProperty))
             .WithParentRelationship(deployment)
             .WithIconName(role == RedisRole.Sentinel ? "Eye" : "Database")
             .WithHealthCheck(healthCheck)
@@ -178,11 +179,11 @@ internal static class RedisDeployments
     /// <summary>Resumes frozen nodes, so that they can stop together with the application.</summary>
     private static async Task UnfreezeAllAsync(RedisDeploymentResource deployment)
     {
-        foreach (var node in deployment.Nodes.Where(deployment.States.IsFrozen))
+        foreach (var node in deployment.Nodes.Where(node => node.State().IsFrozen))
         {
             try
             {
-                await deployment.Runtime.UnfreezeAsync(deployment.States.InstanceOf(node)!, CancellationToken.None);
+                await deployment.Runtime.UnfreezeAsync(node.State().FrozenInstance!, CancellationToken.None);
             }
             catch (InvalidOperationException)
             {

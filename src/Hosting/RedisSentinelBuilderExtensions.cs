@@ -65,16 +65,6 @@ public static class RedisSentinelBuilderExtensions
         int? quorum = null)
         => builder.WithTopology(o => o with { Sentinels = count, Quorum = quorum });
 
-    /// <summary>Sets the time after which a Sentinel considers an unresponsive primary down. Default 2 seconds.</summary>
-    /// <param name="builder">The resource builder for the deployment.</param>
-    /// <param name="downAfter">The time; at least <see cref="RedisTopologyOptions.MinimumDownAfter"/>.</param>
-    /// <returns>The same builder.</returns>
-    /// <exception cref="ArgumentException">The time is too short.</exception>
-    public static IResourceBuilder<RedisSentinelResource> WithDownAfter(
-        this IResourceBuilder<RedisSentinelResource> builder,
-        TimeSpan downAfter)
-        => builder.WithTopology(o => o with { DownAfter = downAfter });
-
     private static IResourceBuilder<RedisSentinelResource> Add(
         IDistributedApplicationBuilder builder,
         string name,

@@ -1,6 +1,7 @@
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using OpenTelemetry.Metrics;
@@ -57,7 +58,7 @@ public static class RegionConfiguration
 
     /// <summary>
     /// Adds this process to the region in <c>Regions:Name</c>, and adds the health check <c>region</c>. While that region is a standby,
-    /// Redis rejects the writes of this process; see <see cref="RegionServiceCollectionExtensions.AddRedisRegion"/>. Does nothing if the
+    /// Redis rejects the writes of this process, and its consumer groups read nothing. Does nothing if the
     /// setting is missing. Call this method before <c>AddRedisCoordination</c>.
     /// </summary>
     /// <typeparam name="TBuilder">The type of the host builder.</typeparam>
@@ -69,7 +70,7 @@ public static class RegionConfiguration
         ArgumentNullException.ThrowIfNull(builder);
         if (builder.Configuration.HasRegion())
         {
-            builder.Services.AddRedisRegion(options => options.Bind(builder.Configuration));
+            AddMonitor(builder);
             builder.Services.AddHealthChecks().AddCheck<RegionHealthCheck>("region", tags: ["ready"]);
         }
 
@@ -95,13 +96,28 @@ public static class RegionConfiguration
                 $"No region is configured: set {Section}:Name, both regions and the witnesses.");
         }
 
+        AddMonitor(builder);
         builder.Services
-            .AddRedisRegion(options => options.Bind(builder.Configuration))
-            .AddRedisRegionAgent()
+            .AddSingleton<RegionOperator>()
+            .AddSingleton<RegionAgent>()
+            .AddHostedService(provider => provider.GetRequiredService<RegionAgent>())
             .ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(CoordinationDiagnostics.Name))
             .ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(CoordinationDiagnostics.Name))
             .AddHealthChecks()
             .AddCheck<RegionAgentHealthCheck>("region-agent", HealthStatus.Degraded, ["ready"]);
         return builder;
+    }
+
+    private static void AddMonitor(IHostApplicationBuilder builder)
+    {
+        builder.Services.TryAddSingleton(TimeProvider.System);
+        builder.Services.TryAddSingleton(_ =>
+        {
+            var options = new RegionOptions();
+            options.Bind(builder.Configuration);
+            return options;
+        });
+        builder.Services.TryAddSingleton<RegionMonitor>();
+        builder.Services.AddHostedService(provider => provider.GetRequiredService<RegionMonitor>());
     }
 }

@@ -66,7 +66,7 @@ internal sealed class ClockBehind
         // Revokes the replicas' permission to sync. Cutting the network link would not be enough, because the data would still arrive after
         // the link is healed.
         await connection.GetDatabase().ExecuteAsync("WAIT", topology.Replicas.Count, 2000);
-        foreach (var user in new[] { "default", RedisRegionUsers.Replication })
+        foreach (var user in new[] { "default", DeploymentUsers.Replication })
         {
             await connection.GetDatabase().ExecuteAsync("ACL", "SETUSER", user, "-psync", "-sync");
         }

@@ -23,7 +23,7 @@ internal sealed class RedlockNodes : IAsyncDisposable
         Replicas = 0,
         Sentinels = 0,
         LockNodes = count,
-        LockNodePersistence = RedisPersistence.None,
+        Persistence = RedisPersistence.None,
     };
 
     public LocalRedis Redis => _servers.Redis;

@@ -35,7 +35,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
         ["priority"] = d => d with { Servers = [d.Servers[0], WithPriority(d.Servers[1], "50"), d.Servers[2]] },
         ["former-primary"] = d => First(d, s => WithPriority(s, "100")),
         ["low-memory"] = d => First(d, s => s with { Machine = null, Info = With(s.Info, "used_memory", s.Info["maxmemory"]) }),
-        ["disk-space"] = d => Each(d, s => s with { Machine = new Machine(false, 1, new DiskSpace(1000, 2000)) }),
+        ["disk-space"] = d => Each(d, s => s with { Machine = new Machine(false, 1, FreeDisk: 1000) }),
         ["few-sentinels"] = d => d with { Sentinels = [.. d.Sentinels.Take(2).Select(s => s with { Known = 2 })] },
         ["replica-behind"] = d => d with
         {
@@ -44,7 +44,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     };
 
     private static Server WithPriority(Server server, string priority)
-        => server with { Settings = new Dictionary<string, string>(server.Settings) { ["replica-priority"] = priority } };
+        => server with { Settings = With(server.Settings, "replica-priority", priority) };
 
     private LocalRedis Redis => fixture.Redis;
 
@@ -121,7 +121,6 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
 
         Assert.Equal([id], Rule.Examine(s_elsewhere[id](deployment)).Select(f => f.Rule.Id));
     }
-
 
     [Fact]
     public async Task Doctor_tool_reports_a_service_user_with_too_many_or_too_few_permissions()

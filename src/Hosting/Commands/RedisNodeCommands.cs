@@ -1,4 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Hosting.Resources;
 
 namespace AspireRedis.Hosting.Commands;
@@ -59,7 +60,7 @@ internal static class RedisNodeCommands
     {
         var instance = InstanceOf(node);
         await node.Deployment.Runtime.FreezeAsync(instance, context.CancellationToken);
-        node.Deployment.States.SetFrozen(node, instance);
+        node.State().FrozenInstance = instance;
         await context.PublishAsync(node, DashboardProperty.FrozenFlag(true));
         return CommandResults.Success($"{node.Name}, {RoleOf(node)}, is frozen.");
     }
@@ -69,7 +70,7 @@ internal static class RedisNodeCommands
         ExecuteCommandContext context)
     {
         await node.Deployment.Runtime.UnfreezeAsync(InstanceOf(node), context.CancellationToken);
-        node.Deployment.States.ClearFrozen(node);
+        node.State().FrozenInstance = null;
         await context.PublishAsync(node, DashboardProperty.FrozenFlag(false));
         return CommandResults.Success($"{node.Name} is running again.");
     }
@@ -82,7 +83,7 @@ internal static class RedisNodeCommands
         var setting = await SendAsync(node, context, "CONFIG", "GET", "masterauth");
         await SendAsync(node, context, "CONFIG", "SET", "masterauth", $"cut-off-{Guid.NewGuid():N}");
         await SendAsync(node, context, "CLIENT", "KILL", "TYPE", "master");
-        node.Deployment.States.SetCutOff(node, setting is object?[] and [_, string password] ? password : "");
+        node.State().PasswordBeforeCutOff ??= NodeFields.OfReply(setting)["masterauth"];
         await context.PublishAsync(node, DashboardProperty.CutOffFlag(true));
         return CommandResults.Success($"{node.Name} is cut off from its primary.");
     }
@@ -91,8 +92,8 @@ internal static class RedisNodeCommands
         IRedisNodeResource node,
         ExecuteCommandContext context)
     {
-        await SendAsync(node, context, "CONFIG", "SET", "masterauth", node.Deployment.States.PasswordOf(node));
-        node.Deployment.States.ClearCutOff(node);
+        await SendAsync(node, context, "CONFIG", "SET", "masterauth", node.State().PasswordBeforeCutOff ?? "");
+        node.State().PasswordBeforeCutOff = null;
         await context.PublishAsync(node, DashboardProperty.CutOffFlag(false));
         return CommandResults.Success($"{node.Name} can connect to its primary again.");
     }
@@ -109,11 +110,11 @@ internal static class RedisNodeCommands
         => IsResponding(node) && node.Find(DashboardProperty.CutOff) is true;
 
     private static string InstanceOf(IRedisNodeResource node)
-        => node.Deployment.States.InstanceOf(node)
+        => node.State().Instance
             ?? throw new InvalidOperationException($"{node.Name} is not running. Start it first.");
 
     private static string RoleOf(IRedisNodeResource node)
-        => node.Deployment.States.SnapshotOf(node)?.Find(DashboardProperty.Role) switch
+        => node.State().Snapshot?.Find(DashboardProperty.Role) switch
         {
             "primary" => "the primary",
             string role => $"a {role}",

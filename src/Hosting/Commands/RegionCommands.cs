@@ -6,7 +6,6 @@ using AspireRedis.Hosting.Resources;
 using AspireRedis.Regions;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
-using StackExchange.Redis;
 
 namespace AspireRedis.Hosting.Commands;
 
@@ -94,30 +93,8 @@ internal static class RegionCommands
         ExecuteCommandContext context)
     {
         var status = await ReadStatusAsync(regions, context);
-        var summary = $"{status.ActiveRegion ?? "No region"} is active, epoch {status.Epoch}. "
-            + $"{status.LeaseHolder ?? "No region"} may accept writes. "
-            + $"{status.WitnessesReady} of {status.Witnesses} witnesses are ready.";
-        var markdown = $"""
-            {summary}
-
-            | region | role | primary or main replica | servers | in sync | lag |
-            |---|---|---|---:|---|---:|
-            {string.Join('\n', status.Regions.Select(RowOf))}
-            """;
-        return CommandResults.Success(summary, markdown, CommandResultFormat.Markdown, displayImmediately: true);
-    }
-
-    private static string RowOf(RegionReport region)
-    {
-        var servers = $"{region.Head ?? "none"} | {region.ServersReached} of {region.Servers}";
-        if (region.IsActive)
-        {
-            return $"| {region.Name} | active | {servers} |  |  |";
-        }
-
-        var inSync = region.IsInSync ? "yes" : "no";
-        var lag = region.LagBytes is null ? "" : $"{region.LagBytes} bytes";
-        return $"| {region.Name} | standby | {servers} | {inSync} | {lag} |";
+        var summary = $"{status.ActiveRegion ?? "No region"} is active, epoch {status.Epoch}.";
+        return CommandResults.Success(summary, RegionText.Of(status), CommandResultFormat.Text, displayImmediately: true);
     }
 
     private static async Task<ExecuteCommandResult> SwitchAsync(
@@ -127,9 +104,7 @@ internal static class RegionCommands
         var standby = (await ReadStatusAsync(regions, context)).Standby.Name;
         await using var regionOperator = OperatorIn(standby, regions, context);
         var result = await regionOperator.SwitchAsync(standby, context.CancellationToken);
-        return CommandResults.Success(
-            $"{result.Region} is the active region, epoch {result.Epoch}. "
-            + $"Writes were paused for {result.Held.TotalMilliseconds:0} ms.");
+        return CommandResults.Success(RegionText.Of(result));
     }
 
     private static async Task<ExecuteCommandResult> PromoteAsync(
@@ -141,10 +116,7 @@ internal static class RegionCommands
         var standby = (await ReadStatusAsync(regions, context)).Standby.Name;
         await using var regionOperator = OperatorIn(standby, regions, context);
         var result = await regionOperator.PromoteAsync(standby, acceptLoss, context.CancellationToken);
-        return CommandResults.Success(
-            $"{result.Region} is the active region, epoch {result.Epoch}. "
-            + $"{EndPointCollection.ToString(result.Primary)} accepted writes "
-            + $"after {result.Duration.TotalMilliseconds:0} ms.");
+        return CommandResults.Success(RegionText.Of(result));
     }
 
     private static async Task<ExecuteCommandResult> FailBackAsync(
@@ -158,10 +130,7 @@ internal static class RegionCommands
         try
         {
             var result = await regionOperator.FailbackAsync(lost, file, LocateFilesAsync, context.CancellationToken);
-            return CommandResults.Success(
-                $"{result.Region} is a standby again. "
-                + $"{result.Writes} writes that were never replicated are in {result.File}."
-                + string.Concat(result.Missing.Select(missing => $" {missing}")));
+            return CommandResults.Success(RegionText.Of(result));
         }
         finally
         {
@@ -172,7 +141,7 @@ internal static class RegionCommands
         {
             var deployment = lost == regions.ActiveRegion ? regions.Active : regions.Standby;
             var node = deployment.ResourceOf(deployment.Layout.NodeAt(server)!);
-            var instance = deployment.States.InstanceOf(node) ?? "";
+            var instance = node.State().Instance ?? "";
             return deployment.Runtime.FilesAsync(instance, directory, copy, cancellationToken);
         }
     }

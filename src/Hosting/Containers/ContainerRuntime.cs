@@ -77,22 +77,13 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
                 // The configuration of a lock node contains its published port.
                 targetPort: deployment.NodesReachEachOther ? PortOf(role) : port,
                 scheme: "redis",
-                name: RedisNodeEndpoint.Name,
+                name: NodeAnnotations.EndpointName,
                 isProxied: false)
             // A restart creates a new container, but the volume keeps the data and the current role.
             .WithVolume(VolumeOfRun(deployment, nodeName), DataDirectory)
             .WithEntrypoint("/bin/sh")
             .WithArgs(context => AddArgumentsAsync(node, context))
             .WithContainerFiles("/", (_, token) => CreateFilesAsync(node, token));
-    }
-
-    public void KeepData(IDistributedApplicationBuilder builder, RedisDeploymentResource deployment, string? directory)
-    {
-        if (directory is not null)
-        {
-            throw new InvalidOperationException(
-                $"{deployment.Name} runs in containers, which cannot use a directory. Call WithDataVolume instead.");
-        }
     }
 
     public void TakeOverData(IDistributedApplicationBuilder builder, RedisDeploymentResource deployment)
@@ -126,7 +117,7 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
         _engine = ContainerEngine.Find(configuration)
             ?? throw new InvalidOperationException(
                 $"{deployment.Name} runs in containers, but no container engine is running. "
-                + $"Start Docker or Podman, or set {RedisModeSetting.Key} to executable.");
+                + "Start Docker or Podman, or set Redis:Mode to executable.");
         await OrphanedContainerCleanup.RemoveAsync(_engine, cancellationToken);
         await KeptData.RequireSafeStartAsync(deployment, cancellationToken);
         if (deployment.NodesReachEachOther)
@@ -139,7 +130,7 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
                 cancellationToken);
         }
 
-        return await deployment.LayOutAsync(AddressOf, _ => BusPort, bind: "* -::*", cancellationToken);
+        return await deployment.LayOutAsync(AddressOf, _ => BusPort, cancellationToken);
 
         RedisAddress AddressOf(string nodeName, RedisRole role)
         {
@@ -149,8 +140,6 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
                 : new RedisAddress(_network.AddressOf(index), PortOf(role));
         }
     }
-
-    public RedisAddress ReachedAt(IRedisNodeResource resource, RedisNode node) => new("127.0.0.1", resource.HostPort());
 
     public async Task OnNodeStartedAsync(RedisNode node, string instance, CancellationToken cancellationToken)
     {

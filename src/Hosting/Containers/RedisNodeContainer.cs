@@ -11,13 +11,11 @@ internal sealed class RedisNodeContainer(
     RedisDeploymentResource deployment)
     : ContainerResource(name), IRedisNodeResource
 {
-    private EndpointReference? _primaryEndpoint;
-
     public string NodeName { get; } = nodeName;
 
     public RedisRole FirstRole { get; } = firstRole;
 
     public RedisDeploymentResource Deployment { get; } = deployment;
 
-    public EndpointReference PrimaryEndpoint => _primaryEndpoint ??= new(this, RedisNodeEndpoint.Name);
+    public EndpointReference PrimaryEndpoint => field ??= new(this, NodeAnnotations.EndpointName);
 }

@@ -1,5 +1,4 @@
 using AspireRedis.Topology;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Hosting.Health;
 
@@ -15,8 +14,7 @@ internal abstract class DeploymentHealth(RedisDeploymentResource deployment)
     public virtual Task<string?> FindProblemAsync(CancellationToken cancellationToken)
         => Deployment.Probe.FindProblemAsync(cancellationToken);
 
-    /// <summary>Summarizes the reports of the nodes. Not safe for concurrent use.</summary>
+    /// <summary>Summarizes the reports of the nodes.</summary>
     /// <param name="reports">A report for each node; null for a node that does not respond.</param>
-    /// <param name="logger">The logger for failovers.</param>
-    public abstract DeploymentStatus Describe(NodeReports reports, ILogger logger);
+    public abstract DeploymentStatus Describe(NodeReports reports);
 }

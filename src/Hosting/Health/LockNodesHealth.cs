@@ -1,5 +1,4 @@
 using AspireRedis.Topology;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Hosting.Health;
 
@@ -17,7 +16,7 @@ internal sealed class LockNodesHealth(RedlockNodesResource locks) : DeploymentHe
         return $"Only {count} of {locks.Nodes.Count} lock nodes respond, but Redlock needs a majority";
     }
 
-    public override DeploymentStatus Describe(NodeReports reports, ILogger logger)
+    public override DeploymentStatus Describe(NodeReports reports)
     {
         var count = CountResponding(reports);
         var status = new DeploymentStatus(IsMajority(count) ? null : "No majority");

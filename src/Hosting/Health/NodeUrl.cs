@@ -11,7 +11,7 @@ internal static class NodeUrl
     {
         var address = deployment.ReachedAt(node);
         var scheme = deployment.TlsEnabled ? "rediss" : "redis";
-        return new(RedisNodeEndpoint.Name, $"{scheme}://{address}", IsInternal: false)
+        return new(NodeAnnotations.EndpointName, $"{scheme}://{address}", IsInternal: false)
         {
             DisplayProperties = new($"{text} ({address})", 0),
         };

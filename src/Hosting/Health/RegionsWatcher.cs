@@ -12,7 +12,6 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(1);
 
-    private volatile RegionStatus? _status;
     private volatile string? _problem = "The regions have not started yet.";
 
     public async Task InitializeAsync(InitializeResourceEvent @event, CancellationToken cancellationToken)
@@ -26,7 +25,7 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
 
     /// <summary>Returns the reason why the regions are unhealthy; null if they are healthy.</summary>
     public Task<string?> FindProblemAsync(CancellationToken cancellationToken)
-        => Task.FromResult(_problem ?? _status?.Problem);
+        => Task.FromResult(_problem);
 
     /// <summary>
     /// Returns true if a lost region is available again. Such a region has no data of the active one, unlike a standby
@@ -48,7 +47,8 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
             using var timer = new PeriodicTimer(s_interval);
             while (await timer.WaitForNextTickAsync(stopping))
             {
-                await RefreshAsync(regionOperator, notifications, logger, stopping);
+                var shown = await ReadAsync(regionOperator, stopping);
+                await notifications.PublishUpdateAsync(regions, shown.ApplyTo);
             }
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
@@ -63,37 +63,18 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
         }
     }
 
-    private async Task RefreshAsync(
-        RegionOperator regionOperator,
-        ResourceNotificationService notifications,
-        ILogger logger,
-        CancellationToken stopping)
+    private async Task<DeploymentStatus> ReadAsync(RegionOperator regionOperator, CancellationToken stopping)
     {
         try
         {
             var status = await regionOperator.StatusAsync(stopping);
-            if (_status?.ActiveRegion is { } former && status.ActiveRegion != former)
-            {
-                logger.LogInformation(
-                    "{Region} replaced {Former} as the active region (epoch {Epoch}).",
-                    status.ActiveRegion,
-                    former,
-                    status.Epoch);
-            }
-
-            _status = status;
-            _problem = null;
-            await notifications.PublishUpdateAsync(regions, Describe(status).ApplyTo);
+            _problem = status.Problem;
+            return Describe(status);
         }
-        catch (RegionException e)
+        catch (Exception e) when (!stopping.IsCancellationRequested)
         {
             _problem = e.Message;
-            await notifications.PublishUpdateAsync(regions, new DeploymentStatus(e.Message).ApplyTo);
-        }
-        catch (Exception e) when (e is not OperationCanceledException)
-        {
-            _problem = e.Message;
-            logger.LogWarning(e, "The state of the regions could not be updated on the dashboard.");
+            return new DeploymentStatus(e.Message);
         }
     }
 
@@ -118,18 +99,4 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
         shown.Properties.Add(DashboardProperty.Flag(RegionProperty.CanFailBack, "Can fail back", CanFailBack(status)));
         return shown;
     }
-}
-
-/// <summary>The names of the properties that enable or disable commands.</summary>
-internal static class RegionProperty
-{
-    public const string Active = "redis.region.active";
-    public const string Holder = "redis.region.holder";
-    public const string Standby = "redis.region.standby";
-    public const string CanSwitch = "redis.region.can_switch";
-    public const string CanFailBack = "redis.region.can_fail_back";
-    public const string LinkCut = "redis.region.link_cut";
-
-    public static ResourcePropertySnapshot LinkCutFlag(bool isCut)
-        => DashboardProperty.Flag(LinkCut, "Link cut", isCut);
 }

@@ -1,16 +1,12 @@
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Hosting.Health;
 
 /// <summary>Checks a Sentinel deployment, which is healthy if all replicas are in sync and every Sentinel can start a failover.</summary>
 internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : DeploymentHealth(redis)
 {
-    private RedisNode? _primary;
-    private int _failovers;
-
-    public override DeploymentStatus Describe(NodeReports reports, ILogger logger)
+    public override DeploymentStatus Describe(NodeReports reports)
     {
         var primary = redis.Probe.PrimaryOf(reports);
         if (primary is null && redis.Regions is { } regions && reports.Values.Any(r => r is { IsIdle: true }))
@@ -20,11 +16,9 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
 
         var options = redis.Options;
         var report = primary is null ? null : reports[primary];
-        redis.InSync = report?.Server?.InSync ?? [];
         DeploymentStatus status;
         if (report is { IsPrimary: true })
         {
-            CountFailover(primary!, reports, logger);
             status = new(outage: null);
             status.Show(DashboardProperty.Primary, "Primary", GetName(primary));
             status.Show("redis.replicas_in_sync", "Replicas in sync", $"{report.ReplicasInSync} of {options.Replicas}");
@@ -49,25 +43,7 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
             "redis.sentinels_usable",
             "Sentinels ready for a failover",
             $"{ready} of {options.Sentinels}, quorum {options.EffectiveQuorum}");
-        status.Show("redis.failovers", "Failovers seen", _failovers);
-        status.Properties.Add(new("redis.service", options.ServiceName));
-        status.Properties.Add(new("redis.down_after_ms", (long)options.DownAfter.TotalMilliseconds));
         return status;
-    }
-
-    private void CountFailover(RedisNode primary, NodeReports reports, ILogger logger)
-    {
-        if (_primary is not null && _primary != primary)
-        {
-            _failovers++;
-            logger.LogInformation(
-                "Failover: {Primary} replaced {Former} as the primary (configuration epoch {Epoch}).",
-                GetName(primary),
-                GetName(_primary),
-                reports.Values.Max(r => r?.ConfigEpoch));
-        }
-
-        _primary = primary;
     }
 
     /// <summary>Describes a standby region. No Sentinel monitors it, and one of its servers replicates from the active region.</summary>
@@ -92,7 +68,6 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
         }
 
         status.Properties.Add(DashboardProperty.Lag(head, active.InSync));
-        status.Properties.Add(new("redis.service", redis.Options.ServiceName));
         return status;
     }
 

@@ -25,7 +25,7 @@ internal static class DashboardProperty
     }
 
     /// <summary>Returns slots in Redis format, such as <c>0-5460,5462</c>.</summary>
-    public static string Text(IReadOnlyList<RedisSlotRange> slots) => string.Join(',', slots);
+    public static string Text(IReadOnlyList<SlotRange> slots) => string.Join(',', slots);
 
     /// <summary>Adds properties to a snapshot, and replaces those with the same names.</summary>
     public static CustomResourceSnapshot With(

@@ -33,13 +33,6 @@ internal interface INodeRuntime
     IResourceBuilder<IRedisNodeResource> AddNode(IDistributedApplicationBuilder builder, RedisDeploymentResource deployment,
         string nodeName, RedisRole role);
 
-    /// <summary>Keeps the data after the application has stopped.</summary>
-    /// <param name="builder">The distributed application builder.</param>
-    /// <param name="deployment">The deployment, whose nodes can still change.</param>
-    /// <param name="directory">The absolute path of the data directory; null for the default.</param>
-    /// <exception cref="InvalidOperationException">This runtime cannot store data in a given directory.</exception>
-    void KeepData(IDistributedApplicationBuilder builder, RedisDeploymentResource deployment, string? directory);
-
     /// <summary>Makes the nodes use the data of an earlier run. Called after each change of the nodes.</summary>
     /// <exception cref="InvalidOperationException">Another program uses a port from the earlier run.</exception>
     void TakeOverData(IDistributedApplicationBuilder builder, RedisDeploymentResource deployment);
@@ -50,9 +43,6 @@ internal interface INodeRuntime
     /// <summary>Assigns addresses to the nodes, and creates everything that they need before they start.</summary>
     /// <exception cref="InvalidOperationException">This machine does not meet a requirement. The message explains what to do.</exception>
     Task<NodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken);
-
-    /// <summary>Returns the address at which this machine reaches a node.</summary>
-    RedisAddress ReachedAt(IRedisNodeResource resource, RedisNode node);
 
     /// <summary>Called when an instance of a node is running, possibly several times for the same instance.</summary>
     /// <exception cref="InvalidOperationException">The instance could not be connected to the other nodes.</exception>

@@ -32,7 +32,14 @@ internal sealed record KeptData(IReadOnlyList<string> Shell, string Directory)
             return;
         }
 
-        var newest = await kept.RunAsync(CheckScript, cancellationToken);
+        await kept.CheckAsync(deployment.Name, cancellationToken);
+    }
+
+    /// <summary>Throws an exception with a command for the repair if a server without data could become the primary.</summary>
+    public async Task CheckAsync(string deploymentName, CancellationToken cancellationToken)
+    {
+        string[] arguments = [.. Shell.Skip(1), "-c", $"cd \"$0\" || exit\n{CheckScript}", Directory];
+        var newest = await ExternalProgram.RunAsync(Shell[0], arguments, cancellationToken, timeoutSeconds: 60);
         if (newest.Length == 0)
         {
             return;
@@ -44,15 +51,9 @@ internal sealed record KeptData(IReadOnlyList<string> Shell, string Directory)
             ? ""
             : $"mkdir -p redis-1 && rm -rf redis-1/appendonlydir && cp -Rp {newest}/appendonlydir redis-1 && ";
         throw new InvalidOperationException(
-            $"A server of {deployment.Name} has lost its data, "
+            $"A server of {deploymentName} has lost its data, "
             + "and could overwrite the data of the others as their primary. "
             + $"To continue with the data of {newest}, which has the latest write, run this command and start again:\n"
-            + $"{string.Join(' ', kept.Shell)} -c 'cd \"{kept.Directory}\" && {copy}rm -f */*.conf'");
-    }
-
-    private Task<string> RunAsync(string script, CancellationToken cancellationToken)
-    {
-        string[] arguments = [.. Shell.Skip(1), "-c", $"cd \"$0\" || exit\n{script}", Directory];
-        return ExternalProgram.RunAsync(Shell[0], arguments, cancellationToken, timeoutSeconds: 60);
+            + $"{string.Join(' ', Shell)} -c 'cd \"{Directory}\" && {copy}rm -f */*.conf'");
     }
 }

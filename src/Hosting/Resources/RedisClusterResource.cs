@@ -31,7 +31,7 @@ public sealed class RedisClusterResource : RedisDeploymentResource
 
     internal override string TypeName => "Redis Cluster";
 
-    internal override IEnumerable<(string Name, RedisRole Role)> NodeNames => RedisNodeNames.Of(Options);
+    internal override IEnumerable<(string Name, RedisRole Role)> NodeNames => Options.ListNodes();
 
     internal override bool NodesReachEachOther => true;
 
@@ -48,16 +48,9 @@ public sealed class RedisClusterResource : RedisDeploymentResource
     internal override async Task<NodeLayout> LayOutAsync(
         Func<string, RedisRole, RedisAddress> place,
         Func<string, int> busPort,
-        string? bind,
         CancellationToken cancellationToken)
     {
-        var options = Options with
-        {
-            Password = await GetPasswordAsync(cancellationToken),
-            ServiceUsers = Users,
-            Tls = Tls,
-            Bind = bind,
-        };
+        var options = await CompleteAsync(Options, cancellationToken);
         return RedisClusterTopology.Create(options, place, busPort);
     }
 

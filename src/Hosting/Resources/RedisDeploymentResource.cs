@@ -1,5 +1,6 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging;
@@ -16,7 +17,6 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
         : base(name)
     {
         Runtime = runtime;
-        States = new NodeStates(runtime.InstanceProperty);
     }
 
     /// <summary>Gets the nodes, in the order in which they start for the first time.</summary>
@@ -71,9 +71,10 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// <summary>Gets or sets a value indicating whether the data and the roles are kept after the application has stopped.</summary>
     internal bool KeepsData { get; set; }
 
-    internal INodeRuntime Runtime { get; }
+    /// <summary>Gets or sets the replicas that are in sync, including the one in the other region.</summary>
+    internal IReadOnlyList<ReplicaInfo> InSync { get; set; } = [];
 
-    internal NodeStates States { get; }
+    internal INodeRuntime Runtime { get; }
 
     /// <summary>Gets the resource type for the dashboard.</summary>
     internal abstract string TypeName { get; }
@@ -112,12 +113,10 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// <summary>Creates the nodes with their final addresses and options.</summary>
     /// <param name="place">Returns the address for a node with the given name and role.</param>
     /// <param name="busPort">Returns the cluster bus port for a node with the given name.</param>
-    /// <param name="bind">The Redis setting <c>bind</c>; null for the node's address.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     internal abstract Task<NodeLayout> LayOutAsync(
         Func<string, RedisRole, RedisAddress> place,
         Func<string, int> busPort,
-        string? bind,
         CancellationToken cancellationToken);
 
     internal void SetLayout(NodeLayout layout)
@@ -160,9 +159,16 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
         => nodeName.Split('-') is ["redis" or "lock", var number] ? $"{Name}-{number}" : $"{Name}-{nodeName}";
 
     /// <summary>Returns the address at which this machine reaches a node.</summary>
-    internal RedisAddress ReachedAt(RedisNode node) => Runtime.ReachedAt(ResourceOf(node), node);
+    internal RedisAddress ReachedAt(RedisNode node) => new("127.0.0.1", ResourceOf(node).HostPort());
 
-    /// <summary>Returns the password of all nodes; null if there is none.</summary>
-    private protected async Task<string?> GetPasswordAsync(CancellationToken cancellationToken)
-        => PasswordParameter is { } parameter ? await parameter.GetValueAsync(cancellationToken) : null;
+    /// <summary>Adds the values to the options that are known only after the application has started.</summary>
+    private protected async Task<T> CompleteAsync<T>(T options, CancellationToken cancellationToken)
+        where T : RedisNodeOptions
+        => options with
+        {
+            Password = PasswordParameter is null ? null : await PasswordParameter.GetValueAsync(cancellationToken),
+            ServiceUsers = Users,
+            Tls = Tls,
+            Bind = Runtime.HasOwnAddresses ? "* -::*" : null,
+        };
 }

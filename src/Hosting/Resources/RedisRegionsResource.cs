@@ -1,7 +1,6 @@
 using Aspire.Hosting;
 using System.Net.Sockets;
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Hosting.Resources;
 using AspireRedis.Regions;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Configuration;
@@ -67,7 +66,7 @@ public sealed class RedisRegionsResource : Resource, IResourceWithWaitSupport
             throw new InvalidOperationException(
                 $"The containers cannot connect to this machine, "
                 + $"because their gateway {host} is not one of its addresses. "
-                + $"Use Docker on Linux, or set {RedisModeSetting.Key} to executable.",
+                + "Use Docker on Linux, or set Redis:Mode to executable.",
                 e);
         }
     }

@@ -1,6 +1,5 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Coordination.Connection;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 
@@ -27,12 +26,9 @@ public sealed class RedisSentinelResource : RedisTopologyResource
     /// <summary>Gets or sets the secret from which the passwords of the region's users are derived; null without regions.</summary>
     internal ParameterResource? Secret { get; set; }
 
-    /// <summary>Gets or sets the replicas that are in sync, including the one in the other region.</summary>
-    internal IReadOnlyList<ReplicaInfo> InSync { get; set; } = [];
-
     internal override ParameterResource? UserSecret => Secret ?? PasswordParameter;
 
-    internal override string? DefaultUser => Secret is null ? null : RedisRegionUsers.Application;
+    internal override string? DefaultUser => Secret is null ? null : DeploymentUsers.Application;
 
     private protected override async Task<RedisTopologyOptions> StartOptionsAsync(CancellationToken cancellationToken)
     {
@@ -43,7 +39,7 @@ public sealed class RedisSentinelResource : RedisTopologyResource
         }
 
         var secret = await Secret!.GetValueAsync(cancellationToken);
-        options = options with { Users = RedisRegionUsers.FromSecret(secret!) };
+        options = options with { Users = DeploymentUsers.OfRegion(secret!) };
         if (Regions.Standby != this)
         {
             return options;
@@ -58,7 +54,4 @@ public sealed class RedisSentinelResource : RedisTopologyResource
     internal override string TypeName => Options.Sentinels > 0 ? "Redis Sentinel deployment" : "Redis";
 
     internal override bool NodesReachEachOther => true;
-
-    internal override RedisTopologyOptions With(RedisPersistence persistence)
-        => Options with { Persistence = persistence };
 }

@@ -17,29 +17,20 @@ public abstract class RedisTopologyResource : RedisDeploymentResource
     /// <inheritdoc cref="RedisDeploymentResource.Layout"/>
     internal RedisTopology Topology => (RedisTopology)Layout;
 
-    internal override IEnumerable<(string Name, RedisRole Role)> NodeNames => RedisNodeNames.Of(Options);
+    internal override IEnumerable<(string Name, RedisRole Role)> NodeNames => Options.ListNodes();
 
     internal override RedisTopologyProbe Probe => new(Topology, ReachedAt);
-
-    /// <summary>Returns the options with a different persistence setting.</summary>
-    internal abstract RedisTopologyOptions With(RedisPersistence persistence);
 
     internal override async Task<NodeLayout> LayOutAsync(
         Func<string, RedisRole, RedisAddress> place,
         Func<string, int> busPort,
-        string? bind,
         CancellationToken cancellationToken)
     {
         var options = await StartOptionsAsync(cancellationToken);
-        return RedisTopology.Create(options with { Bind = bind }, place);
+        return RedisTopology.Create(options, place);
     }
 
     /// <summary>Returns the options, including the values that are known only after the application has started.</summary>
-    private protected virtual async Task<RedisTopologyOptions> StartOptionsAsync(CancellationToken cancellationToken)
-        => Options with
-        {
-            Password = await GetPasswordAsync(cancellationToken),
-            ServiceUsers = Users,
-            Tls = Tls,
-        };
+    private protected virtual Task<RedisTopologyOptions> StartOptionsAsync(CancellationToken cancellationToken)
+        => CompleteAsync(Options, cancellationToken);
 }

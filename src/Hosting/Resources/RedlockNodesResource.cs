@@ -19,7 +19,6 @@ public sealed class RedlockNodesResource : RedisTopologyResource
             Sentinels = 0,
             LockNodes = count,
             OnlyLockNodes = true,
-            LockNodePersistence = RedisPersistence.AofAlways,
         };
     }
 
@@ -28,7 +27,4 @@ public sealed class RedlockNodesResource : RedisTopologyResource
     internal override string TypeName => "Redlock nodes";
 
     internal override bool NodesReachEachOther => false;
-
-    internal override RedisTopologyOptions With(RedisPersistence persistence)
-        => Options with { LockNodePersistence = persistence };
 }

@@ -5,6 +5,7 @@ using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Hosting.Health;
 using AspireRedis.Hosting.Resources;
+using AspireRedis.Regions;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -56,6 +57,13 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
         var configuration = new ConfigurationBuilder().AddInMemoryCollection().Build();
         configuration["ConnectionStrings:redis"] = await source.GetConnectionStringAsync(stopping);
         var services = new ServiceCollection().AddSingleton<IConfiguration>(configuration);
+        if (source is RedisSentinelResource { Regions: { } regions } deployment)
+        {
+            // Without this guard, the commands of the rows could write to a region that has no write permit.
+            await regions.WaitForLayoutAsync(stopping);
+            services.AddSingleton(_ => new RegionMonitor(regions.OptionsFor(regions.RegionOf(deployment), linked: false)));
+        }
+
         services.AddRedisCoordinationCore(configureOptions: options =>
         {
             if (source is RedisDeploymentResource { EndpointMap: { } map })

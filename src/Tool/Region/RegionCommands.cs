@@ -104,7 +104,7 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
     private async Task<int> StatusAsync(ParseResult parse, CancellationToken cancellationToken)
     {
         var status = await ReadStatusAsync(parse, cancellationToken);
-        var problem = RegionText.FindProblem(status);
+        var problem = status.Problem;
         var json = new
         {
             status.ActiveRegion,
@@ -127,7 +127,7 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
                 LagSeconds = region.Lag?.TotalSeconds,
             }),
         };
-        parse.Write(json, RegionText.Of(status, problem));
+        parse.Write(json, RegionText.Of(status));
         return problem is null ? ExitCode.Success : ExitCode.ProblemsFound;
     }
 
@@ -176,24 +176,12 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
     private async Task<int> FailbackAsync(ParseResult parse, CancellationToken cancellationToken)
     {
         var file = parse.GetRequiredValue(_file);
-        if (File.Exists(file))
-        {
-            // The file may be from an earlier failback, and contain the only copy of some writes.
-            throw new RegionException($"{file} already exists. Choose another file.");
-        }
 
         var region = await ChooseRegionAsync(parse, cancellationToken);
         await using var regions = OperatorIn(region, parse);
         var result = await regions.FailbackAsync(region, file, parse.GetValue(_aof), cancellationToken);
 
-        var text = $"{region} is the standby region. {result.File} has {result.Writes} writes that only {region} had.";
-        if (!result.IsExact)
-        {
-            text += " Some of them can also be in the active region, because the point of divergence was not found.";
-        }
-
-        var json = new { result.Region, result.Writes, Exact = result.IsExact, result.File, result.Missing };
-        parse.Write(json, string.Join('\n', [text, .. result.Missing]));
+        parse.Write(result, RegionText.Of(result));
         return ExitCode.Success;
     }
 
@@ -323,9 +311,7 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
             HeldSeconds = ToSeconds(result.Held),
             DurationSeconds = ToSeconds(result.Duration),
         };
-        var text = $"{result.Region} is the active region, epoch {result.Epoch}. Its primary is {json.Primary}. "
-            + $"The operation took {json.DurationSeconds} s. Services could not write for {json.HeldSeconds} s.";
-        parse.Write(json, text);
+        parse.Write(json, RegionText.Of(result));
         return ExitCode.Success;
     }
 

@@ -40,7 +40,7 @@ public sealed record LockSystem(string Name, LockKind Lock, RedisTopologyOptions
     public static LockSystem Redlock { get; } = new(
         "redlock",
         LockKind.Redlock,
-        OneServer with { LockNodes = 5, LockNodePersistence = RedisPersistence.AofAlways },
+        OneServer with { LockNodes = 5 },
         [RedisFaultKind.KillLockNodes, RedisFaultKind.FreezeLockNodes]);
 
     /// <summary>Gets the systems that must not have violations.</summary>

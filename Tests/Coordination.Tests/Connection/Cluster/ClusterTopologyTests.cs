@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
@@ -28,7 +29,7 @@ public sealed class ClusterTopologyTests
     [InlineData(0, 5460, "0-5460")]
     [InlineData(5462, 5462, "5462")]
     public void Slot_ranges_are_formatted_as_in_Redis(int first, int last, string text)
-        => Assert.Equal(text, new RedisSlotRange(first, last).ToString());
+        => Assert.Equal(text, new SlotRange(first, last).ToString());
 
     [Fact]
     public void Node_configuration_lists_only_overrides_and_custom_settings_take_precedence()

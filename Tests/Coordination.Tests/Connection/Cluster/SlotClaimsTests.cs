@@ -57,7 +57,7 @@ public sealed class SlotClaimsTests
 
         Assert.Equal(address, node.Address!.ToString());
         Assert.Equal((3, true, false), (node.Epoch, node.IsPrimary, node.IsFailed));
-        Assert.Equal([(5, 5), (7, 9)], node.Slots);
+        Assert.Equal([new(5, 5), new(7, 9)], node.Slots);
     }
 
     [Theory]

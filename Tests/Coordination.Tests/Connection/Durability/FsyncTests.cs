@@ -1,6 +1,6 @@
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
-using AspireRedis.Hosting.Processes;
+using AspireRedis.Hosting.Executables;
 using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Connection;

@@ -3,7 +3,6 @@ using System.Net;
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
 using AspireRedis.Topology;
-using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Connection.Sentinel;
@@ -137,20 +136,6 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis)
 
         Assert.Equal(Node(await redis.Redis.CurrentPrimaryAsync()), client.Shard.EndPoint);
         await Eventually.TrueAsync(() => client.Shard.Follower!.HasQuorum() == false, "the last Sentinel reports that it has no quorum");
-    }
-
-    [Fact]
-    public async Task PrimaryFollower_rejects_a_second_Sentinel_service_name()
-    {
-        await using var follower = new PrimaryFollower(NullLogger<PrimaryFollower>.Instance, TimeProvider.System);
-        follower.Attach(ConfigurationOptions.Parse("a:1,serviceName=one"));
-        follower.Attach(ConfigurationOptions.Parse("a:1,serviceName=one"));
-        var plain = ConfigurationOptions.Parse("a:1");
-        follower.Attach(plain);
-        Assert.Null(plain.Tunnel);
-        Assert.Contains("'two'",
-            Assert.Throws<InvalidOperationException>(() => follower.Attach(ConfigurationOptions.Parse("a:1,serviceName=two"))).Message,
-            StringComparison.Ordinal);
     }
 
     [Fact]

@@ -57,8 +57,8 @@ internal sealed class ClusterFollower : IAsyncDisposable
     private readonly TaskCompletionSource _topologyReady = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private ClusterShard?[] _shardOfSlot = new ClusterShard?[KeySlot.Count];
     private IReadOnlyList<ClusterShard> _shards = [];
-    private TaskCompletionSource _refreshRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private TaskCompletionSource _slotMapChanged = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly ChangeSignal _refreshRequested = new();
+    private readonly ChangeSignal _slotMapChanged = new();
     private long _refreshRequestedAt;
     private bool _isSlotMapStale = true;
     private bool _isStopped;
@@ -98,7 +98,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
     public IReadOnlyList<ClusterShard> Shards => Volatile.Read(ref _shards);
 
     /// <summary>Gets a task that completes when a slot moves to another shard.</summary>
-    public Task SlotMapChanged => Volatile.Read(ref _slotMapChanged).Task;
+    public Task SlotMapChanged => _slotMapChanged.Next;
 
     /// <summary>Gets the slots that are moving to another shard key by key.</summary>
     public IReadOnlyList<int> MovingSlots
@@ -129,16 +129,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
     public string? UnavailableReason => _unavailableReason;
 
     /// <summary>Gets a task that completes when all nodes must be polled immediately.</summary>
-    internal Task RefreshRequested
-    {
-        get
-        {
-            lock (_lock)
-            {
-                return _refreshRequested.Task;
-            }
-        }
-    }
+    internal Task RefreshRequested => _refreshRequested.Next;
 
     /// <summary>Gets the time to wait before a node is polled again.</summary>
     internal TimeSpan PollInterval
@@ -157,7 +148,6 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// <summary>Polls all nodes immediately, and then more often than usual for a few seconds.</summary>
     public void Refresh()
     {
-        TaskCompletionSource requested;
         lock (_lock)
         {
             if (_refreshRequestedAt > 0 && Clock.GetElapsedTime(_refreshRequestedAt) < s_minRefreshInterval)
@@ -166,18 +156,16 @@ internal sealed class ClusterFollower : IAsyncDisposable
             }
 
             Volatile.Write(ref _refreshRequestedAt, Clock.GetTimestamp());
-            requested = _refreshRequested;
-            _refreshRequested = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
 
-        requested.TrySetResult();
+        _refreshRequested.Raise();
     }
 
     /// <summary>Returns the slots of a shard in Redis notation, such as <c>0-5460,5462</c>.</summary>
     internal string DescribeSlotsOf(ClusterShard shard)
     {
         var shardOfSlot = Volatile.Read(ref _shardOfSlot);
-        var ranges = new List<string>();
+        var ranges = new List<SlotRange>();
         for (var slot = 0; slot < KeySlot.Count; slot++)
         {
             if (shardOfSlot[slot] != shard)
@@ -191,7 +179,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
                 slot++;
             }
 
-            ranges.Add(first == slot ? $"{slot}" : $"{first}-{slot}");
+            ranges.Add(new SlotRange(first, slot));
         }
 
         return string.Join(',', ranges);
@@ -255,7 +243,6 @@ internal sealed class ClusterFollower : IAsyncDisposable
         }
 
         Replicas.Apply(view);
-        List<ClusterNodeMonitor> removed;
         lock (_lock)
         {
             if (_isStopped)
@@ -267,17 +254,12 @@ internal sealed class ClusterFollower : IAsyncDisposable
             _reporters.Add(view.ReporterId);
             _isSlotMapStale |= _claims.Apply(view);
             UpdateNodes(monitor, view);
-            removed = RemoveStaleNodes();
+            RemoveStaleNodes();
             if (_isSlotMapStale && HasEnoughReports(view))
             {
                 RebuildSlotMap();
                 _isSlotMapStale = false;
             }
-        }
-
-        foreach (var stale in removed)
-        {
-            _ = stale.DisposeAsync().AsTask();
         }
     }
 
@@ -404,20 +386,17 @@ internal sealed class ClusterFollower : IAsyncDisposable
     }
 
     /// <summary>Removes nodes that have been missing from all reports for some time.</summary>
-    private List<ClusterNodeMonitor> RemoveStaleNodes()
+    private void RemoveStaleNodes()
     {
-        var removed = new List<ClusterNodeMonitor>();
         foreach (var (node, monitor) in _monitors)
         {
             var missingFor = Clock.GetElapsedTime(_lastListedAt.GetValueOrDefault(node));
             if (!_seeds.Contains(node) && missingFor > s_staleTimeout)
             {
                 _monitors.Remove(node);
-                removed.Add(monitor);
+                _ = Background.Run(() => monitor.DisposeAsync().AsTask());
             }
         }
-
-        return removed;
     }
 
     /// <summary>Assigns the slots to shards, and updates the primary of each shard.</summary>
@@ -444,8 +423,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
         Volatile.Write(ref _shards, serving);
         if (!before.SequenceEqual(after))
         {
-            var nextChange = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            Interlocked.Exchange(ref _slotMapChanged, nextChange).SetResult();
+            _slotMapChanged.Raise();
         }
 
         var isConnected = _shards.Count > 0 && _shards.All(shard => shard.Connected.IsCompleted);
@@ -493,11 +471,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
             "{Primary} is the primary of shard {Shard}.",
             EndPointCollection.ToString(address),
             shard.Index + 1);
-        _ = shard.Connected.ContinueWith(
-            _ => OnShardConnected(),
-            CancellationToken.None,
-            TaskContinuationOptions.None,
-            TaskScheduler.Default);
+        _ = shard.Connected.ContinueWith(_ => OnShardConnected(), TaskScheduler.Default);
     }
 
     private ClusterShard? ChooseShard(int slot, ClusterShard? previous)

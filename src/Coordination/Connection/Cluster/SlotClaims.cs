@@ -45,7 +45,7 @@ internal sealed class SlotClaims
             changed |= ApplyClaims(primary);
         }
 
-        ReleaseUnclaimedSlots(view.Nodes.First(node => node.Id == view.ReporterId));
+        ReleaseUnclaimedSlots(view.Self);
         ReleaseSlotsOfStaleNodes(now);
         return changed;
     }
@@ -77,7 +77,7 @@ internal sealed class SlotClaims
     private void ReleaseUnclaimedSlots(ClusterNodeState self)
     {
         var start = 0;
-        foreach (var (first, last) in self.Slots.Order())
+        foreach (var (first, last) in self.Slots.OrderBy(range => range.First))
         {
             Release(self.Id, start, end: first);
             start = last + 1;

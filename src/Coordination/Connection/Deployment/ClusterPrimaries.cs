@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
@@ -6,9 +7,8 @@ namespace AspireRedis.Coordination;
 /// <summary>Provides a <see cref="RedisPrimary"/> for each shard of a cluster. Safe for concurrent use.</summary>
 internal sealed class ClusterPrimaries
 {
-    private readonly Lock _lock = new();
     private readonly RedisPrimary _unknownShard;
-    private RedisPrimary?[] _primaries = [];
+    private readonly ConcurrentDictionary<ClusterShard, RedisPrimary> _primaries = new();
 
     /// <param name="cluster">The follower that tracks the shards.</param>
     /// <param name="options">The connection options that apply while no shard is known.</param>
@@ -64,42 +64,10 @@ internal sealed class ClusterPrimaries
         return shard is null ? _unknownShard : PrimaryOf(shard);
     }
 
-    private RedisPrimary PrimaryOf(ClusterShard shard)
-    {
-        var primaries = Volatile.Read(ref _primaries);
-        if (shard.Index < primaries.Length && primaries[shard.Index] is { } primary)
-        {
-            return primary;
-        }
+    private RedisPrimary PrimaryOf(ClusterShard shard) => _primaries.GetOrAdd(shard, CreatePrimary);
 
-        return AddPrimary(shard);
-    }
-
-    private RedisPrimary AddPrimary(ClusterShard shard)
-    {
-        lock (_lock)
-        {
-            if (shard.Index < _primaries.Length && _primaries[shard.Index] is { } known)
-            {
-                return known;
-            }
-
-            var primary = new RedisPrimary(
-                () => shard.Connection,
-                () => shard.Options,
-                owner: PrimaryOf,
-                index: shard.Index)
-            {
-                Clock = Cluster.Clock,
-            };
-
-            var primaries = _primaries.ToArray();
-            Array.Resize(ref primaries, Math.Max(primaries.Length, shard.Index + 1));
-            primaries[shard.Index] = primary;
-            Volatile.Write(ref _primaries, primaries);
-            return primary;
-        }
-    }
+    private RedisPrimary CreatePrimary(ClusterShard shard)
+        => new(() => shard.Connection, () => shard.Options, owner: PrimaryOf, index: shard.Index) { Clock = Cluster.Clock };
 
     private RedisConnectionException NoShard()
         => new(ConnectionFailureType.UnableToConnect, CommandFlags.None, ExplainMissingShard());

@@ -68,7 +68,11 @@ public static class RedisConnectionString
             }
         }
 
-        tls?.Invoke(options);
+        if (tls is not null)
+        {
+            Apply(tls, options);
+        }
+
         return options;
     }
 
@@ -186,10 +190,10 @@ public static class RedisConnectionString
     /// <param name="connectionString">The connection string.</param>
     /// <param name="rest">The connection string without the files.</param>
     /// <returns>
-    /// An action that adds the certificates to the options; null if the connection string contains no files.
+    /// The files; null if the connection string contains no files.
     /// </returns>
     /// <exception cref="ArgumentException">A file cannot be used.</exception>
-    private static Action<ConfigurationOptions>? TakeTls(string connectionString, out string rest)
+    private static TlsFiles? TakeTls(string connectionString, out string rest)
     {
         var files = Take(connectionString, [CaFile, CertificateFile, KeyFile], out rest);
         if (files.Count == 0)
@@ -215,7 +219,7 @@ public static class RedisConnectionString
             throw new ArgumentException(e.Message, nameof(connectionString), e);
         }
 
-        return options => Apply(tls, options);
+        return tls;
     }
 
     private static void Apply(TlsFiles tls, ConfigurationOptions options)

@@ -30,7 +30,6 @@ public sealed class RedisDeployment : IAsyncDisposable
 
     // Null if the connection string says that this is a cluster.
     private readonly RedisPrimary? _primary;
-    private readonly IReadOnlyList<RedisPrimary> _single = [];
     private readonly Func<ConfigurationOptions> _options;
     private readonly PrimaryFollower? _follower;
     private readonly CancellationTokenSource _stopping = new();
@@ -71,7 +70,6 @@ public sealed class RedisDeployment : IAsyncDisposable
         ArgumentNullException.ThrowIfNull(options);
         _options = options;
         _primary = new RedisPrimary(() => RefuseCluster(shared()), options, guard?.Guard);
-        _single = [_primary];
         guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
     }
 
@@ -84,8 +82,10 @@ public sealed class RedisDeployment : IAsyncDisposable
         Clock = clock;
         var forCluster = options.Clone();
         _options = () => options;
-        _follower = new PrimaryFollower(loggers.CreateLogger<PrimaryFollower>(), clock);
-        _follower.Attach(options);
+        if (!string.IsNullOrEmpty(options.ServiceName))
+        {
+            _follower = new PrimaryFollower(options, loggers.CreateLogger<PrimaryFollower>(), clock);
+        }
 
         // A region has its own Sentinels, and its servers are replicas while it is a standby.
         AddressFollower? address = null;
@@ -102,7 +102,6 @@ public sealed class RedisDeployment : IAsyncDisposable
             Address = address,
             Clock = clock,
         };
-        _single = [_primary];
         guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
 
         if (address is null)
@@ -143,7 +142,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// StackExchange.Redis. Prefer <see cref="RunAsync"/>.
     /// </remarks>
     /// <inheritdoc cref="Connection" path="/exception"/>
-    public IDatabase Database => (_cluster?.Any ?? _primary!).Database;
+    public IDatabase Database => Connection.GetDatabase();
 
     /// <summary>
     /// Gets the clock for retries, failovers and durable writes. Timeouts of sockets and replies use the real time.
@@ -166,7 +165,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// Gets all primaries. In a cluster, these are the primaries that serve slots, and the list is empty until the
     /// slots are known.
     /// </summary>
-    internal IReadOnlyList<RedisPrimary> Primaries => _cluster?.All ?? _single;
+    internal IReadOnlyList<RedisPrimary> Primaries => _cluster?.All ?? [_primary!];
 
     /// <summary>
     /// Gets a value indicating whether this is a Redis Cluster. In a cluster, all keys of a script must be in the same
@@ -457,8 +456,11 @@ public sealed class RedisDeployment : IAsyncDisposable
             {
                 await Connecting.Result.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
             }
+        }
 
-            await _follower!.DisposeAsync().ConfigureAwait(false);
+        if (_follower is not null)
+        {
+            await _follower.DisposeAsync().ConfigureAwait(false);
         }
     }
 

@@ -31,7 +31,6 @@ internal sealed class RedisPrimary(
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan s_reconnectDelay = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan s_diagnosisInterval = TimeSpan.FromSeconds(1);
-    private static readonly CommandMap s_withoutSelect = CommandMap.Create(["SELECT"], available: false);
 
     // The error that DiagnoseIfDisconnected found, and the time at which the latest check began.
     private volatile Exception? _diagnosis;
@@ -303,7 +302,7 @@ internal sealed class RedisPrimary(
         {
             var changed = Route?.Changed;
             using var attempting = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-            var attempt = OpenOnceAsync(purpose, longestReply, attempting.Token);
+            var attempt = DedicatedConnection.OpenAsync(this, options(), purpose, longestReply, attempting.Token);
             if (changed is not null && await Task.WhenAny(attempt, changed).ConfigureAwait(false) == changed)
             {
                 // Another node is now the primary. An attempt to connect to the old one could take the entire connect
@@ -596,57 +595,5 @@ internal sealed class RedisPrimary(
             var node = connection.GetEndPoints()[0];
             _diagnosis = await NodeLink.DiagnoseAsync(options(), node, CancellationToken.None).ConfigureAwait(false);
         }
-    }
-
-    private async Task<DedicatedConnection> OpenOnceAsync(
-        string purpose,
-        TimeSpan longestReply,
-        CancellationToken cancellationToken)
-    {
-        var primary = EndPoint;
-        var own = CreateDedicatedOptions(primary, purpose, longestReply);
-        var tunnel = new SingleConnectionTunnel(own.Tunnel);
-        own.Tunnel = tunnel;
-
-        var connection = await ConnectionAttempt.ConnectAsync(own, cancellationToken).ConfigureAwait(false);
-        tunnel.Close();
-        return new DedicatedConnection(connection, primary);
-    }
-
-    private ConfigurationOptions CreateDedicatedOptions(EndPoint primary, string purpose, TimeSpan longestReply)
-    {
-        var own = options().Clone();
-        if (own.Tunnel is PrimaryTunnel toPrimary)
-        {
-            own.Tunnel = new NodeTunnel(toPrimary.Source.Route, primary, toPrimary.Inner);
-        }
-
-        own.ServiceName = null;
-        own.EndPoints.Clear();
-        own.EndPoints.Add(primary);
-        own.ClientName = $"{own.ClientName ?? own.Defaults.ClientName}:{purpose}".Replace(' ', '-');
-        FastReconnectPolicy.Use(own, Route);
-        own.Protocol = RedisProtocol.Resp2;
-        own.AbortOnConnectFail = true;
-        own.ConnectRetry = 1;
-        own.BacklogPolicy = BacklogPolicy.FailFast;
-
-        // The client must not time out before the server replies. Otherwise, the entries in the late reply would count
-        // as delivered, although no consumer has received them.
-        own.AsyncTimeout = (int)longestReply.TotalMilliseconds + Math.Max(own.AsyncTimeout, 2000);
-
-        // CLIENT UNBLOCK and CONFIG GET require this option, which the application may not have set for its own
-        // connection.
-        own.AllowAdmin = true;
-
-        // An empty name disables the client's configuration channel, which would need a second socket.
-        own.ConfigurationChannel = "";
-        if (Source is not ClusterShard && own.DefaultDatabase is null or 0)
-        {
-            // Otherwise, the client would also send SELECT with each command that it has no method for, such as WAIT.
-            own.CommandMap = s_withoutSelect;
-        }
-
-        return own;
     }
 }

@@ -18,9 +18,7 @@ namespace AspireRedis.Coordination;
 public sealed partial class RedisScript
 {
     private readonly byte[] _hash;
-    private RedisScript? _evenIfFull;
-    private RedisScript? _withoutWrites;
-    private ConcurrentDictionary<string, RedisScript>? _guarded;
+    private readonly ConcurrentDictionary<string, RedisScript> _guardedByRegion = new();
 
     private RedisScript(string name, string text, bool repeatable)
     {
@@ -56,12 +54,12 @@ public sealed partial class RedisScript
     /// <remarks>
     /// A server that accepts no writes, such as a replica, refuses this script even if it would only read.
     /// </remarks>
-    internal RedisScript EvenIfFull => _evenIfFull ??= WithFlag("allow-oom");
+    internal RedisScript EvenIfFull => field ??= WithFlag("allow-oom");
 
     /// <summary>
     /// Gets the same script with the flag <c>no-writes</c>, so that it also runs on a server that accepts no writes.
     /// </summary>
-    internal RedisScript WithoutWrites => _withoutWrites ??= WithFlag("no-writes");
+    internal RedisScript WithoutWrites => field ??= WithFlag("no-writes");
 
     /// <summary>Gets a value indicating whether the script declares that it does not write.</summary>
     internal bool IsReadOnly { get; }
@@ -134,15 +132,7 @@ public sealed partial class RedisScript
     /// it.
     /// </summary>
     internal RedisScript Guarded(IWriteGuard guard)
-    {
-        var byRegion = LazyInitializer.EnsureInitialized(ref _guarded, static () => new(StringComparer.Ordinal));
-        if (byRegion.TryGetValue(guard.Region, out var guarded))
-        {
-            return guarded;
-        }
-
-        return byRegion.GetOrAdd(guard.Region, new RedisScript(Name, guard.AddCheck(Text), Repeatable));
-    }
+        => _guardedByRegion.GetOrAdd(guard.Region, _ => new RedisScript(Name, guard.AddCheck(Text), Repeatable));
 
     /// <summary>Inserts code at the beginning of a script, without changing its line numbers.</summary>
     internal static string Prepend(string text, string script)

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using System.Runtime.CompilerServices;
+using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Connection;
@@ -26,7 +27,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
 
     // Uses weak references, because a route can outlive its connections.
     private readonly ConditionalWeakTable<IConnectionMultiplexer, object?> _attached = [];
-    private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly ChangeSignal _changed = new();
     private TaskCompletionSource? _gate;
     private int _gateHolders;
     private EndPoint? _former;
@@ -55,7 +56,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
         {
             lock (_lock)
             {
-                return _changed.Task;
+                return _changed.Next;
             }
         }
     }
@@ -87,16 +88,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
     }
 
     /// <summary>Gets the connections that follow this route.</summary>
-    public IReadOnlyList<IConnectionMultiplexer> Attached
-    {
-        get
-        {
-            lock (_lock)
-            {
-                return [.. _attached.Select(entry => entry.Key)];
-            }
-        }
-    }
+    public IReadOnlyList<IConnectionMultiplexer> Attached => [.. _attached.Select(entry => entry.Key)];
 
     public void Attach(IConnectionMultiplexer connection)
     {
@@ -143,7 +135,6 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
     /// <param name="planned">true for a planned switchover.</param>
     public void Follow(EndPoint node, bool planned)
     {
-        TaskCompletionSource changed;
         lock (_lock)
         {
             if (_primary is not null)
@@ -160,17 +151,13 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
             Volatile.Write(ref _planned, planned);
             Volatile.Write(ref _primary, node);
             Volatile.Write(ref _changedAt, Clock.GetTimestamp());
-            changed = _changed;
-            _changed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            _changed.Raise();
         }
-
-        changed.SetResult();
     }
 
     /// <summary>Lets commands continue, unless another failover or switchover is still in progress.</summary>
     public void OpenGate()
     {
-        TaskCompletionSource? gate;
         lock (_lock)
         {
             if (--_gateHolders > 0)
@@ -178,11 +165,8 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
                 return;
             }
 
-            gate = _gate;
-            Volatile.Write(ref _gate, null);
+            Interlocked.Exchange(ref _gate, null)?.SetResult();
         }
-
-        gate?.TrySetResult();
     }
 
     /// <summary>

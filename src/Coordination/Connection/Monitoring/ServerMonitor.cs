@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Diagnostics.Metrics;
 using System.Globalization;
 using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
@@ -10,8 +9,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Reads the state of the primaries, their replicas and the Sentinels every five seconds. Records metrics, and logs changes. OpenTelemetry
-/// defines some of the metric names.
+/// Reads the state of the primaries, their replicas and the Sentinels every five seconds. Records metrics, and logs changes.
 /// </summary>
 /// <param name="deployment">The deployment.</param>
 /// <param name="readings">The collection that receives the state of each primary.</param>
@@ -30,40 +28,7 @@ internal sealed class ServerMonitor(
     string? key = null)
     : BackgroundService
 {
-    private static readonly Gauge<long> s_memory = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.memory.used", "By", "Memory used by the primary.");
-
-    private static readonly Gauge<long> s_maxMemory = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.maxmemory", "By", "Memory limit of the primary. Without a limit, this is the memory of its machine.");
-
-    private static readonly Counter<long> s_evicted = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.keys.evicted", "{key}", "Keys that the primary evicted while this process monitored it.");
-
-    private static readonly Counter<long> s_rejected = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.connections.rejected",
-        "{connection}",
-        "Connections that the primary rejected while this process monitored it.");
-
-    private static readonly Gauge<long> s_failing = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.persistence.failing",
-        unit: null,
-        "1 if the primary's last attempt to write this file failed (aof, aof_rewrite, rdb); otherwise, 0.");
-
-    private static readonly Gauge<long> s_disk = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.disk.free",
-        "By",
-        "Free space on the data disk. Reported for a primary on this machine, or from the key redis:disk.");
-
-    private static readonly Gauge<long> s_available = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.primary.available",
-        unit: null,
-        "1 if the primary answered the last query of this process; otherwise, 0.");
-
-    private static readonly Gauge<long> s_backupAge = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.backup.age", "s", "Time since the last backup, according to the key redis:backup.");
-
     private readonly TagList _tags = key is null ? default : new TagList { { "redis.deployment", key } };
-    private readonly Dictionary<int, int> _replicas = [];
     private bool? _quorum;
     private bool _isDenied;
     private bool _isConfigRefused;
@@ -96,15 +61,14 @@ internal sealed class ServerMonitor(
             TagList tags = deployment.IsCluster ? [.. _tags, new("redis.shard", primary.Index + 1)] : _tags;
             var before = readings.GetValueOrDefault(primary.Index);
             var reading = await ReadAsync(primary, before, tags, cancellationToken).ConfigureAwait(false);
-            LogNewProblems(reading, before);
+            LogChanges(reading, before);
             readings[primary.Index] = reading;
-            Record(reading, tags);
+            ServerMetrics.Record(reading, tags);
             if (await ReadReportedNumberAsync("redis:backup").ConfigureAwait(false) is { } backup)
             {
-                s_backupAge.Record(clock.GetUtcNow().ToUnixTimeSeconds() - backup, tags);
+                ServerMetrics.BackupAge.Record(clock.GetUtcNow().ToUnixTimeSeconds() - backup, tags);
             }
 
-            LogReplicas(primary, reading.Replication.InSync.Count);
             if (primary.Follower is { Primary: not null } follower)
             {
                 CheckQuorum(follower);
@@ -123,7 +87,7 @@ internal sealed class ServerMonitor(
         if (!query.IsCanceled && !deployment.IsStandby)
         {
             // An error reply, for example NOPERM, also proves that the primary is available.
-            s_available.Record(query.Exception?.InnerException is null or RedisServerException ? 1 : 0, tags);
+            ServerMetrics.Available.Record(query.Exception?.InnerException is null or RedisServerException ? 1 : 0, tags);
         }
 
         var (node, info) = await query.ConfigureAwait(false);
@@ -171,8 +135,19 @@ internal sealed class ServerMonitor(
         }
     }
 
-    private void LogNewProblems(ServerReading reading, ServerReading? before)
+    private void LogChanges(ServerReading reading, ServerReading? before)
     {
+        var replicas = reading.Replication.InSync.Count;
+        if (before?.Replication.InSync.Count is { } former && former != replicas)
+        {
+            logger.Log(
+                replicas < former ? LogLevel.Warning : LogLevel.Information,
+                "The primary {Primary} now has {Replicas} replicas in sync. It had {Before} before.",
+                reading.Node,
+                replicas,
+                former);
+        }
+
         if (reading.UnsupportedReason is { } reason && reason != before?.UnsupportedReason)
         {
             logger.LogError("The server {Primary} is not supported. {Reason}", reading.Node, reason);
@@ -240,56 +215,11 @@ internal sealed class ServerMonitor(
         }
     }
 
-    private static void Record(ServerReading reading, TagList tags)
-    {
-        s_memory.Record(reading.Memory, tags);
-        if (reading.MaxMemory > 0)
-        {
-            s_maxMemory.Record(reading.MaxMemory, tags);
-        }
-
-        s_evicted.Add(reading.NewlyEvicted, tags);
-        s_rejected.Add(reading.NewlyRejected, tags);
-        foreach (var file in ServerReading.Writes.Values)
-        {
-            var isFailing = reading.FailedWrites.Contains(file);
-            s_failing.Record(isFailing ? 1 : 0, [.. tags, new("redis.persistence.file", file)]);
-        }
-
-        if (reading.FreeDisk is { } free)
-        {
-            s_disk.Record(free, tags);
-        }
-
-        FailoverMetrics.Replicas.Record(reading.Replication.InSync.Count, tags);
-        if (reading.Replication.InSync.Count > 0)
-        {
-            FailoverMetrics.Lag.Record(reading.Replication.Lag.TotalSeconds, tags);
-            FailoverMetrics.LagBytes.Record(reading.Replication.LagBytes, tags);
-        }
-    }
-
-    private void LogReplicas(RedisPrimary primary, int replicas)
-    {
-        if (_replicas.TryGetValue(primary.Index, out var before) && before != replicas)
-        {
-            var address = primary.KnownEndPoint is { } known ? EndPointCollection.ToString(known) : "";
-            logger.Log(
-                replicas < before ? LogLevel.Warning : LogLevel.Information,
-                "The primary {Primary} now has {Replicas} replicas in sync. It had {Before} before.",
-                address,
-                replicas,
-                before);
-        }
-
-        _replicas[primary.Index] = replicas;
-    }
-
     private void CheckQuorum(PrimaryFollower follower)
     {
-        FailoverMetrics.Sentinels.Record(follower.ReachableSentinels, _tags);
+        ServerMetrics.Sentinels.Record(follower.ReachableSentinels, _tags);
         var quorum = follower.HasQuorum() == true;
-        FailoverMetrics.Quorum.Record(quorum ? 1 : 0, _tags);
+        ServerMetrics.Quorum.Record(quorum ? 1 : 0, _tags);
         if (!quorum && _quorum != false)
         {
             logger.LogWarning(

@@ -42,7 +42,7 @@ internal sealed record ServerReading
         FailedWrites = [.. Writes.Where(w => info.Find(w.Key) == "err").Select(w => w.Value)];
         if (node is IPEndPoint ip && IPAddress.IsLoopback(ip.Address) && info.Find("process_id") is { } process)
         {
-            FreeDisk = LocalServer.DiskOf(process)?.Free;
+            FreeDisk = LocalServer.FreeDiskOf(process);
         }
 
         Replication = ReplicationInfo.Parse(info);
@@ -121,50 +121,3 @@ internal sealed record ServerReading
 
     private long Rejected { get; }
 }
-
-/// <summary>Finds Redis servers that run on this machine outside a container. This works only on Linux.</summary>
-internal static class LocalServer
-{
-    /// <summary>Returns whether a server's process runs on this machine. Call this only for servers with a loopback address.</summary>
-    /// <param name="processId">The field <c>process_id</c> of <c>INFO</c>.</param>
-    public static bool Is(string processId)
-    {
-        try
-        {
-            var name = File.ReadAllText($"/proc/{processId}/comm");
-            return name.StartsWith("redis", StringComparison.Ordinal)
-                || name.StartsWith("valkey", StringComparison.Ordinal);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            return false;
-        }
-    }
-
-    /// <summary>Returns the disk that stores the server's data; null if it is not known.</summary>
-    /// <inheritdoc cref="Is"/>
-    public static DiskSpace? DiskOf(string processId)
-    {
-        try
-        {
-            // The working directory of a server is its data directory.
-            var link = new DirectoryInfo($"/proc/{processId}/cwd");
-            if (!Is(processId) || link.ResolveLinkTarget(returnFinalTarget: true) is not { } directory)
-            {
-                return null;
-            }
-
-            var disk = new DriveInfo(directory.FullName);
-            return new DiskSpace(disk.AvailableFreeSpace, disk.TotalSize);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            return null;
-        }
-    }
-}
-
-/// <summary>The size and free space of a disk.</summary>
-/// <param name="Free">The free space in bytes.</param>
-/// <param name="Size">The total space in bytes.</param>
-internal sealed record DiskSpace(long Free, long Size);

@@ -29,8 +29,6 @@ internal sealed class EndpointMap : Tunnel
     /// <exception cref="FormatException">The map is invalid. The message contains the invalid entry.</exception>
     public static EndpointMap Parse(string text)
     {
-        ArgumentNullException.ThrowIfNull(text);
-
         var map = new Dictionary<EndPoint, EndPoint>();
         foreach (var entry in text.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))
         {
@@ -49,11 +47,7 @@ internal sealed class EndpointMap : Tunnel
     }
 
     /// <summary>Applies the map to all server and Sentinel connections that use <paramref name="options"/>.</summary>
-    public void ApplyTo(ConfigurationOptions options)
-    {
-        ArgumentNullException.ThrowIfNull(options);
-        options.Tunnel = this;
-    }
+    public void ApplyTo(ConfigurationOptions options) => options.Tunnel = this;
 
     /// <inheritdoc/>
     public override async ValueTask<EndPoint?> GetSocketConnectEndpointAsync(

@@ -13,8 +13,6 @@ internal static class KeySlot
     /// <summary>The number of slots in every cluster.</summary>
     public const int Count = 16384;
 
-    private static readonly ushort[] s_table = CreateTable();
-
     /// <summary>Returns the slot of a key, starting at 0.</summary>
     public static int Of(RedisKey key) => Of((byte[]?)key);
 
@@ -44,26 +42,13 @@ internal static class KeySlot
         var crc = 0;
         foreach (var b in bytes)
         {
-            crc = ((crc << 8) ^ s_table[((crc >> 8) ^ b) & 0xFF]) & 0xFFFF;
-        }
-
-        return (ushort)crc;
-    }
-
-    private static ushort[] CreateTable()
-    {
-        var table = new ushort[256];
-        for (var i = 0; i < table.Length; i++)
-        {
-            var crc = i << 8;
+            crc ^= b << 8;
             for (var bit = 0; bit < 8; bit++)
             {
                 crc = (crc & 0x8000) != 0 ? (crc << 1) ^ 0x1021 : crc << 1;
             }
-
-            table[i] = (ushort)crc;
         }
 
-        return table;
+        return (ushort)crc;
     }
 }

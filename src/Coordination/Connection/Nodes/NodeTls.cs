@@ -134,11 +134,6 @@ internal static class NodeTls
         }
     }
 
-    private static string HostOf(EndPoint node) => node switch
-    {
-        NamedEndPoint named => named.Host,
-        IPEndPoint ip => ip.Address.ToString(),
-        DnsEndPoint name => name.Host,
-        _ => throw new ArgumentException($"Unsupported endpoint type: {node}."),
-    };
+    private static string HostOf(EndPoint node)
+        => node is NamedEndPoint named ? named.Host : NodeAddress.HostAndPort(node).Host;
 }

@@ -136,7 +136,12 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
     {
         if (_start == _end)
         {
-            await FillAsync(cancellationToken).ConfigureAwait(false);
+            _end = await stream.ReadAsync(_buffer, cancellationToken).ConfigureAwait(false);
+            _start = 0;
+            if (_end == 0)
+            {
+                throw new EndOfStreamException("The server closed the connection.");
+            }
         }
 
         var part = _buffer.AsMemory(_start, (int)Math.Min(atMost, _end - _start));
@@ -167,22 +172,7 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
 
     private async ValueTask<byte> ReadByteAsync(CancellationToken cancellationToken)
     {
-        if (_start == _end)
-        {
-            await FillAsync(cancellationToken).ConfigureAwait(false);
-        }
-
-        Position++;
-        return _buffer[_start++];
-    }
-
-    private async ValueTask FillAsync(CancellationToken cancellationToken)
-    {
-        _start = 0;
-        _end = await stream.ReadAsync(_buffer, cancellationToken).ConfigureAwait(false);
-        if (_end == 0)
-        {
-            throw new EndOfStreamException("The server closed the connection.");
-        }
+        var part = await ReadPartAsync(atMost: 1, cancellationToken).ConfigureAwait(false);
+        return part.Span[0];
     }
 }

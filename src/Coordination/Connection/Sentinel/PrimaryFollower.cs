@@ -7,8 +7,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Finds the primary of a Sentinel deployment, and moves the <see cref="Attach">attached</see> connections to the new
-/// primary after a failover. Without Sentinels, it does nothing.
+/// Finds the primary of a Sentinel deployment, and moves the connections to the new
+/// primary after a failover.
 /// </summary>
 /// <remarks>
 /// The follower subscribes to the messages of every Sentinel. It also polls each Sentinel once a second, because
@@ -29,7 +29,7 @@ namespace AspireRedis.Coordination.Connection;
 /// After a failover, the sockets to the old primary are closed immediately. If that node was only paused, it could
 /// otherwise accept writes that are lost later.
 /// </para>
-/// Safe for concurrent use. The follower opens no connections until an attached client tries to connect.
+/// Safe for concurrent use. The follower opens no connections until a client tries to connect.
 /// </remarks>
 internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
 {
@@ -55,23 +55,30 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private readonly TaskCompletionSource _primaryKnown = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly SentinelReplicas _replicas = new();
     private readonly SentinelRoster _roster = new();
-    private ConfigurationOptions? _options;
-    private PrimaryTunnel? _tunnel;
-    private string _service = "";
+    private readonly ConfigurationOptions _options;
+    private readonly string _service;
     private volatile string? _refusal;
     private volatile bool _isStandby;
     private long _epoch = -1;
     private long _startedAt;
 
-    public PrimaryFollower(ILogger<PrimaryFollower> logger, TimeProvider clock)
+    /// <summary>Initializes a new instance, and makes all clients with these options connect to the current primary.</summary>
+    /// <remarks>
+    /// These clients have a single endpoint, which is named after the Sentinel service. If the primary fails, a client
+    /// keeps its unsent commands. It sends them to the new primary, unless they time out first.
+    /// </remarks>
+    public PrimaryFollower(ConfigurationOptions options, ILogger<PrimaryFollower> logger, TimeProvider clock)
     {
-        ArgumentNullException.ThrowIfNull(logger);
+        _service = options.ServiceName!;
+        _options = options.Clone();
+        _options.ServiceName = null;
         _logger = logger;
         _watching = new(this, WatchAsync);
         Route = new PrimaryRoute(new FailoverObserver(logger, clock), clock);
+        new PrimaryTunnel(this, options.Tunnel).ApplyTo(options, _service);
     }
 
-    /// <summary>Gets the address of the current primary; null without Sentinels, or until they report one.</summary>
+    /// <summary>Gets the address of the current primary; null until the Sentinels report one.</summary>
     public EndPoint? Primary => Route.Primary;
 
     /// <summary>Gets the number of Sentinels that answered within the last three seconds.</summary>
@@ -82,44 +89,6 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
 
     /// <inheritdoc/>
     public string? Refusal => Route.Primary is null ? _refusal : null;
-
-    /// <summary>
-    /// Makes clients that use <paramref name="options"/> follow the primary. Options without a service name are left
-    /// unchanged.
-    /// </summary>
-    /// <remarks>
-    /// These clients have a single endpoint, which is named after the Sentinel service. If the primary fails, a client
-    /// keeps its unsent commands. It sends them to the new primary, unless they time out first.
-    /// </remarks>
-    /// <exception cref="InvalidOperationException">This instance already follows another service.</exception>
-    public void Attach(ConfigurationOptions options)
-    {
-        ArgumentNullException.ThrowIfNull(options);
-
-        if (options.Tunnel is PrimaryTunnel || string.IsNullOrEmpty(options.ServiceName))
-        {
-            return;
-        }
-
-        lock (_lock)
-        {
-            if (_options is null)
-            {
-                _options = options.Clone();
-                _options.ServiceName = null;
-                _service = options.ServiceName;
-                _tunnel = new PrimaryTunnel(this, options.Tunnel);
-            }
-            else if (_service != options.ServiceName)
-            {
-                throw new InvalidOperationException(
-                    $"This instance already follows the service '{_service}', "
-                    + $"so it cannot follow '{options.ServiceName}'.");
-            }
-        }
-
-        _tunnel!.ApplyTo(options, options.ServiceName);
-    }
 
     public async ValueTask DisposeAsync()
     {
@@ -189,7 +158,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
         else if (active is not null && !active.Equals(Route.Primary))
         {
-            _ = FollowAsync(active);
+            _ = FollowIfConfirmedAsync(active, epoch: null, force: true);
         }
         else if (Route.Primary is { } primary)
         {
@@ -198,33 +167,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
     }
 
-    private async Task FollowAsync(EndPoint active)
-    {
-        if (_options is null)
-        {
-            // No client has been attached yet.
-            return;
-        }
-
-        try
-        {
-            var probe = ProbeOf(active);
-            await using var probeScope = probe.ConfigureAwait(false);
-            if (await IsPrimaryAsync(probe).ConfigureAwait(false))
-            {
-                await FollowAsync(active, probe, epoch: null, force: true).ConfigureAwait(false);
-            }
-        }
-        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException || e.IsRedisError())
-        {
-            _logger.LogDebug(
-                e,
-                "Could not query {Node}. The Sentinels' reports will determine the primary.",
-                EndPointCollection.ToString(active));
-        }
-    }
-
-    private NodeLink ProbeOf(EndPoint node) => new(node, reachedAt: null, _options!, s_probeTimeout);
+    private NodeLink ProbeOf(EndPoint node) => new(node, reachedAt: null, _options, s_probeTimeout);
 
     private async Task<bool> IsPrimaryAsync(NodeLink probe)
     {
@@ -246,7 +189,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
 
     private async Task PollAllAsync(CancellationToken stopping)
     {
-        var sentinels = _options!.EndPoints
+        var sentinels = _options.EndPoints
             .Concat(_roster.Unreachable)
             .Concat(_announced.Keys)
             .Union(_monitors.Keys);
@@ -260,7 +203,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     {
         if (!_monitors.TryGetValue(sentinel, out var monitor))
         {
-            monitor = new SentinelMonitor(_options!, sentinel, _service, Route.Clock, OnSentinelMessage);
+            monitor = new SentinelMonitor(_options, sentinel, _service, Route.Clock, OnSentinelMessage);
             _monitors[sentinel] = monitor;
             _logger.LogDebug("Monitoring Sentinel {Sentinel}.", EndPointCollection.ToString(sentinel));
         }
@@ -288,7 +231,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
 
         var stale = _monitors.Keys
-            .Except(_options!.EndPoints)
+            .Except(_options.EndPoints)
             .Except(_announced.Keys)
             .Where(node => !_roster.IsKnown(node))
             .ToList();
@@ -437,7 +380,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
 
         // Ignores authentication errors, because the check uses the servers' credentials, and a Sentinel may have
         // different ones.
-        var error = await NodeLink.DiagnoseAsync(_options!, node, _watching.Stopping).ConfigureAwait(false);
+        var error = await NodeLink.DiagnoseAsync(_options, node, _watching.Stopping).ConfigureAwait(false);
         if (error is TlsMismatchException && Route.Primary is null)
         {
             ReportRefusal(node, error);
@@ -481,36 +424,40 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             return;
         }
 
-        if (!ShouldFollow(view, out var force))
+        if (ShouldFollow(view, out var force))
         {
-            return;
+            await FollowIfConfirmedAsync(view.Primary, view.Epoch, force).ConfigureAwait(false);
         }
+    }
 
+    /// <summary>Switches to a node if the node itself confirms that it is a primary.</summary>
+    private async Task FollowIfConfirmedAsync(EndPoint node, long? epoch, bool force)
+    {
         try
         {
-            var probe = ProbeOf(view.Primary);
+            var probe = ProbeOf(node);
             await using var probeScope = probe.ConfigureAwait(false);
             if (await IsPrimaryAsync(probe).ConfigureAwait(false))
             {
-                await FollowAsync(view.Primary, probe, view.Epoch, force).ConfigureAwait(false);
+                await FollowAsync(node, probe, epoch, force).ConfigureAwait(false);
             }
         }
-        catch (Exception e) when (e is OperationCanceledException || e.IsRedisError())
+        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException || e.IsRedisError())
         {
             // The node is not a primary yet, or it is unavailable. The next poll checks it again.
             if (e is RedisServerException && RedisFailure.Of(e) == RedisFailureKind.Final)
             {
-                ReportRefusal(view.Primary, e);
+                ReportRefusal(node, e);
             }
             else
             {
-                _ = FindTlsMismatchAsync(view.Primary);
+                _ = FindTlsMismatchAsync(node);
             }
 
             _logger.LogDebug(
                 e,
-                "A Sentinel reports {Node} as the primary, but that node has not confirmed it.",
-                EndPointCollection.ToString(view.Primary));
+                "{Node} has not confirmed that it is the primary.",
+                EndPointCollection.ToString(node));
         }
     }
 
@@ -529,7 +476,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             {
                 // Wait for several reports. The first one may come from a Sentinel that was cut off from the others and
                 // has outdated data.
-                var hasMajority = views.Count > _options!.EndPoints.Count / 2;
+                var hasMajority = views.Count > _options.EndPoints.Count / 2;
                 var hasWaited = Route.Clock.GetElapsedTime(_startedAt) > s_pollInterval;
                 return (hasMajority || hasWaited) && view.Epoch >= views.Max(other => other.Epoch);
             }

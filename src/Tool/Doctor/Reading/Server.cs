@@ -24,11 +24,11 @@ internal sealed record Server(
     bool IsEncrypted,
     bool IsOpen,
     NodeFields Info,
-    IReadOnlyDictionary<string, string> Settings,
+    NodeFields Settings,
     TimeSpan RoundTrip,
     TimeSpan Clock,
     IReadOnlyList<string> UnrestrictedServices,
-    IReadOnlyList<MissingPermission> MissingPermissions,
+    IReadOnlyList<string> MissingPermissions,
     Machine? Machine)
 {
     public bool IsPrimary => Info.Find("role") != "slave";
@@ -64,7 +64,7 @@ internal sealed record Server(
         {
             var reading = new ServerReading(node: null, Info, before: null, DateTimeOffset.UtcNow)
             {
-                FreeDisk = Machine?.Disk?.Free,
+                FreeDisk = Machine?.FreeDisk,
                 AppendFsync = Setting("appendfsync"),
             };
             var limits = new ServerHealthOptions
@@ -77,10 +77,10 @@ internal sealed record Server(
     }
 
     /// <summary>Returns a setting; null if unknown.</summary>
-    public string? Setting(string name) => Settings.GetValueOrDefault(name);
+    public string? Setting(string name) => Settings.Find(name);
 
     /// <summary>Returns a setting as a number; null if unknown.</summary>
-    public long? Number(string setting) => new NodeFields(Settings).FindNumber(setting);
+    public long? Number(string setting) => Settings.FindNumber(setting);
 
     /// <summary>Returns a field of <c>INFO</c> as a number; null if missing.</summary>
     public long? Measure(string field) => Info.FindNumber(field);
@@ -97,32 +97,3 @@ internal sealed record Server(
     private static bool IsLoopback(string address)
         => address is "::1" or "localhost" || address.StartsWith("127.", StringComparison.Ordinal);
 }
-
-/// <summary>A permission that a user needed but did not have.</summary>
-/// <param name="User">The name of the user.</param>
-/// <param name="Rule">The <c>ACL SETUSER</c> rule that grants the permission.</param>
-internal sealed record MissingPermission(string User, string Rule);
-
-/// <summary>The machine that a server runs on.</summary>
-/// <param name="HasHugePages">Whether the server uses transparent huge pages.</param>
-/// <param name="Overcommit">The value of <c>vm.overcommit_memory</c>.</param>
-/// <param name="Disk">The disk with the server's data; null if unknown.</param>
-internal sealed record Machine(bool HasHugePages, int Overcommit, DiskSpace? Disk);
-
-/// <summary>The state of one Sentinel.</summary>
-/// <param name="Address">The address that the Sentinel announces.</param>
-/// <param name="IsLocal">Whether the Sentinel is on this machine.</param>
-/// <param name="IsOpen">Whether the Sentinel accepts clients without a password.</param>
-/// <param name="Quorum">The number of Sentinels that must consider the primary down.</param>
-/// <param name="DownAfter">The time after which the Sentinel considers an unresponsive primary down.</param>
-/// <param name="Known">The number of Sentinels that this one knows, including itself.</param>
-/// <param name="FailoverObstacle">The reason why a failover is currently impossible; null if it is possible.</param>
-internal sealed record Sentinel(
-    string Address,
-    bool IsLocal,
-    bool IsOpen,
-    int Quorum,
-    TimeSpan DownAfter,
-    int Known,
-    string? FailoverObstacle);
-

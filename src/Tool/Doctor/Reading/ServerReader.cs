@@ -34,9 +34,9 @@ internal static class ServerReader
     public static async Task<Server> ReadAsync(NodeSession node, bool isEncrypted, CancellationToken cancellationToken)
     {
         var info = NodeFields.OfInfo((string)(await node.Link.ExecuteAsync(cancellationToken, "INFO"))!);
-        var settings = Replies.Texts(await node.TryAsync(cancellationToken, ["CONFIG", "GET", .. s_settings]));
+        var settings = FieldsOf(await node.TryAsync(cancellationToken, ["CONFIG", "GET", .. s_settings]));
         // Vendors remove CONFIG, or let it report only a few settings.
-        var isManaged = settings.Count == 0 && !node.LacksPermission;
+        var isManaged = settings.All.Count == 0 && !node.LacksPermission;
         var (roundTrip, clock) = await MeasureTimeAsync(node, cancellationToken);
         return new Server(
             node.Link.Name,
@@ -101,7 +101,7 @@ internal static class ServerReader
             if (await node.TryAsync(cancellationToken, "ACL", "DRYRUN", services.Key, "FLUSHALL") is "OK")
             {
                 var names = services.Distinct().Order(StringComparer.Ordinal);
-                unrestricted.Add($"{string.Join(", ", names)} as {services.Key}");
+                unrestricted.Add($"unrestricted user: {string.Join(", ", names)} as {services.Key}");
             }
         }
 
@@ -121,13 +121,13 @@ internal static class ServerReader
         => clientName is not (null or "" or NodeSession.ClientName)
             && !clientName.StartsWith("sentinel-", StringComparison.Ordinal);
 
-    private static async Task<List<MissingPermission>> FindMissingPermissionsAsync(
+    private static async Task<List<string>> FindMissingPermissionsAsync(
         NodeSession node,
         CancellationToken cancellationToken)
     {
-        var log = await node.TryAsync(cancellationToken, "ACL", "LOG");
-        var permissions = new HashSet<MissingPermission>();
-        foreach (var entry in Replies.Items(log).Select(Replies.Texts))
+        var log = await node.TryAsync(cancellationToken, "ACL", "LOG") as object?[] ?? [];
+        var permissions = new HashSet<string>();
+        foreach (var entry in log.Select(FieldsOf))
         {
             var prefix = entry["reason"] switch
             {
@@ -139,7 +139,7 @@ internal static class ServerReader
             var isOwn = FieldOf(entry["client-info"], "name") == NodeSession.ClientName;
             if (prefix is not null && !isOwn && !IsOptional(entry["object"]))
             {
-                permissions.Add(new MissingPermission(entry["username"], prefix + entry["object"]));
+                permissions.Add($"{entry["username"]} lacks {prefix}{entry["object"]}");
             }
         }
 
@@ -168,11 +168,18 @@ internal static class ServerReader
             return new Machine(
                 HasHugePages: !isExempt && hugePages.Contains("[always]", StringComparison.Ordinal),
                 int.Parse(overcommit, CultureInfo.InvariantCulture),
-                LocalServer.DiskOf(processId));
+                LocalServer.FreeDiskOf(processId));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             return null;
         }
+    }
+
+    /// <summary>Converts a list of alternating names and values. A rejected command has no fields.</summary>
+    private static NodeFields FieldsOf(object? reply)
+    {
+        var pairs = (reply as object?[] ?? []).Chunk(2);
+        return new NodeFields(pairs.Select(pair => KeyValuePair.Create($"{pair[0]}", $"{pair[^1]}")));
     }
 }

@@ -26,19 +26,13 @@ internal static class AccessRules
             Severity.Warning,
             "A bug in this service, or an attacker who controls it, can delete all data and change settings.",
             "create a user for each service with the permissions in docs/guides/security.md",
-            deployment =>
-                from server in deployment.Servers
-                from service in server.UnrestrictedServices
-                select new Fault(server.Address, $"unrestricted user: {service}")),
+            Rule.EachServer(server => server.UnrestrictedServices)),
         new(
             "missing-permission",
             Severity.Warning,
             "A service needs this permission.",
             "ACL SETUSER USER RULE on all servers (docs/guides/security.md), then ACL LOG RESET",
-            deployment =>
-                from server in deployment.Servers
-                from permission in server.MissingPermissions
-                select new Fault(server.Address, $"{permission.User} lacks {permission.Rule}")),
+            Rule.EachServer(server => server.MissingPermissions)),
     ];
 
     private static IEnumerable<Fault> FindOpenNodes(Deployment deployment)

@@ -3,7 +3,7 @@ using AspireRedis.Tool.Doctor.Reading;
 
 namespace AspireRedis.Tool.Doctor.Rules;
 
-/// <summary>Rules about Redis Cluster.</summary>
+/// <summary>Rules that apply only to a Redis Cluster.</summary>
 internal static class ClusterRules
 {
     private const int MinPrimaries = 3;
@@ -23,25 +23,21 @@ internal static class ClusterRules
             "While one shard has no primary, all other shards reject requests too.",
             "CONFIG SET cluster-require-full-coverage no",
             Rule.Servers(
-                s => s.Measure("cluster_enabled") == 1 && s.Setting("cluster-require-full-coverage") == "yes",
+                s => s.Setting("cluster-require-full-coverage") == "yes",
                 _ => "cluster-require-full-coverage is yes")),
         new(
             "stale-candidate",
             Severity.Error,
             "A replica can be promoted however old its data is, and so can a former primary that has not caught up.",
             "CONFIG SET cluster-replica-validity-factor 10",
-            Rule.Servers(
-                s => s.Measure("cluster_enabled") == 1 && s.Number("cluster-replica-validity-factor") == 0,
-                _ => "cluster-replica-validity-factor is 0")),
+            Rule.Setting("cluster-replica-validity-factor", factor => factor == 0)),
         new(
             "node-timeout",
             Severity.Warning,
             "Durable writes can fail for more than 5 s after a replica is lost. A replica that has lost an election "
             + "also pauses for up to four node timeouts, so a second failover can promote one with less data.",
             "CONFIG SET cluster-node-timeout 2000",
-            Rule.Servers(
-                s => s.Measure("cluster_enabled") == 1 && s.Number("cluster-node-timeout") > MaxNodeTimeout,
-                s => $"cluster-node-timeout is {s.Setting("cluster-node-timeout")}")),
+            Rule.Setting("cluster-node-timeout", milliseconds => milliseconds > MaxNodeTimeout)),
         new(
             "shard-without-replica",
             Severity.Error,
@@ -70,7 +66,7 @@ internal static class ClusterRules
 
     private static IEnumerable<Fault> FindShardsWithoutReplica(Deployment deployment)
     {
-        var nodes = deployment.Cluster?.Nodes ?? [];
+        var nodes = deployment.Cluster!.Nodes;
         foreach (var primary in nodes.Where(n => n is { IsPrimary: true, IsFailed: false, Slots.Count: > 0 }))
         {
             // Some vendors do not list their replicas as nodes.

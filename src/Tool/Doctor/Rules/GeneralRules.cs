@@ -46,15 +46,13 @@ internal static class GeneralRules
             Severity.Warning,
             "The server closes idle connections of services, so the next write or lease waits for a new connection.",
             "CONFIG SET timeout 0",
-            Rule.Servers(s => s.Number("timeout") > 0, s => $"timeout is {s.Setting("timeout")} s")),
+            Rule.Setting("timeout", seconds => seconds > 0)),
         new(
             "keep-alive",
             Severity.Warning,
             "The server keeps connections and buffers of clients and replicas that no longer exist.",
             "CONFIG SET tcp-keepalive 60",
-            Rule.Servers(
-                s => s.Number("tcp-keepalive") is 0 or > MaxKeepAliveSeconds,
-                s => $"tcp-keepalive is {s.Setting("tcp-keepalive")}")),
+            Rule.Setting("tcp-keepalive", seconds => seconds is 0 or > MaxKeepAliveSeconds)),
         new(
             "subscriber-buffer",
             Severity.Warning,

@@ -55,27 +55,23 @@ internal static class ReplicationRules
             "If a replica is disconnected for a few seconds, it needs a full synchronization, "
             + "and is unavailable in the meantime.",
             "CONFIG SET repl-backlog-size 64mb",
-            ReplicatedServers(
-                s => s.Number("repl-backlog-size") < MinBacklog,
-                s => $"repl-backlog-size is {Size.Of(s.Number("repl-backlog-size"))}")),
+            OnlyWithReplicas(Rule.Setting("repl-backlog-size", bytes => bytes < MinBacklog))),
         new(
             "slow-copy",
             Severity.Warning,
             "Each full synchronization of a replica starts after this delay. "
             + "Orders that need the replica also wait for this time.",
             "CONFIG SET repl-diskless-sync-delay 0",
-            ReplicatedServers(
-                s => s.Number("repl-diskless-sync-delay") > 1,
-                s => $"repl-diskless-sync-delay is {s.Setting("repl-diskless-sync-delay")} s")),
+            OnlyWithReplicas(Rule.Setting("repl-diskless-sync-delay", seconds => seconds > 1))),
         new(
             "replica-buffer",
             Severity.Warning,
             "The primary disconnects a replica that exceeds this buffer during a full synchronization, "
             + "which then starts again.",
             "CONFIG SET client-output-buffer-limit \"replica 256mb 64mb 60\"",
-            ReplicatedServers(
+            OnlyWithReplicas(Rule.Servers(
                 s => s.BufferLimit("slave", "replica") is > 0 and < MinReplicaBuffer,
-                s => $"the output buffer limit for replicas is {Size.Of(s.BufferLimit("slave", "replica"))}")),
+                s => $"the output buffer limit for replicas is {Size.Of(s.BufferLimit("slave", "replica"))}"))),
     ];
 
     private static IEnumerable<Fault> FindPrimariesWithoutReplica(Deployment deployment)
@@ -106,9 +102,6 @@ internal static class ReplicationRules
         return server.IsPrimary && required > 0 && required >= server.Measure("connected_slaves");
     }
 
-    /// <summary>Works like <see cref="Rule.Servers"/>, but finds nothing in a deployment without replicas.</summary>
-    private static Func<Deployment, IEnumerable<Fault>> ReplicatedServers(
-        Func<Server, bool> when,
-        Func<Server, string> describe)
-        => deployment => deployment.Replicas.Any() ? Rule.Servers(when, describe)(deployment) : [];
+    private static FaultSearch OnlyWithReplicas(FaultSearch search)
+        => deployment => deployment.Replicas.Any() ? search(deployment) : [];
 }

@@ -24,7 +24,7 @@ internal sealed record Rule(
     Severity Severity,
     string Reason,
     string Fix,
-    Func<Deployment, IEnumerable<Fault>> Find)
+    FaultSearch Find)
 {
     /// <summary>Gets all rules, in the order of the report.</summary>
     public static IReadOnlyList<Rule> All { get; } =
@@ -44,7 +44,8 @@ internal sealed record Rule(
     public static IReadOnlyList<Finding> Examine(Deployment deployment)
     {
         List<Finding> findings = [];
-        foreach (var rule in All.OrderByDescending(rule => rule.Severity))
+        var rules = deployment.Cluster is null ? All.Except(ClusterRules.All) : All;
+        foreach (var rule in rules.OrderByDescending(rule => rule.Severity))
         {
             var fix = rule.Fix.Replace("SERVICE", deployment.Service ?? "SERVICE", StringComparison.Ordinal);
             foreach (var places in rule.Find(deployment).GroupBy(fault => fault.What, fault => fault.Where))
@@ -57,23 +58,30 @@ internal sealed record Rule(
     }
 
     /// <summary>Returns a search for the servers that meet a condition.</summary>
-    public static Func<Deployment, IEnumerable<Fault>> Servers(Func<Server, bool> when, Func<Server, string> describe)
+    public static FaultSearch Servers(Func<Server, bool> when, Func<Server, string> describe)
         => deployment => deployment.Servers.Where(when).Select(server => new Fault(server.Address, describe(server)));
 
     /// <summary>Returns a search for the Sentinels that meet a condition.</summary>
-    public static Func<Deployment, IEnumerable<Fault>> Sentinels(
+    public static FaultSearch Sentinels(
         Func<Sentinel, bool> when,
         Func<Sentinel, string> describe)
         => deployment => deployment.Sentinels.Where(when).Select(node => new Fault(node.Address, describe(node)));
 
+    /// <summary>Returns a search for the servers on which a numeric setting has a wrong value.</summary>
+    public static FaultSearch Setting(string name, Func<long?, bool> isWrong)
+        => Servers(server => isWrong(server.Number(name)), server => $"{name} is {server.Setting(name)}");
+
+    /// <summary>Returns a search that can find several problems on each server.</summary>
+    public static FaultSearch EachServer(Func<Server, IEnumerable<string>> findProblems)
+        => deployment => deployment.Servers.SelectMany(findProblems, (server, problem) => new Fault(server.Address, problem));
+
     /// <summary>Returns a search that applies one of the rules that the services and the AppHost also use.</summary>
-    public static Func<Deployment, IEnumerable<Fault>> Shared(ServerRule rule)
-        => deployment =>
-            from server in deployment.Servers
-            from problem in server.Problems
-            where problem.Rule == rule
-            select new Fault(server.Address, $"it {problem.Description}");
+    public static FaultSearch Shared(ServerRule rule)
+        => EachServer(server => server.Problems.Where(p => p.Rule == rule).Select(p => $"it {p.Description}"));
 }
+
+/// <summary>Returns each occurrence of one kind of problem.</summary>
+internal delegate IEnumerable<Fault> FaultSearch(Deployment deployment);
 
 /// <summary>One occurrence of a problem.</summary>
 /// <param name="Where">The node or setting.</param>

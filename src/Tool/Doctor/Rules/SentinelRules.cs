@@ -54,18 +54,16 @@ internal static class SentinelRules
             "Sentinel compares priorities before it compares data. "
             + "A replica that returns from an outage can be promoted instead of one that has every durable write.",
             "CONFIG SET replica-priority 100 on each replica, or 0 on one that must not be promoted",
-            ServersOfSentinels(
-                s => ServerRules.CheckPriority(s.Number("replica-priority")) is not null,
-                s => $"replica-priority is {s.Setting("replica-priority")}")),
+            OnlyWithSentinels(Rule.Setting("replica-priority", value => ServerRules.CheckPriority(value) is not null))),
         new(
             "former-primary",
             Severity.Warning,
             "After a failover, this server can return with a higher offset than the replicas that have every durable "
             + "write. Sentinel would prefer it in a second failover.",
             "keep replica-priority at 0 on each primary until it is a replica in sync; see docs/guides/availability.md",
-            ServersOfSentinels(
+            OnlyWithSentinels(Rule.Servers(
                 s => s.IsPrimary && s.Number("replica-priority") > 0,
-                _ => "it is a primary, and its replica-priority is not 0")),
+                _ => "it is a primary, and its replica-priority is not 0"))),
         new(
             "one-machine",
             Severity.Error,
@@ -76,11 +74,8 @@ internal static class SentinelRules
 
     private static int MajorityOf(int count) => (count / 2) + 1;
 
-    /// <summary>Works like <see cref="Rule.Servers"/>, but finds nothing in a deployment without Sentinels.</summary>
-    private static Func<Deployment, IEnumerable<Fault>> ServersOfSentinels(
-        Func<Server, bool> when,
-        Func<Server, string> describe)
-        => deployment => deployment.Service is null ? [] : Rule.Servers(when, describe)(deployment);
+    private static FaultSearch OnlyWithSentinels(FaultSearch search)
+        => deployment => deployment.Service is null ? [] : search(deployment);
 
     private static IEnumerable<Fault> FindReplicasWithoutSentinels(Deployment deployment)
     {

@@ -16,7 +16,7 @@ internal static class Tags
     public static IReadOnlyList<string> OfAll(LocalCluster cluster) => [.. cluster.Topology.Primaries.Select(p => Of(cluster, p))];
 
     /// <summary>Returns hash tags whose slots are in a range.</summary>
-    public static IEnumerable<string> In(RedisSlotRange slots)
+    public static IEnumerable<string> In(SlotRange slots)
         => Enumerable.Range(0, int.MaxValue).Select(n => n.ToString(CultureInfo.InvariantCulture))
             .Where(tag => KeySlot.Of(tag) is var slot && slot >= slots.First && slot <= slots.Last).Select(tag => $"{{{tag}}}");
 }
