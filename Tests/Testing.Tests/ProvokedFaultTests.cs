@@ -43,14 +43,12 @@ public sealed class ProvokedFaultTests : TestHosts
     {
         await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.OrderingKey = credited => credited.AccountId)
             .AddHandler<Credited, Handler>("bank"));
-        _redis.DeliverEventsTwice = true;
-        _redis.DuplicateDelay = TimeSpan.FromMinutes(1);
 
         await Events.PublishAsync(new Credited("ann", 1));
         await Events.PublishAsync(new Credited("ann", 2));
-        await _redis.AdvanceAsync(TimeSpan.FromSeconds(59));
-        Assert.Equal([1, 2], Amounts);
-        await _redis.AdvanceAsync(TimeSpan.FromHours(1));
+        await _redis.WaitUntilIdleAsync();
+        _redis.Redeliver<Credited>();
+        await _redis.WaitUntilIdleAsync();
 
         Assert.Equal([1, 2, 1, 2], Amounts);
     }
@@ -141,4 +139,16 @@ public sealed class ProvokedFaultTests : TestHosts
     }
 
     protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
+
+    [Fact]
+    public async Task Advancing_the_clock_stops_at_the_time_limit_of_a_sleeping_job()
+    {
+        OnJob = token => Task.Delay(TimeSpan.FromHours(5), _redis.Clock, token);
+        await StartAsync(redis => redis.AddRecurringJob<Handler>("report", "0 1 * * *", job => job.TimeLimit = TimeSpan.FromMinutes(1)));
+
+        await _redis.AdvanceAsync(TimeSpan.FromHours(2));
+
+        var status = await Get<IRecurringJobs>().GetAsync("report");
+        Assert.Equal([1, 1, 1], status!.History.Select(run => run.Duration!.Value.TotalMinutes));
+    }
 }

@@ -102,7 +102,6 @@ public sealed class TicketTests : IAsyncLifetime
     {
         _gateway.LosesReplies = true;
         _redis.DeliverEventsTwice = true;
-        _redis.DuplicateDelay = TimeSpan.FromHours(2);
         var booking = await HoldAsync("A1");
 
         await ConfirmAsync(booking);

@@ -14,7 +14,7 @@ public sealed class InMemoryRedis
     public InMemoryRedis(TimeProvider clock)
     {
         ArgumentNullException.ThrowIfNull(clock);
-        State = new MemoryState(clock);
+        State = new MemoryState(clock, this);
     }
 
     /// <summary>Gets the clock.</summary>
@@ -26,24 +26,10 @@ public sealed class InMemoryRedis
     public TimeSpan IdleTimeout { get; set; } = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// Gets or sets a value indicating whether each handled event is delivered once more, as if the process had crashed
+    /// Gets or sets a value indicating whether each handled event is delivered once more, as if the instance had crashed
     /// before it acknowledged the event. The default is false.
     /// </summary>
-    public bool DeliverEventsTwice
-    {
-        get => State.DeliverEventsTwice;
-        set => State.DeliverEventsTwice = value;
-    }
-
-    /// <summary>
-    /// Gets or sets the time after which <see cref="DeliverEventsTwice"/> repeats an event. Later events are handled in
-    /// the meantime. The default is zero, which repeats the event at once.
-    /// </summary>
-    public TimeSpan DuplicateDelay
-    {
-        get => State.DuplicateDelay;
-        set => State.DuplicateDelay = value;
-    }
+    public bool DeliverEventsTwice { get; set; }
 
     /// <summary>
     /// Gets or sets a value indicating whether an event's handler fails once after each of its transactions. The
@@ -53,23 +39,17 @@ public sealed class InMemoryRedis
     /// The transaction commits, and then throws a <see cref="RedisOutcomeUnknownException"/>. The retry starts at once,
     /// and gets one write further. The library's own writes count too, so do not rely on the number of attempts.
     /// </remarks>
-    public bool FailAfterEachWrite
-    {
-        get => State.FailAfterEachWrite;
-        set => State.FailAfterEachWrite = value;
-    }
+    public bool FailAfterEachWrite { get; set; }
 
     /// <summary>
     /// Gets or sets a value indicating whether the first run of each transaction's function is discarded, as after a
     /// conflict. The default is true, so that a side effect in such a function shows up in the first test.
     /// </summary>
-    public bool RunTransactionsTwice
-    {
-        get => State.RunTransactionsTwice;
-        set => State.RunTransactionsTwice = value;
-    }
+    public bool RunTransactionsTwice { get; set; } = true;
 
     internal MemoryState State { get; }
+
+    private IEnumerable<IOutbox> Outboxes => State.RunningHosts.SelectMany(host => host.Outboxes);
 
     /// <summary>
     /// Waits until all due events, outboxes, channel messages and jobs have been handled, including those that they
@@ -85,25 +65,26 @@ public sealed class InMemoryRedis
     /// </exception>
     public async Task WaitUntilIdleAsync(CancellationToken cancellationToken = default)
     {
-        var outboxes = new MemoryOutboxes(State, IdleTimeout);
-        do
-        {
-            await WaitForWorkInRedisAsync(cancellationToken).ConfigureAwait(false);
-        }
-        while (!await outboxes.AreIdleAsync(cancellationToken).ConfigureAwait(false));
-    }
-
-    private async Task WaitForWorkInRedisAsync(CancellationToken cancellationToken)
-    {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         timeout.CancelAfter(IdleTimeout);
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
             var (busy, changed) = State.Read(() => (State.Busy.ToList(), State.Changed));
+            var wait = Timeout.InfiniteTimeSpan;
             if (busy.Count == 0)
             {
-                return;
+                if (await WakeBusyOutboxAsync(cancellationToken).ConfigureAwait(false) is { } outbox)
+                {
+                    // A database does not report its changes.
+                    busy.Add($"the outbox '{outbox.Name}'");
+                    wait = TimeSpan.FromMilliseconds(1);
+                }
+                else if (!changed.IsCompleted || !Outboxes.Any())
+                {
+                    // Otherwise, a relay may have started a handler during the queries.
+                    return;
+                }
             }
 
             if (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
@@ -114,7 +95,7 @@ public sealed class InMemoryRedis
                     + "Otherwise, advance that clock first.");
             }
 
-            await changed.WaitAsync(timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await changed.WaitAsync(wait, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -220,9 +201,21 @@ public sealed class InMemoryRedis
 
     // With Redis, a timer does this. Here, that timer would slow down each test that advances the clock by days.
     private Task CheckMigrationsAsync(CancellationToken cancellationToken)
+        => Task.WhenAll(State.RunningHosts.Select(host => host.Migrations.CheckAsync(cancellationToken)));
+
+    /// <summary>Returns an outbox that has due events, and wakes its relay; null if there is none.</summary>
+    private async Task<IOutbox?> WakeBusyOutboxAsync(CancellationToken cancellationToken)
     {
-        var hosts = State.Read(() => State.Hosts.Where(host => !host.HasStopped).ToList());
-        return Task.WhenAll(hosts.Select(host => host.Migrations.CheckAsync(cancellationToken)));
+        foreach (var outbox in Outboxes)
+        {
+            if (await outbox.HasDueEventsAsync(cancellationToken).ConfigureAwait(false))
+            {
+                outbox.WakeRelay();
+                return outbox;
+            }
+        }
+
+        return null;
     }
 
     private IEnumerable<(StoredStream Stream, StoredEntry Entry, T Event)> EventsOf<T>()

@@ -53,10 +53,7 @@ internal sealed class MemoryBackend(
     public IEventQueue CreateQueue(GroupContext group) => new MemoryQueue(state, host(), group);
 
     public Task<List<RecordWriter>> ListWritersAsync(CancellationToken cancellationToken)
-    {
-        var running = state.Hosts.Where(other => !other.HasStopped);
-        return state.CallAsync(() => running.Select(other => other.Migrations.DescribeInstance()).ToList(), cancellationToken);
-    }
+        => Task.FromResult(state.RunningHosts.ConvertAll(other => other.Migrations.DescribeInstance()));
 
     public async ValueTask DisposeAsync()
     {

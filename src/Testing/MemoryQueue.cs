@@ -271,7 +271,7 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
 
         return new QueuedEvent(open.Entry.Id, open.Entry.Fields, open.Lane, open.Attempts, open.IsRepeated)
         {
-            FaultAfterWrite = state.FailAfterEachWrite ? FaultOfNextAttempt(open) : null,
+            FaultAfterWrite = state.Settings.FailAfterEachWrite ? FaultOfNextAttempt(open) : null,
         };
     }
 

@@ -18,8 +18,9 @@ internal sealed class MemoryState
     private readonly SortedDictionary<string, StoredStream> _streams = new(StringComparer.Ordinal);
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    public MemoryState(TimeProvider clock)
+    public MemoryState(TimeProvider clock, InMemoryRedis settings)
     {
+        Settings = settings;
         Clock = clock;
         Leases = new LeaseTable(this);
         _ = Background.Run(FollowClockAsync);
@@ -30,13 +31,8 @@ internal sealed class MemoryState
     /// <summary>Gets the time of the current access.</summary>
     public DateTimeOffset Now { get; private set; }
 
-    public bool DeliverEventsTwice { get; set; }
-
-    public TimeSpan DuplicateDelay { get; set; }
-
-    public bool FailAfterEachWrite { get; set; }
-
-    public bool RunTransactionsTwice { get; set; } = true;
+    /// <summary>Gets the settings with which the test provokes faults.</summary>
+    public InMemoryRedis Settings { get; }
 
     public List<Type> RepliesToLose { get; } = [];
 
@@ -68,6 +64,8 @@ internal sealed class MemoryState
     public HashSet<EventTypes> Publishers { get; } = [];
 
     public List<MemoryHost> Hosts { get; } = [];
+
+    public List<MemoryHost> RunningHosts => Read(() => Hosts.FindAll(host => !host.HasStopped));
 
     /// <summary>Gets a task that completes at the next change.</summary>
     public Task Changed => _changed.Task;

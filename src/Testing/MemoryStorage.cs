@@ -155,9 +155,9 @@ internal sealed class MemoryStorage(
             return new CommitOutcome([], lost);
         }
 
-        if (state.RunTransactionsTwice && commit.IsFirstRun)
+        if (state.Settings.RunTransactionsTwice && commit.IsFirstRun)
         {
-            return new CommitOutcome([nameof(state.RunTransactionsTwice)]);
+            return new CommitOutcome([nameof(state.Settings.RunTransactionsTwice)]);
         }
 
         return new CommitOutcome([.. FindConflicts(commit)]);

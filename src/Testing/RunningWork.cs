@@ -9,7 +9,7 @@ internal sealed class RunningWork(MemoryState state, TimeSpan? timeout = null)
     private static readonly AsyncLocal<RunningWork?> s_current = new();
 
     private readonly List<(Task Delay, DateTimeOffset End)> _delays = [];
-    private readonly DateTimeOffset _timeoutAt = state.Now + timeout ?? DateTimeOffset.MaxValue;
+    private readonly List<DateTimeOffset> _timers = [state.Now + timeout ?? default];
 
     public static RunningWork? Current
     {
@@ -34,20 +34,26 @@ internal sealed class RunningWork(MemoryState state, TimeSpan? timeout = null)
                 return [];
             }
 
-            return _delays
-                .Select(sleep => sleep.End)
-                .Append(_timeoutAt)
-                .Append(Run?.LimitedUntil ?? _timeoutAt)
+            return _timers
+                .Append(Run?.LimitedUntil ?? default)
                 .Where(deadline => deadline > state.Now);
         }
     }
 
-    public void Sleep(Task delay, DateTimeOffset end)
+    /// <summary>Notes a timer that the handler has created.</summary>
+    /// <param name="end">The time at which the timer fires.</param>
+    /// <param name="delay">The task of a <c>Task.Delay</c>; null for other timers, such as timeouts.</param>
+    public void AddTimer(DateTimeOffset end, Task? delay)
     {
         state.Change(() =>
         {
+            _timers.RemoveAll(time => time <= state.Now);
+            _timers.Add(end);
             _delays.RemoveAll(sleep => sleep.Delay.IsCompleted);
-            _delays.Add((delay, end));
+            if (delay is not null)
+            {
+                _delays.Add((delay, end));
+            }
         });
     }
 }

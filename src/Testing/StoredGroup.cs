@@ -3,43 +3,6 @@ using AspireRedis.Coordination.Queue;
 
 namespace AspireRedis.Testing;
 
-/// <summary>An entry that a group has not finished yet.</summary>
-internal sealed class OpenEntry(StoredEntry entry)
-{
-    public StoredEntry Entry => entry;
-
-    /// <inheritdoc cref="QueuedEvent.Lane"/>
-    public string? Lane { get; set; }
-
-    /// <summary>Gets or sets the run that has the entry; null while it waits.</summary>
-    public EventRun? Run { get; set; }
-
-    /// <summary>Gets or sets the format for which the entry waits; null unless an instance could not read it.</summary>
-    public EventFormat? UnknownFormat { get; set; }
-
-    /// <inheritdoc cref="QueuedEvent.IsRepeated"/>
-    public bool IsRepeated { get; set; } = entry.OnlyFor is not null;
-
-    /// <summary>Gets or sets a value indicating whether the entry stays only for <see cref="InMemoryRedis.DeliverEventsTwice"/>.</summary>
-    public bool IsDuplicate { get; set; }
-
-    /// <inheritdoc cref="DeliveryDecision.Mark"/>
-    public Mark? Mark { get; set; }
-
-    public DateTimeOffset RetryAt { get; set; }
-
-    /// <summary>Gets the time by which the ready entries of a tenant are sorted.</summary>
-    public DateTimeOffset QueuedAt => RetryAt == default ? StreamFields.AppendedAt(entry.Id) : RetryAt;
-
-    public EntryAttempts Attempts { get; set; } = EntryAttempts.None;
-
-    /// <summary>Gets or sets the number of attempts that failed because of <see cref="InMemoryRedis.FailAfterEachWrite"/>.</summary>
-    public int ProvokedFaults { get; set; }
-
-    /// <summary>Gets or sets a value indicating whether a fault was provoked in the current attempt.</summary>
-    public bool HasProvokedFault { get; set; }
-}
-
 /// <summary>The state of a tenant, which all streams of a group share.</summary>
 internal sealed class StoredTenant
 {
@@ -161,7 +124,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         open.Run = null;
         switch (decision.Outcome)
         {
-            case EntryOutcome.Handled or EntryOutcome.DeadLettered when state.DeliverEventsTwice && !open.IsDuplicate:
+            case EntryOutcome.Handled or EntryOutcome.DeadLettered when state.Settings.DeliverEventsTwice && !open.IsDuplicate:
                 Duplicate(open);
                 break;
             case EntryOutcome.Handled or EntryOutcome.Skipped:
@@ -193,7 +156,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         }
     }
 
-    private void Duplicate(OpenEntry open)
+    private static void Duplicate(OpenEntry open)
     {
         open.IsDuplicate = true;
         if (open.Attempts.GivenUp is not null)
@@ -204,11 +167,6 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         // The duplicate must reach the handler, so that a test sees its effects outside Redis twice.
         open.IsRepeated = false;
         open.Attempts = open.Attempts with { Failures = open.Attempts.Failures + 1 };
-        if (state.DuplicateDelay > TimeSpan.Zero)
-        {
-            open.Lane = "(duplicates)";
-            open.RetryAt = state.Now + state.DuplicateDelay;
-        }
     }
 
     private void Delay(OpenEntry open, RetryScope scope, DateTimeOffset until)

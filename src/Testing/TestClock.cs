@@ -29,11 +29,8 @@ public sealed class TestClock : FakeTimeProvider
         var timer = base.CreateTimer(callback, state, dueTime, period);
 
         // Only the type of the state distinguishes a delay from a timeout, which runs while its handler is working.
-        if (state is Task delay && delay.GetType().Name.StartsWith("DelayPromise", StringComparison.Ordinal))
-        {
-            RunningWork.Current?.Sleep(delay, GetUtcNow() + dueTime);
-        }
-
+        var isDelay = state?.GetType().Name.StartsWith("DelayPromise", StringComparison.Ordinal) == true;
+        RunningWork.Current?.AddTimer(GetUtcNow() + dueTime, isDelay ? state as Task : null);
         return timer;
     }
 }

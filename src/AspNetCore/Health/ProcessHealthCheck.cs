@@ -4,7 +4,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 namespace AspireRedis.AspNetCore;
 
 /// <summary>Reports Degraded while a process whose steps this service runs is stuck or overdue.</summary>
-internal sealed class ProcessHealthCheck(DeclaredProcesses processes, TimeProvider clock) : IHealthCheck
+internal sealed class ProcessHealthCheck(ProcessClient processes, TimeProvider clock) : IHealthCheck
 {
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_overdueAfter = TimeSpan.FromMinutes(15);
@@ -30,7 +30,7 @@ internal sealed class ProcessHealthCheck(DeclaredProcesses processes, TimeProvid
         }
     }
 
-    private async Task<string?> FindProblemAsync(DeclaredProcess process, CancellationToken cancellationToken)
+    private async Task<string?> FindProblemAsync(ProcessWriter process, CancellationToken cancellationToken)
     {
         var store = process.Store;
         var stuck = await store.CountAsync(ProcessStatus.Stuck, cancellationToken: cancellationToken).ConfigureAwait(false);

@@ -17,7 +17,7 @@ internal sealed class DeploymentRoot
 {
     private readonly IServiceProvider _application;
     private readonly IServiceScopeFactory _scopes;
-    private readonly ILeaseProvider _leases;
+    private readonly JobEnvironment _jobEnvironment;
 
     // These parts are created on first use, because they need the services of a host.
     private readonly Lazy<ConsumerGroupService> _consumers;
@@ -37,7 +37,6 @@ internal sealed class DeploymentRoot
     {
         _application = application;
         _scopes = application.GetRequiredService<IServiceScopeFactory>();
-        _leases = leases;
         _consumers = new(CreateConsumers);
         _reporter = new(CreateReporter);
 
@@ -54,7 +53,7 @@ internal sealed class DeploymentRoot
             types.Channels,
             Clock,
             Logger<RedisStore>());
-        Processes = new DeclaredProcesses(Store, application.GetKeyedServices<ProcessDefinition>(name));
+        Processes = new ProcessClient(Store, application.GetKeyedServices<ProcessDefinition>(name));
         Publisher = new EventPublisher(Store);
         ConsumerGroups = backend.CreateConsumerGroups(types.Events);
         DeadLetters = backend.CreateDeadLetters(types.Events);
@@ -68,11 +67,11 @@ internal sealed class DeploymentRoot
             Logger<RecordMigrations>());
 
         var jobs = application.GetKeyedServices<JobDefinition>(name).Concat(Migrations.JobDefinitions).ToList();
-        JobStore = new JobStore(Store, backend.Storage, types.Records, backend.JobClock, jobs, Logger<JobStore>());
-        JobAlarms = new JobAlarms(Clock, Logger<JobAlarms>());
-        var environment = new JobEnvironment(
-            JobStore, JobAlarms, backend.Region, leases, Store, _scopes, Clock, Logger<JobHandler>());
-        JobService = new JobService(environment, backend.CreateQueue);
+        JobStore = new JobStore(Store, backend.JobClock, jobs, Logger<JobStore>());
+        var alarms = new JobAlarms(Clock, Logger<JobAlarms>());
+        _jobEnvironment = new JobEnvironment(
+            JobStore, alarms, backend.Region, leases, Store, ConsumerGroups, _scopes, Clock, Logger<JobHandler>());
+        JobService = new JobService(_jobEnvironment, backend.CreateQueue);
         Jobs = new RecurringJobs(JobService, JobStore);
     }
 
@@ -92,7 +91,7 @@ internal sealed class DeploymentRoot
 
     public RedisStore Store { get; }
 
-    public DeclaredProcesses Processes { get; }
+    public ProcessClient Processes { get; }
 
     public IEventPublisher Publisher { get; }
 
@@ -103,8 +102,6 @@ internal sealed class DeploymentRoot
     public ConsumerGroupService Consumers => _consumers.Value;
 
     public JobStore JobStore { get; }
-
-    public JobAlarms JobAlarms { get; }
 
     public JobService JobService { get; }
 
@@ -137,7 +134,7 @@ internal sealed class DeploymentRoot
         string leaseName,
         LeaseOptions options,
         Func<IServiceProvider, BackgroundService> create)
-        => new(leaseName, options, create, _scopes, Backend.Region, _leases, JobAlarms, Clock, Logger<LeaderService>());
+        => new(leaseName, options, create, _jobEnvironment, Logger<LeaderService>());
 
     private ConsumerGroupService CreateConsumers() => new(
         Types.Options.Handlers,

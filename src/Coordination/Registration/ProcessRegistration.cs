@@ -13,7 +13,7 @@ internal sealed class ProcessRegistration<T>(RedisCoordinationBuilder redis, Pro
     {
         redis.Record<T>(record => record.Options.Name ??= builder.ConfiguredName);
         redis.Services.AddKeyedSingleton(redis.ConnectionName, _process);
-        redis.Services.Configure(ProcessType.GroupOf(_process.Name), _process.ConfigureGroup);
+        redis.Services.Configure(ProcessLayout.GroupOf(_process.Name), _process.ConfigureGroup);
 
         // The application may declare the partitions of the record after the process.
         redis.Services.PostConfigure<RedisCoordinationOptions>(redis.ConnectionName, AddMessages);
@@ -24,7 +24,7 @@ internal sealed class ProcessRegistration<T>(RedisCoordinationBuilder redis, Pro
         options.Events[GetType()] = _process.Describe(options.Records[typeof(T)].Partitions).ToEventOptions();
         if (_process.Steps.Count > 0)
         {
-            options.Handlers.Add(new HandlerRegistration(GetType(), ProcessType.GroupOf(_process.Name), CreateRoute));
+            options.Handlers.Add(new HandlerRegistration(GetType(), ProcessLayout.GroupOf(_process.Name), CreateRoute));
         }
     }
 
@@ -42,8 +42,8 @@ internal sealed class ProcessRegistration<T>(RedisCoordinationBuilder redis, Pro
         {
             return EventRoute.RunAsync<IServiceProvider>(scopes, delivery, scope =>
             {
-                var declared = DeclaredProcess.Of<T>(scope.Deployment(redis.ConnectionName).Store);
-                return handleAsync(new ProcessDelivery<T>(declared, delivery, scope));
+                var writer = ProcessWriter.Of<T>(scope.Deployment(redis.ConnectionName).Store);
+                return handleAsync(new ProcessDelivery<T>(writer, delivery, scope));
             });
         }
     }

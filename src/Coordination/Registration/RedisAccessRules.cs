@@ -104,7 +104,7 @@ public sealed class RedisAccessRules
     /// <summary>Allows running, starting, signalling, reading and repairing the processes of one type.</summary>
     /// <param name="name">The name of the process, such as <c>trip</c>.</param>
     public RedisAccessRules Processes(string name)
-        => Records(name).Handles(ProcessType.GroupOf(name), ProcessType.StreamOf(name));
+        => Records(name).Handles(ProcessLayout.GroupOf(name), ProcessLayout.StreamOf(name));
 
     /// <summary>Allows sending and receiving channel messages.</summary>
     /// <param name="names">

@@ -117,7 +117,7 @@ public sealed class RedisCoordinationBuilder
     {
         var process = new ProcessBuilder<T>(Services);
         configure?.Invoke(process);
-        Reserve(ProcessType.StreamOf(process.Definition.Name));
+        Reserve(ProcessLayout.StreamOf(process.Definition.Name));
         new ProcessRegistration<T>(this, process).Register();
         return this;
     }

@@ -299,7 +299,7 @@ public abstract class ProcessCases : ProcessHosts
     public async Task Tenant_with_blocked_steps_does_not_delay_another_tenant()
     {
         On["flight"] = call => call.Context.ProcessId == "other/1" ? Task.FromResult(Next.Continue(call.Trip)) : HoldAsync(call);
-        await DeployAsync("flight", more: trip => trip.FairToTenants());
+        await DeployAsync("flight");
         var ids = Enumerable.Range(10, 60).Select(number => $"acme/{number}").ToList();
         await WriteAsync(tx => ids.ForEach(id => tx.Start(id, new Trip())));
         await _entered.Task.WaitAsync(Eventually.DefaultBound);
@@ -326,6 +326,39 @@ public abstract class ProcessCases : ProcessHosts
 
         await Eventually.TrueAsync(() => Calls.Count == 2, "the second process has run");
         Assert.Distinct(Calls.Select(call => call.Context.IdempotencyKey));
+    }
+
+    [Fact]
+    public async Task Late_skip_does_not_affect_a_new_process_with_the_same_id()
+    {
+        var first = await DeployAsync("wait", more: trip => trip.RetentionPeriod(TimeSpan.FromSeconds(1)));
+        await BeginAsync();
+        var earlier = await UntilAsync(Waiting);
+        await CancelAsync();
+        await Eventually.TrueAsync(async () => await Store.GetAsync<Trip>(Id) is null, "the first process is deleted");
+        await first.StopAsync();
+        await DeployAsync("wait");
+        await BeginAsync();
+        await UntilAsync(Waiting);
+
+        await Trips.SkipAsync(earlier);
+        await ApproveAsync();
+
+        Assert.Equal("ann", (await UntilAsync(Completed)).State.Done);
+    }
+
+    [Fact]
+    public async Task Processes_without_a_tenant_can_use_all_workers()
+    {
+        On["flight"] = call => call.Context.ProcessId == "last" ? Task.FromResult(Next.Continue(call.Trip)) : HoldAsync(call);
+        await DeployAsync("flight");
+        await Task.WhenAll(Enumerable.Range(0, 7).Select(number => BeginAsync($"{number}")));
+
+        await BeginAsync("last");
+        var last = await UntilAsync(Completed, "last");
+        _released.SetResult();
+
+        Assert.Equal("flight", last.State.Done);
     }
 
     private async Task WaitAndStopAsync(string steps)

@@ -33,7 +33,7 @@ public abstract partial class OnceCases
         Assert.Equal(attempts, _scenarios.Values.Sum(scenario => scenario.EndedAttempts));
         foreach (var argument in arguments)
         {
-            var state = (await Root.JobStore.GetAsync(Definition, argument, default))!;
+            var state = await Root.JobStore.GetAsync(Definition, argument, default);
             Assert.Equal(state.History[0], Assert.Single(state.History, run => run.Outcome == RecurringJobOutcome.Succeeded));
             Assert.True(state is { Open: null, EventTag: not null }, "The job must wait for its next occurrence.");
         }
@@ -44,9 +44,9 @@ public abstract partial class OnceCases
     private async Task<JobEvent> AddJobWithOneDueOccurrenceAsync(string argument)
     {
         var yearly = $"0 0 1 {Root.Clock.GetUtcNow().AddMonths(6).Month} *";
-        await Root.JobStore.SetAsync(Definition, argument, yearly, "UTC", default);
+        await Root.JobStore.ChangeAsync(Definition, argument, (job, now) => job.Reschedule(yearly, "UTC", now), [], default);
         var state = await Root.JobStore.ChangeAsync(Definition, argument, (job, now) => job.HandledUntil = now.AddYears(-1), [], default);
-        return new JobEvent(state!.EventTag!, argument);
+        return new JobEvent(state.EventTag!, argument);
     }
 
     private Task DeliverAgainAsync(JobEvent due)
@@ -88,7 +88,7 @@ public abstract partial class OnceCases
             await Eventually.TrueAsync(async () =>
             {
                 var state = await test.Root.JobStore.GetAsync(test.Definition, due.Argument, default);
-                return scenario.EndedAttempts > ended || state!.EventTag != due.Tag;
+                return scenario.EndedAttempts > ended || state.EventTag != due.Tag;
             }, "the duplicate has run, or has found the final commit");
         }
     }

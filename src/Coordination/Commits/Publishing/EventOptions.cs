@@ -46,6 +46,9 @@ public class EventOptions
 
     internal virtual Func<object, string?>? FairnessKeyOf => null;
 
+    /// <summary>Gets a value indicating whether an event may belong to no tenant.</summary>
+    internal bool AllowsEmptyFairnessKey { get; init; }
+
     internal Dictionary<int, (Type Type, Func<object, object> Upcast)> Upcasts { get; } = [];
 }
 

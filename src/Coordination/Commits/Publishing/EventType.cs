@@ -13,6 +13,7 @@ internal sealed class EventType
     private readonly EventEncoding _encoding;
     private readonly Func<object, string?>? _partitionKeyOf;
     private readonly Func<object, string?>? _fairnessKeyOf;
+    private readonly bool _allowsEmptyFairnessKey;
     private readonly Dictionary<int, (EventEncoding Encoding, Func<object, object> Upcast)> _earlier = [];
 
     /// <exception cref="InvalidOperationException">An option is invalid.</exception>
@@ -24,6 +25,7 @@ internal sealed class EventType
         Stream = stream;
         _partitionKeyOf = options.PartitionKeyOf;
         _fairnessKeyOf = options.FairnessKeyOf;
+        _allowsEmptyFairnessKey = options.AllowsEmptyFairnessKey;
         OrderingKeyOf = options.OrderingKeyOf;
         if (Version < 1 || options.Upcasts.Keys.Any(earlier => earlier >= Version))
         {
@@ -177,6 +179,11 @@ internal sealed class EventType
     private string FairnessKeyOf(object value)
     {
         var key = _fairnessKeyOf!(value);
+        if (key is "" && _allowsEmptyFairnessKey)
+        {
+            return key;
+        }
+
         if (string.IsNullOrEmpty(key))
         {
             throw new ArgumentException($"The FairnessKey of this {Type} is null or empty.", nameof(value));

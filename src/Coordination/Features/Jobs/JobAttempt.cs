@@ -59,11 +59,12 @@ internal sealed class JobAttempt(
     {
         // Leave the caller's thread, so that the caller can report a job that blocks and ignores cancellation.
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        delivery.Enter();
-        var scope = ScopedLease.CreateScope(environment.Scopes, lease);
-        await using var disposal = scope.ConfigureAwait(false);
-        var instance = job.Instance ?? (IRecurringJob)scope.ServiceProvider.GetRequiredService(job.Class);
-        await delivery.RunAsync(() => instance.RunAsync(_context, cancellationToken)).ConfigureAwait(false);
+        await EventRoute.RunAsync<IServiceProvider>(environment.Scopes, delivery, scope =>
+        {
+            scope.GetRequiredService<ScopedLease>().Lease = lease;
+            var instance = job.Instance ?? (IRecurringJob)scope.GetRequiredService(job.Class);
+            return instance.RunAsync(_context, cancellationToken);
+        }).ConfigureAwait(false);
     }
 
     private AttemptResult Classify(
@@ -107,7 +108,7 @@ internal sealed class JobAttempt(
         async Task CheckAsync()
         {
             var current = await environment.Store.GetAsync(job, state.Argument, ended).ConfigureAwait(false);
-            if (current?.Open is not { IsCancelled: false } open || open.Token != lease.FencingToken)
+            if (current.Open is not { IsCancelled: false } open || open.Token != lease.FencingToken)
             {
                 await ending.CancelAsync().ConfigureAwait(false);
             }

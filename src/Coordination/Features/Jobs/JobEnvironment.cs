@@ -3,13 +3,14 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The services that all jobs of a deployment share.</summary>
+/// <summary>The services that all jobs and leader services of a deployment share.</summary>
 internal sealed record JobEnvironment(
     JobStore Store,
     JobAlarms Alarms,
     RegionRole Region,
     ILeaseProvider Leases,
     IMarkStore Marks,
+    IConsumerGroups Groups,
     IServiceScopeFactory Scopes,
     TimeProvider Clock,
     ILogger Logger);

@@ -69,12 +69,12 @@ internal sealed class JobHandler
     private async Task<Exception?> TryRunAsync(Delivery delivery, CancellationToken interrupted)
     {
         var due = JobEvent.Parse(delivery.Context.EventId);
-        if (await IsObsoleteAsync(due, interrupted).ConfigureAwait(false))
+        if (await Store.IsObsoleteAsync(_job, due, interrupted).ConfigureAwait(false))
         {
             return null;
         }
 
-        RecurringJobState? state;
+        RecurringJobState state;
         AttemptResult result;
         var lease = await AcquireAsync(due, interrupted).ConfigureAwait(false);
         var token = lease.FencingToken;
@@ -82,7 +82,7 @@ internal sealed class JobHandler
         {
             state = await RecordAsync(due, (job, now) => job.TryStart(token, _job.Options, now), [lease], interrupted)
                 .ConfigureAwait(false);
-            if (state?.Open?.Token != token)
+            if (state.Open?.Token != token)
             {
                 return null;
             }
@@ -93,7 +93,7 @@ internal sealed class JobHandler
 
         state = await RecordAsync(due, (job, now) => job.End(token, result, _job.Options, now), [], interrupted)
             .ConfigureAwait(false);
-        return state?.EventTag == due.Tag ? FailureOf(result, state.Open!) : null;
+        return state.EventTag == due.Tag ? FailureOf(result, state.Open!) : null;
     }
 
     private Exception? FailureOf(AttemptResult result, OpenOccurrence open)
@@ -118,7 +118,7 @@ internal sealed class JobHandler
         var outcome = decision.IsAcknowledged ? RecurringJobOutcome.Succeeded : RecurringJobOutcome.GivenUp;
         try
         {
-            if (!await IsObsoleteAsync(due, interrupted).ConfigureAwait(false))
+            if (!await Store.IsObsoleteAsync(_job, due, interrupted).ConfigureAwait(false))
             {
                 await RecordAsync(due, (job, _) => job.Finish(outcome), [], interrupted).ConfigureAwait(false);
             }
@@ -133,19 +133,6 @@ internal sealed class JobHandler
         // The history of the job replaces the dead letter.
         Group.Failures.Clear(_job.Stream.Parts[0], Work);
         return decision.IsAcknowledged ? decision : new DeliveryDecision(EntryOutcome.Skipped);
-    }
-
-    private async Task<bool> IsObsoleteAsync(JobEvent due, CancellationToken cancellationToken)
-    {
-        var state = await Store.GetAsync(_job, due.Argument, cancellationToken).ConfigureAwait(false);
-        if (state?.EventTag == due.Tag)
-        {
-            return false;
-        }
-
-        // If a failover undid the change after this event was acknowledged, the job would have no event left.
-        state = await Store.GetDurableAsync(_job, due.Argument, cancellationToken).ConfigureAwait(false);
-        return state?.EventTag != due.Tag;
     }
 
     /// <summary>
@@ -166,13 +153,9 @@ internal sealed class JobHandler
         return lease ?? throw new RetryLaterException(s_retryDelay);
     }
 
-    /// <summary>Changes a job, unless the event is obsolete. Returns the job; null if it was removed.</summary>
+    /// <summary>Changes a job, unless the event is obsolete. Returns the state of the job.</summary>
     /// <remarks>Waits for the end of an outage. A new delivery could not know whether the job's code has run.</remarks>
-    private async Task<RecurringJobState?> RecordAsync(
-        JobEvent due,
-        Action<RecurringJobState, DateTimeOffset> change,
-        ILease[] leases,
-        CancellationToken until)
+    private async Task<RecurringJobState> RecordAsync(JobEvent due, JobChange change, ILease[] leases, CancellationToken until)
     {
         while (true)
         {

@@ -4,7 +4,8 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Renews the definition of one job name in Redis, and raises its alarms. Safe for concurrent use.</summary>
+/// <summary>Renews the definition of one job name in Redis, raises its alarms, and replaces lost events.</summary>
+/// <remarks>Safe for concurrent use.</remarks>
 internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvironment environment)
 {
     private readonly JobAlarms.Alarm _overdue = environment.Alarms.Create(job.Name, LogLevel.Warning);
@@ -12,6 +13,9 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
 
     // An instance that starts takes over the name, even from another class.
     private volatile bool _isStarting;
+
+    // Each check looks for lost events in one page of jobs.
+    private string? _nextPage;
 
     public JobDefinition Job => job;
 
@@ -28,7 +32,11 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
         {
             await environment.Region.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
             await TryClaimNameAsync(stopping).ConfigureAwait(false);
-            await CheckOverdueAsync(stopping).ConfigureAwait(false);
+            if (await CheckOverdueAsync(stopping).ConfigureAwait(false))
+            {
+                await ReplaceLostEventsAsync(stopping).ConfigureAwait(false);
+            }
+
             unavailable.Clear();
         }
 
@@ -53,12 +61,35 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
         return conflict is null;
     }
 
-    public async Task CheckOverdueAsync(CancellationToken cancellationToken)
+    /// <summary>Updates the alarm for overdue jobs, and returns true if it is raised.</summary>
+    public async Task<bool> CheckOverdueAsync(CancellationToken cancellationToken)
     {
         var ids = await environment.Store.ListOverdueAsync(job, cancellationToken).ConfigureAwait(false);
         var problem = "These jobs are overdue, keep being interrupted, or have not succeeded since an occurrence was "
             + $"skipped or given up: {string.Join(", ", ids)}.";
         _overdue.Set(ids.Length > 0 ? problem : null);
+        return ids.Length > 0;
+    }
+
+    /// <summary>Gives a new event to each job that is due although the queue is empty, for example because its keys were deleted.</summary>
+    private async Task ReplaceLostEventsAsync(CancellationToken stopping)
+    {
+        var now = await environment.Store.Clock.NowAsync(stopping).ConfigureAwait(false);
+        var page = await environment.Store.ListAsync(job, _nextPage, stopping).ConfigureAwait(false);
+        var queue = await environment.Groups.DescribeAsync(job.Stream.Name, group.Name, stopping).ConfigureAwait(false);
+        if (queue is not { Lag: 0, Pending: 0 })
+        {
+            return;
+        }
+
+        _nextPage = page.Next;
+        foreach (var due in page.Items.Where(state => state.Open is not null || state.DueAt() <= now))
+        {
+            await environment.Store.ChangeAsync(job, due.Argument, ReplaceIfUnchanged, leases: [], stopping).ConfigureAwait(false);
+
+            void ReplaceIfUnchanged(RecurringJobState state, DateTimeOffset _)
+                => state.HasLostEvent = state.EventTag == due.EventTag && state.Open?.StartedAt == due.Open?.StartedAt;
+        }
     }
 
     private string? DescribeConflict(string? storedClass)

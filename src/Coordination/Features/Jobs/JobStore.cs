@@ -1,21 +1,17 @@
 using System.Diagnostics.Metrics;
-using System.Text.Json.Serialization;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
+
+/// <summary>Changes a job inside a transaction.</summary>
+internal delegate void JobChange(RecurringJobState state, DateTimeOffset now);
 
 /// <summary>Reads and changes the records of jobs, and reports the occurrences that a change has dropped.</summary>
 /// <remarks>
 /// Each change also updates the job's timer, so a job with an upcoming occurrence always has one valid event in the
 /// queue. Each job name has two indexes: all its jobs, and the times at which they are overdue.
 /// </remarks>
-internal sealed class JobStore(
-    IRedisStore store,
-    IStorage storage,
-    RecordTypes records,
-    IJobClock clock,
-    IEnumerable<JobDefinition> jobs,
-    ILogger<JobStore> logger)
+internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<JobDefinition> jobs, ILogger logger)
 {
     private const string Overdue = "overdue";
     private const string All = "all";
@@ -27,45 +23,49 @@ internal sealed class JobStore(
         "{report}",
         "Occurrences of recurring jobs that were given up, and series of skipped occurrences.");
 
-    /// <summary>Returns the job that replaces the stored one. In the argument and the result, null means that there is no job.</summary>
-    private delegate RecurringJobState? JobChange(RecurringJobState? state, DateTimeOffset now);
+    public IReadOnlyList<JobDefinition> Jobs => jobs;
 
-    public IReadOnlyList<JobDefinition> Jobs { get; } = [.. jobs];
+    public IJobClock Clock => clock;
 
     /// <summary>
     /// Gets the interval at which an instance checks each job name. It grows so that the total cost is constant.
     /// </summary>
     public TimeSpan CheckInterval => TimeSpan.FromSeconds(5) * Jobs.Count;
 
-    public async Task<RecurringJobState?> GetAsync(JobDefinition job, string? argument, CancellationToken cancellationToken)
+    public async Task<RecurringJobState> GetAsync(JobDefinition job, string? argument, CancellationToken cancellationToken)
     {
         var state = await store.GetAsync<RecurringJobState>(job.IdOf(argument), cancellationToken).ConfigureAwait(false);
-        return state?.Identify(job.Name, argument);
+        return Identify(state, job, argument);
     }
 
-    /// <summary>Returns a job once the replicas have its state.</summary>
-    public Task<RecurringJobState?> GetDurableAsync(JobDefinition job, string? argument, CancellationToken cancellationToken)
-        => store.TransactAsync(tx => tx.GetAsync<RecurringJobState>(job.IdOf(argument)), cancellationToken: cancellationToken);
+    /// <summary>Returns true if a job no longer needs an event.</summary>
+    /// <remarks>A transaction waits for the replicas. After a plain read, a failover could make the job need the event again.</remarks>
+    public async Task<bool> IsObsoleteAsync(JobDefinition job, JobEvent due, CancellationToken cancellationToken)
+    {
+        var id = job.IdOf(due.Argument);
+        var state = await store.TransactAsync(tx => tx.GetAsync<RecurringJobState>(id), options: null, cancellationToken)
+            .ConfigureAwait(false);
+        return state?.EventTag != due.Tag;
+    }
 
-    public async Task<Page<RecurringJobStatus>> ListAsync(JobDefinition job, string? cursor, CancellationToken cancellationToken)
+    public async Task<Page<RecurringJobState>> ListAsync(JobDefinition job, string? cursor, CancellationToken cancellationToken)
     {
         var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
-        var entries = await storage
+        var entries = await store.Storage
             .ListAsync(IndexKeyOf(job, All), after, PageSize + 1, descending: false, cancellationToken)
             .ConfigureAwait(false);
 
         var reads = entries.Take(PageSize).Select(entry => GetAsync(job, ArgumentOf(entry), cancellationToken));
         var states = await Task.WhenAll(reads).ConfigureAwait(false);
-        var statuses = states.OfType<RecurringJobState>().Select(state => state.ToStatus());
         var next = entries.Length > PageSize ? entries[PageSize - 1].ToCursor() : null;
-        return new([.. statuses], next);
+        return new([.. states.Where(state => state.Exists)], next);
     }
 
     /// <summary>Returns the ids of the first jobs whose <see cref="RecurringJobState.AlarmAt"/> has passed.</summary>
     public async Task<string[]> ListOverdueAsync(JobDefinition job, CancellationToken cancellationToken)
     {
         var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
-        var entries = await storage
+        var entries = await store.Storage
             .ListAsync(IndexKeyOf(job, Overdue), null, MaxNamedInAlarm, descending: false, cancellationToken)
             .ConfigureAwait(false);
         var overdue = entries.Where(entry => entry.Score <= now.ToUnixTimeMilliseconds());
@@ -86,85 +86,72 @@ internal sealed class JobStore(
 
         return stored?.ExpiresAt >= now ? stored.Class : null;
 
-        async Task<RecurringJobState?> ReplaceAsync(IRedisTransaction tx)
+        async Task<RecurringJobState> ReplaceAsync(IRedisTransaction tx)
         {
             if (!isStarting && await tx.GetAsync<RecurringJobDeclaration>(job.Name).ConfigureAwait(false) != stored)
             {
-                return null;
+                // Another instance has replaced the definition in the meantime.
+                return new RecurringJobState();
             }
 
             tx.Set(job.Name, job.Declaration with { ExpiresAt = now + (CheckInterval * 5) });
             return await ApplyAsync(tx, job, argument: null, Schedule, cancellationToken).ConfigureAwait(false);
         }
 
-        RecurringJobState? Schedule(RecurringJobState? state, DateTimeOffset time)
-            => job.Cron is null ? null : WithSchedule(state, job.Cron, job.Declaration.TimeZone, time);
-    }
-
-    public Task SetAsync(JobDefinition job, string argument, string cron, string timeZone, CancellationToken cancellationToken)
-    {
-        return CommitAsync(tx => ApplyAsync(tx, job, argument, Schedule, cancellationToken), new(), cancellationToken);
-
-        RecurringJobState Schedule(RecurringJobState? state, DateTimeOffset now) => WithSchedule(state, cron, timeZone, now);
-    }
-
-    /// <returns>true if the job existed; otherwise, false.</returns>
-    public async Task<bool> RemoveAsync(JobDefinition job, string argument, CancellationToken cancellationToken)
-    {
-        return await CommitAsync(DeleteAsync, new(), cancellationToken).ConfigureAwait(false) is not null;
-
-        async Task<RecurringJobState?> DeleteAsync(IRedisTransaction tx)
+        void Schedule(RecurringJobState state, DateTimeOffset time)
         {
-            var removed = await tx.GetAsync<RecurringJobState>(job.IdOf(argument)).ConfigureAwait(false);
-            await ApplyAsync(tx, job, argument, (_, _) => null, cancellationToken).ConfigureAwait(false);
-            return removed;
+            if (job.Cron is null)
+            {
+                state.Remove(keepsPause: true);
+                return;
+            }
+
+            state.Reschedule(job.Cron, job.Declaration.TimeZone, time);
         }
     }
 
-    /// <summary>Changes a job, and returns it; null if it does not exist. The function may run several times.</summary>
-    public Task<RecurringJobState?> ChangeAsync(
+    /// <summary>Adds, changes or removes a job, and returns its new state. The function may run several times.</summary>
+    public Task<RecurringJobState> ChangeAsync(
         JobDefinition job,
         string? argument,
-        Action<RecurringJobState, DateTimeOffset> change,
+        JobChange change,
         ILease[] leases,
         CancellationToken cancellationToken)
     {
         var options = new TransactionOptions { Leases = leases, EvenIfFull = job.Options.FreesMemory };
-        return CommitAsync(tx => ApplyAsync(tx, job, argument, Update, cancellationToken), options, cancellationToken);
-
-        RecurringJobState? Update(RecurringJobState? state, DateTimeOffset now)
-        {
-            if (state is not null)
-            {
-                change(state, now);
-            }
-
-            return state;
-        }
+        return CommitAsync(tx => ApplyAsync(tx, job, argument, change, cancellationToken), options, cancellationToken);
     }
 
     private static string? ArgumentOf(IndexEntry entry) => entry.Id.Length == 0 ? null : entry.Id;
 
-    private static RecurringJobState WithSchedule(RecurringJobState? state, string cron, string timeZone, DateTimeOffset now)
+    /// <summary>Adds the name and the argument, which only the key contains. A missing record becomes a job that does not exist.</summary>
+    private static RecurringJobState Identify(RecurringJobState? state, JobDefinition job, string? argument)
     {
-        state ??= new RecurringJobState { Cron = cron, TimeZone = timeZone, HandledUntil = now };
-        state.Reschedule(cron, timeZone, now);
+        state ??= new RecurringJobState();
+        state.Name = job.Name;
+        state.Argument = argument;
         return state;
     }
 
-    /// <summary>Replaces the timer of a job that has no open occurrence. An event that has already fired becomes obsolete.</summary>
-    private static Change ReplaceTimer(JobDefinition job, string member, RecurringJobState? state)
+    /// <summary>Replaces the timer of a job. Unless an occurrence has started, earlier events become obsolete.</summary>
+    private static Change ReplaceTimer(JobDefinition job, string member, RecurringJobState state)
     {
         var stream = job.Stream.Parts[0].Key;
-        if (state?.DueAt() is not { } dueAt)
+        var dueAt = state.Open?.StartedAt ?? state.DueAt();
+        if (dueAt is null)
         {
-            state?.EventTag = null;
+            state.EventTag = null;
             return new Change.Unschedule(stream, member);
         }
 
-        state.EventTag = JobEvent.NewTag();
-        var fields = new JobEvent(state.EventTag, state.Argument).ToFields();
-        return new Change.Schedule(stream, member, fields, dueAt, Delay: null);
+        // An occurrence that has started keeps its tag, so that its final commit cannot take effect twice.
+        if (state.Open is null)
+        {
+            state.EventTag = JobEvent.NewTag();
+        }
+
+        var fields = new JobEvent(state.EventTag!, state.Argument).ToFields();
+        return new Change.Schedule(stream, member, fields, dueAt.Value, Delay: null);
     }
 
     private bool NeedsRenewal(RecurringJobDeclaration? stored, JobDefinition job, DateTimeOffset now)
@@ -182,10 +169,10 @@ internal sealed class JobStore(
 
     // These indexes cannot be declared, because their scores depend on the options of the job.
     private string IndexKeyOf(JobDefinition job, string index)
-        => records.Of<RecurringJobState>().IndexKeyOf($"{job.Name}:{index}", HashTag.Default);
+        => store.Records.Of<RecurringJobState>().IndexKeyOf($"{job.Name}:{index}", HashTag.Default);
 
-    private async Task<RecurringJobState?> CommitAsync(
-        Func<IRedisTransaction, Task<RecurringJobState?>> function,
+    private async Task<RecurringJobState> CommitAsync(
+        Func<IRedisTransaction, Task<RecurringJobState>> function,
         TransactionOptions options,
         CancellationToken cancellationToken)
     {
@@ -194,15 +181,11 @@ internal sealed class JobStore(
         // If the change was applied although the call failed, a retry would have nothing to report.
         options.OnPossiblyApplied = uncertain => Report((RecurringJobState)uncertain);
         var state = await store.TransactAsync(function, options, cancellationToken).ConfigureAwait(false);
-        if (state is not null)
-        {
-            Report(state);
-        }
-
+        Report(state);
         return state;
     }
 
-    private async Task<RecurringJobState?> ApplyAsync(
+    private async Task<RecurringJobState> ApplyAsync(
         IRedisTransaction transaction,
         JobDefinition job,
         string? argument,
@@ -213,28 +196,32 @@ internal sealed class JobStore(
         var id = job.IdOf(argument);
         var stored = await tx.GetAsync<RecurringJobState>(id).ConfigureAwait(false);
         var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
-        var formerDueAt = stored?.Identify(job.Name, argument).DueAt();
-        var state = change(stored, now)?.Identify(job.Name, argument);
-        if (stored is null && state is null)
+        var state = Identify(stored, job, argument);
+        var existed = state.Exists;
+        var formerDueAt = state.DueAt();
+        change(state, now);
+        if (!existed && !state.Exists)
         {
-            return null;
+            return state;
         }
 
         var member = argument ?? "";
-        if (state is null || !state.KeepsEvent(formerDueAt))
+        if (state.HasLostEvent || !state.KeepsEvent(formerDueAt))
         {
             tx.Add(ReplaceTimer(job, member, state), layout: null);
         }
 
-        tx.Index(IndexKeyOf(job, All), member, state is null ? null : 0);
-        tx.Index(IndexKeyOf(job, Overdue), member, state?.AlarmAt(job.Options)?.ToUnixTimeMilliseconds());
-        if (state is null)
+        tx.Index(IndexKeyOf(job, All), member, state.Exists ? 0 : null);
+        tx.Index(IndexKeyOf(job, Overdue), member, state.AlarmAt(job.Options)?.ToUnixTimeMilliseconds());
+        if (state.Exists || state.IsPaused)
+        {
+            tx.Set(id, state);
+        }
+        else
         {
             tx.Delete<RecurringJobState>(id);
-            return null;
         }
 
-        tx.Set(id, state);
         return state;
     }
 
@@ -263,9 +250,3 @@ internal sealed class JobStore(
         }
     }
 }
-
-/// <summary>Lets a trimmed application store jobs.</summary>
-[JsonSerializable(typeof(JobEvent))]
-[JsonSerializable(typeof(RecurringJobState))]
-[JsonSerializable(typeof(RecurringJobDeclaration))]
-internal sealed partial class JobJson : JsonSerializerContext;

@@ -14,22 +14,14 @@ namespace AspireRedis.Coordination;
 /// <param name="create">
 /// A function that creates the service from a scope. The service can request the lease as <see cref="ILease"/>.
 /// </param>
-/// <param name="scopes">The factory for the scopes.</param>
-/// <param name="region">The role of the region. A standby runs no service.</param>
-/// <param name="leases">The provider that acquires the lease.</param>
-/// <param name="alarms">The alarms, for a service that fails or does not stop.</param>
-/// <param name="clock">The clock for pauses.</param>
+/// <param name="environment">The shared services.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class LeaderService(
     string name,
     LeaseOptions options,
     Func<IServiceProvider, BackgroundService> create,
-    IServiceScopeFactory scopes,
-    RegionRole region,
-    ILeaseProvider leases,
-    JobAlarms alarms,
-    TimeProvider clock,
-    ILogger<LeaderService> logger)
+    JobEnvironment environment,
+    ILogger logger)
     : BackgroundService
 {
     private static readonly TimeSpan s_restartDelay = TimeSpan.FromSeconds(1);
@@ -40,13 +32,13 @@ internal sealed class LeaderService(
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         // Each failure has its own log entry below.
-        using var failing = alarms.Create(name, LogLevel.Debug);
+        using var failing = environment.Alarms.Create(name, LogLevel.Debug);
         while (!stoppingToken.IsCancellationRequested)
         {
             try
             {
                 var leading = LeadAsync(stoppingToken);
-                await leading.WaitAsync(s_recoveryPeriod, clock, stoppingToken)
+                await leading.WaitAsync(s_recoveryPeriod, environment.Clock, stoppingToken)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 if (!leading.IsCompleted)
                 {
@@ -68,7 +60,7 @@ internal sealed class LeaderService(
                     "The service of the lease {Lease} failed, or Redis is unavailable. "
                     + "An instance starts the service again soon.",
                     name);
-                await Task.Delay(s_restartDelay, clock, stoppingToken)
+                await Task.Delay(s_restartDelay, environment.Clock, stoppingToken)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
@@ -77,8 +69,8 @@ internal sealed class LeaderService(
     /// <summary>Waits for the lease, and runs the service while this instance holds it.</summary>
     private async Task LeadAsync(CancellationToken stopping)
     {
-        await region.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-        var lease = await leases.TryAcquireAsync(name, _options, stopping).ConfigureAwait(false);
+        await environment.Region.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+        var lease = await environment.Leases.TryAcquireAsync(name, _options, stopping).ConfigureAwait(false);
         if (lease is null)
         {
             return;
@@ -86,13 +78,10 @@ internal sealed class LeaderService(
 
         await using var leaseScope = lease.ConfigureAwait(false);
         logger.LogInformation("This instance has the lease {Lease} and starts its service.", name);
-        await RunAsync(lease, stopping).ConfigureAwait(false);
-    }
 
-    private async Task RunAsync(ILease lease, CancellationToken stopping)
-    {
-        var scope = ScopedLease.CreateScope(scopes, lease);
+        var scope = environment.Scopes.CreateAsyncScope();
         await using var disposal = scope.ConfigureAwait(false);
+        scope.ServiceProvider.GetRequiredService<ScopedLease>().Lease = lease;
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(stopping, lease.LostToken);
         var service = create(scope.ServiceProvider);
 
@@ -123,48 +112,10 @@ internal sealed class LeaderService(
         var end = Task.WhenAll(stop, service.ExecuteTask!);
 
         var cancelled = new CancellationToken(canceled: true);
-        await alarms.WatchAsync(end, name, $"The service of the lease {name}", cancelled).ConfigureAwait(false);
+        await environment.Alarms.WatchAsync(end, name, $"The service of the lease {name}", cancelled).ConfigureAwait(false);
         if (end.IsFaulted)
         {
             await end.ConfigureAwait(false);
         }
     }
-}
-
-/// <summary>
-/// Gives the services of a scope access to the lease under which they run. Disposing the scope does not release the
-/// lease.
-/// </summary>
-internal sealed class ScopedLease : ILeaseHandle
-{
-    private ILease? _lease;
-
-    public string Resource => Lease.Resource;
-
-    public long FencingToken => Lease.FencingToken;
-
-    public CancellationToken LostToken => Lease.LostToken;
-
-    public bool IsHeld => Lease.IsHeld;
-
-    public TimeSpan Remaining => Lease.Remaining;
-
-    Lease? ILeaseHandle.Lease => (Lease as ILeaseHandle)?.Lease;
-
-    public string Family => ILeaseHandle.FamilyOf(Lease);
-
-    public ILease Lease
-        => _lease ?? throw new InvalidOperationException("Only leader services and recurring jobs run under a lease.");
-
-    /// <summary>Creates a scope for services that run while the lease is held.</summary>
-    public static AsyncServiceScope CreateScope(IServiceScopeFactory scopes, ILease lease)
-    {
-        var scope = scopes.CreateAsyncScope();
-        scope.ServiceProvider.GetRequiredService<ScopedLease>()._lease = lease;
-        return scope;
-    }
-
-    public LeaseLostException ReportFenceRejection() => Lease.ReportFenceRejection();
-
-    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 }

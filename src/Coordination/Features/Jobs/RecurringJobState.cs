@@ -27,10 +27,11 @@ internal sealed class RecurringJobState
     [JsonIgnore]
     public string? Argument { get; set; }
 
-    public required string Cron { get; set; }
+    /// <summary>Gets or sets the cron expression; empty if the job does not exist.</summary>
+    public string Cron { get; set; } = "";
 
     [JsonPropertyName("zone")]
-    public required string TimeZone { get; set; }
+    public string TimeZone { get; set; } = "";
 
     /// <summary>
     /// Gets or sets the time up to which all occurrences have started or were skipped. It never decreases.
@@ -65,17 +66,16 @@ internal sealed class RecurringJobState
     [JsonIgnore]
     public List<RecurringJobRun> Added { get; } = [];
 
+    /// <summary>Gets or sets a value indicating whether the current change must add the job's event to the queue again.</summary>
+    [JsonIgnore]
+    public bool HasLostEvent { get; set; }
+
+    [JsonIgnore]
+    public bool Exists => Cron.Length > 0;
+
     public static string IdOf(string name, string? argument) => argument is null ? name : $"{name}:{argument}";
 
-    /// <summary>Sets the name and the argument, which are stored only in the key of the record.</summary>
-    public RecurringJobState Identify(string name, string? argument)
-    {
-        Name = name;
-        Argument = argument;
-        return this;
-    }
-
-    public DateTimeOffset? NextRun() => IsPaused ? null : Schedule().Next(HandledUntil);
+    public DateTimeOffset? NextRun() => IsPaused || !Exists ? null : Schedule().Next(HandledUntil);
 
     /// <summary>Returns the time of the next occurrence that has not started; null if there is none.</summary>
     public DateTimeOffset? DueAt() => RequestedAt ?? NextRun();
@@ -115,9 +115,27 @@ internal sealed class RecurringJobState
             return;
         }
 
-        SkipUntil(now, now, "the schedule was changed");
+        if (Exists)
+        {
+            SkipUntil(now, now, "the schedule was changed");
+        }
+        else
+        {
+            HandledUntil = now;
+        }
+
         Cron = cron;
         TimeZone = timeZone;
+    }
+
+    /// <summary>Removes the job. If the pause is kept, it applies again when the job gets a new schedule.</summary>
+    public void Remove(bool keepsPause)
+    {
+        Cron = "";
+        IsPaused &= keepsPause;
+        RequestedAt = null;
+        HasDropped = false;
+        Close();
     }
 
     /// <summary>Records the start of an attempt, unless there is nothing to run. The caller may repeat the call.</summary>
@@ -290,24 +308,4 @@ internal sealed class RecurringJobState
         History = [run, .. History.Take(MaxHistory - 1)];
         Added.Add(run);
     }
-}
-
-/// <summary>An occurrence that is running, or that waits for its next attempt.</summary>
-internal sealed class OpenOccurrence
-{
-    public DateTimeOffset Occurrence { get; set; }
-
-    public bool IsRequested { get; set; }
-
-    public bool IsCancelled { get; set; }
-
-    /// <summary>Gets or sets the fencing token of the running attempt; 0 between two attempts.</summary>
-    public long Token { get; set; }
-
-    public DateTimeOffset StartedAt { get; set; }
-
-    /// <summary>Gets or sets the time by which the queue should start the next attempt; null while an attempt is running.</summary>
-    public DateTimeOffset? RetryAt { get; set; }
-
-    public int Interruptions { get; set; }
 }

@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 internal sealed class RecurringJobs(JobService service, JobStore store) : IRecurringJobs
 {
     /// <summary>
-    /// Gets or sets the jobs that the page for operators controls, although this process does not run them.
+    /// Gets or sets the jobs that the page for operators controls, although this instance does not run them.
     /// </summary>
     public IEnumerable<JobDefinition> OfOtherServices { get; set; } = [];
 
@@ -29,14 +29,14 @@ internal sealed class RecurringJobs(JobService service, JobStore store) : IRecur
         var zone = (timeZone ?? job.Options.TimeZone).Id;
         _ = new CronSchedule(cron, zone, name);
 
-        await store.SetAsync(job, argument, cron, zone, cancellationToken).ConfigureAwait(false);
+        await store.ChangeAsync(job, argument, (state, now) => state.Reschedule(cron, zone, now), leases: [], cancellationToken)
+            .ConfigureAwait(false);
     }
 
-    public async Task<bool> RemoveAsync(string name, string argument, CancellationToken cancellationToken = default)
+    public Task<bool> RemoveAsync(string name, string argument, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(argument);
-        var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
-        return job is not null && await store.RemoveAsync(job, argument, cancellationToken).ConfigureAwait(false);
+        return ChangeAsync(name, argument, (state, _) => state.Remove(keepsPause: false), cancellationToken);
     }
 
     public async Task<RecurringJobStatus?> GetAsync(
@@ -51,7 +51,7 @@ internal sealed class RecurringJobs(JobService service, JobStore store) : IRecur
         }
 
         var state = await store.GetAsync(job, argument, cancellationToken).ConfigureAwait(false);
-        return state?.ToStatus();
+        return state.Exists ? state.ToStatus() : null;
     }
 
     public async Task<IReadOnlyList<RecurringJobStatus>> ListAsync(CancellationToken cancellationToken = default)
@@ -72,7 +72,8 @@ internal sealed class RecurringJobs(JobService service, JobStore store) : IRecur
             return null;
         }
 
-        return await store.ListAsync(job, cursor, cancellationToken).ConfigureAwait(false);
+        var page = await store.ListAsync(job, cursor, cancellationToken).ConfigureAwait(false);
+        return new([.. page.Items.Select(state => state.ToStatus())], page.Next);
     }
 
     public Task<bool> RunNowAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
@@ -87,11 +88,7 @@ internal sealed class RecurringJobs(JobService service, JobStore store) : IRecur
     public Task<bool> ResumeAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
         => ChangeAsync(name, argument, (state, _) => state.IsPaused = false, cancellationToken);
 
-    public async Task<bool> ChangeAsync(
-        string name,
-        string? argument,
-        Action<RecurringJobState, DateTimeOffset> change,
-        CancellationToken cancellationToken)
+    public async Task<bool> ChangeAsync(string name, string? argument, JobChange change, CancellationToken cancellationToken)
     {
         var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
         if (job is null)
@@ -99,8 +96,18 @@ internal sealed class RecurringJobs(JobService service, JobStore store) : IRecur
             return false;
         }
 
-        var state = await store.ChangeAsync(job, argument, change, leases: [], cancellationToken).ConfigureAwait(false);
-        return state is not null;
+        var existed = false;
+        await store.ChangeAsync(job, argument, ChangeIfExists, leases: [], cancellationToken).ConfigureAwait(false);
+        return existed;
+
+        void ChangeIfExists(RecurringJobState state, DateTimeOffset now)
+        {
+            existed = state.Exists;
+            if (existed)
+            {
+                change(state, now);
+            }
+        }
     }
 
     private async Task<JobDefinition?> FindAsync(string name, string? argument, CancellationToken cancellationToken)

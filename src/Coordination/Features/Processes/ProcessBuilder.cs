@@ -76,13 +76,6 @@ public sealed class ProcessBuilder<T>
         return this;
     }
 
-    /// <summary>Serves the tenants in turns. The tenant of a process is its id up to the first slash.</summary>
-    public ProcessBuilder<T> FairToTenants()
-    {
-        Definition.HasTenants = true;
-        return this;
-    }
-
     /// <summary>Sets how long a process and its state are kept after its end. Default 7 days, at most ten years.</summary>
     public ProcessBuilder<T> RetentionPeriod(TimeSpan retentionPeriod)
     {

@@ -10,7 +10,7 @@ namespace AspireRedis.Coordination;
 /// A failed attempt ends its delivery, and a timer requests the next one. A retry inside the queue would hold back
 /// cancellations and repairs.
 /// </remarks>
-internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery delivery, IServiceProvider scope)
+internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery, IServiceProvider scope)
     where T : class
 {
     // The tag already makes such a commit take effect once. If it fails, the final commit can still record the failure.
@@ -21,9 +21,9 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
 
     private string Id => _message.ProcessId;
 
-    private string Name => declared.Definition.Name;
+    private string Name => writer.Definition.Name;
 
-    private RedisStore Records => declared.Records;
+    private RedisStore Records => writer.Records;
 
     private ILogger Logger => scope.GetRequiredService<ILogger<IProcesses>>();
 
@@ -34,7 +34,7 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
         return _message.Command switch
         {
             ProcessCommand.Continue => ContinueAsync(token),
-            ProcessCommand.Start => delivery.Context.CommitAsync(tx => declared.StartAsync<T>((Transaction)tx, _message), token),
+            ProcessCommand.Start => delivery.Context.CommitAsync(tx => writer.StartAsync<T>((Transaction)tx, _message), token),
             _ => delivery.Context.CommitAsync(tx => ObeyAsync((Transaction)tx), token),
         };
     }
@@ -51,13 +51,13 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
 
     private async Task ObeyAsync(Transaction tx)
     {
-        var process = await declared.Store.ReadAsync(tx, Id).ConfigureAwait(false);
+        var process = await writer.Store.ReadAsync(tx, Id).ConfigureAwait(false);
         if (process.Status is null && _message.Command is ProcessCommand.Retry or ProcessCommand.Skip)
         {
             return;
         }
 
-        declared.Change(tx, Id, process, _message.Command switch
+        writer.Change(tx, Id, process, _message.Command switch
         {
             ProcessCommand.Signal => rules => rules.Signal(_message.Tag!, _message.Payload!),
             ProcessCommand.Cancel => rules => rules.Cancel(_message.Reason!),
@@ -68,7 +68,7 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
 
     private async Task ContinueAsync(CancellationToken token)
     {
-        string[] keys = [declared.Store.KeyOf(Id), declared.State.KeyOf(Id)];
+        string[] keys = [writer.Store.KeyOf(Id), writer.State.KeyOf(Id)];
         var values = await Task.WhenAll(keys.Select(key => Records.Storage.ReadAsync(key, token))).ConfigureAwait(false);
         var process = ProcessRecord.Parse(values[0].Value);
         if (process.Step is null || process.Tag != _message.Tag)
@@ -81,7 +81,7 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
         try
         {
             var step = FindStep(process);
-            var state = declared.State.Read<T>(keys[1], StoredRecord.Parse(keys[1], values[1].Value))
+            var state = writer.State.Read<T>(keys[1], StoredRecord.Parse(keys[1], values[1].Value))
                 ?? throw new PermanentFailureException($"The record with the state of '{Id}' was deleted.");
             await RunOrWaitAsync(step, process, state, token).ConfigureAwait(false);
         }
@@ -102,11 +102,11 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
 
         if (process is { Status: not null, HasEnded: false })
         {
-            declared.Change(tx, Id, process, rules => rules.BeginOrComplete());
+            writer.Change(tx, Id, process, rules => rules.BeginOrComplete());
             return Task.CompletedTask;
         }
 
-        declared.Store.Delete(tx, Id, process);
+        writer.Store.Delete(tx, Id, process);
         if (process.HasEnded)
         {
             tx.Delete<T>(Id);
@@ -118,7 +118,7 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
     /// <exception cref="StreamDecodeException">The message must wait for an instance that has the step or its undo.</exception>
     private StepDefinition FindStep(ProcessRecord process)
     {
-        if (declared.Definition.Find(process.Step) is { } step && (step.HasUndo || !process.IsUndoing))
+        if (writer.Definition.Find(process.Step) is { } step && (step.HasUndo || !process.IsUndoing))
         {
             return step;
         }
@@ -149,7 +149,7 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
 
     private async Task AttemptAsync(StepDefinition step, T state, StepContext context, CancellationToken token)
     {
-        var stateBefore = declared.State.Schema.Serialize(state);
+        var stateBefore = writer.State.Schema.Serialize(state);
         var started = Records.Clock.GetTimestamp();
         var outcome = "error";
         delivery.Run.LimitTime(step.Options.Timeout);
@@ -196,7 +196,7 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
                 process.Signals.RemoveAt(process.Signals.FindIndex(kept => kept.Type == type.Name));
             }
 
-            declared.Change(tx, Id, process, rules => rules.Apply(step, next));
+            writer.Change(tx, Id, process, rules => rules.Apply(step, next));
             outcome = next.FailureReason is null ? "done" : "failed";
         }
     }
@@ -209,7 +209,7 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
         {
             next = await next.DecideAsync(current, tx).ConfigureAwait(false);
         }
-        else if (next.State is not null && !declared.State.Schema.Serialize(current).SequenceEqual(stateBefore))
+        else if (next.State is not null && !writer.State.Schema.Serialize(current).SequenceEqual(stateBefore))
         {
             // The step's result would overwrite that change.
             throw new InvalidOperationException("Other code has changed the state during the step. Use a signal instead.");
@@ -254,7 +254,7 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
 
     private Func<Transaction, ProcessRecord, Task> ToWrite(Action<ProcessRules> change) => (tx, process) =>
     {
-        declared.Change(tx, Id, process, change);
+        writer.Change(tx, Id, process, change);
         return Task.CompletedTask;
     };
 
@@ -268,7 +268,7 @@ internal sealed class ProcessDelivery<T>(DeclaredProcess declared, Delivery deli
             tx.Assume(key, value);
         }
 
-        var process = await declared.Store.ReadAsync(tx, Id).ConfigureAwait(false);
+        var process = await writer.Store.ReadAsync(tx, Id).ConfigureAwait(false);
         if (process.Tag == _message.Tag)
         {
             await writeAsync(tx, process).ConfigureAwait(false);

@@ -11,9 +11,9 @@ public static class ProcessExtensions
     public static void Start<T>(this IRedisTransaction tx, string id, T state)
         where T : class
     {
-        var (transaction, process) = Open<T>(tx);
-        var start = process.CreateStart(id, state);
-        transaction.Defer(process.Store.KeyOf(id), () => process.StartAsync<T>(transaction, start));
+        var (transaction, writer) = Open<T>(tx);
+        var start = writer.CreateStart(id, state);
+        transaction.Defer(writer.Store.KeyOf(id), () => writer.StartAsync<T>(transaction, start));
     }
 
     /// <summary>Sends a signal to a process, which keeps it until a <c>WaitFor</c> step consumes it.</summary>
@@ -26,9 +26,9 @@ public static class ProcessExtensions
         where T : class
     {
         ArgumentNullException.ThrowIfNull(signal);
-        var (transaction, process) = Open<T>(tx);
-        var type = process.Records.Records.Of(signal.GetType());
-        var steps = process.Definition.Steps;
+        var (transaction, writer) = Open<T>(tx);
+        var type = writer.Records.Records.Of(signal.GetType());
+        var steps = writer.Definition.Steps;
         if (steps.Count > 0 && !steps.Exists(step => step.Signal == type.Schema.Json.Type))
         {
             throw new ArgumentException($"The process {typeof(T)} has no WaitFor for a {signal.GetType()}.", nameof(signal));
@@ -36,7 +36,7 @@ public static class ProcessExtensions
 
         var payload = ProcessPayload.Of(type, signal);
         var hash = ProcessRecord.HashOf($"{type.Name} {signalId ?? payload.Value.GetRawText()}");
-        process.Store.Send(transaction, process.CreateMessage(id, ProcessCommand.Signal) with { Tag = hash, Payload = payload });
+        writer.Store.Send(transaction, writer.CreateMessage(id, ProcessCommand.Signal) with { Tag = hash, Payload = payload });
     }
 
     /// <summary>Undoes a process, unless it has ended by then. An attempt that is running or queued ends first.</summary>
@@ -47,22 +47,22 @@ public static class ProcessExtensions
         where T : class
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(reason);
-        var (transaction, process) = Open<T>(tx);
-        process.Store.Send(transaction, process.CreateMessage(id, ProcessCommand.Cancel) with { Reason = reason });
+        var (transaction, writer) = Open<T>(tx);
+        writer.Store.Send(transaction, writer.CreateMessage(id, ProcessCommand.Cancel) with { Reason = reason });
     }
 
     /// <summary>Starts a process through an event. An outbox needs this, because it cannot read from Redis.</summary>
     internal static void SendStart<T>(this IRedisTransaction tx, string id, T state)
         where T : class
     {
-        var (transaction, process) = Open<T>(tx);
-        process.Store.Send(transaction, process.CreateStart(id, state));
+        var (transaction, writer) = Open<T>(tx);
+        writer.Store.Send(transaction, writer.CreateStart(id, state));
     }
 
-    private static (Transaction, DeclaredProcess) Open<T>(IRedisTransaction tx)
+    private static (Transaction, ProcessWriter) Open<T>(IRedisTransaction tx)
     {
         var transaction = tx as Transaction
             ?? throw new ArgumentException("A process needs a real transaction. In tests, call UseInMemoryRedis.", nameof(tx));
-        return (transaction, DeclaredProcess.Of<T>(transaction.Store));
+        return (transaction, ProcessWriter.Of<T>(transaction.Store));
     }
 }

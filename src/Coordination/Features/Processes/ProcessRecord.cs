@@ -64,6 +64,9 @@ internal sealed class ProcessRecord
 
     public static string NewTag() => RandomNumberGenerator.GetHexString(24, lowercase: true);
 
+    /// <summary>Returns a random first visit, so that a late retry or skip does not match a new process with the same id.</summary>
+    public static int FirstVisitOf(string seed) => Convert.ToInt32(seed[..7], fromBase: 16);
+
     public static string HashOf(string text)
     {
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes(text));

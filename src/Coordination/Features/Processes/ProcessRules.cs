@@ -15,6 +15,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
     public void Start(string seed)
     {
         process.Seed = seed;
+        process.Visit = ProcessRecord.FirstVisitOf(seed);
         Note("Started.");
         if (process.IsUndoing)
         {

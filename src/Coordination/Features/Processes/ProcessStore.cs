@@ -2,17 +2,17 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Stores the processes of one type. It needs none of the application's classes. Safe for concurrent use.</summary>
 /// <remarks>Each process is in two sorted sets: one for its status, and one for its status and step.</remarks>
-internal sealed class ProcessStore(RedisStore store, ProcessType type)
+internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
 {
     private const int PageSize = 50;
 
     private readonly EventType _messages = new(
         typeof(ProcessMessage),
         type.ToEventOptions(),
-        new EventStream(ProcessType.StreamOf(type.Name), type.Partitions),
+        new EventStream(ProcessLayout.StreamOf(type.Name), type.Partitions),
         ProcessJson.Default.Options);
 
-    public ProcessType Type => type;
+    public ProcessLayout Type => type;
 
     private PartitionLayout Layout => _messages.Stream.Layout;
 

@@ -12,7 +12,7 @@ internal sealed record InstanceReport(
     string Process,
     bool IsRunning,
     StreamReport[] Streams,
-    ProcessType[] Processes,
+    ProcessLayout[] Processes,
     IReadOnlyList<ConsumerGroupRegistration> Groups,
     JobReport[] Jobs,
     Dictionary<string, string[]> RecordChanges,

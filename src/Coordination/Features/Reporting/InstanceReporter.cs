@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination;
 internal sealed class InstanceReporter(
     RedisDeployment deployment,
     EventTypes events,
-    DeclaredProcesses processes,
+    ProcessClient processes,
     ConsumerGroupService consumers,
     JobService jobs,
     RecordMigrations migrations,

@@ -85,7 +85,7 @@ internal sealed class ProcessScenario(
         var skipped = 0;
         await foreach (var trip in root.Processes.WatchAsync<Trip>(model.Id, token))
         {
-            if (trip.Record.Visit >= eventfulVisit)
+            if (trip.Record.Visit - ProcessRecord.FirstVisitOf(trip.Record.Seed!) >= eventfulVisit)
             {
                 eventfulVisit = int.MaxValue;
                 await WriteIfAsync(model.SignalTime != SignalTime.Never, Signal);
@@ -165,10 +165,6 @@ internal sealed class ProcessScenario(
 
     private void Declare(ProcessBuilder<Trip> trip, string[] steps, string retired)
     {
-        if (seed % 2 == 0)
-        {
-            trip.FairToTenants();
-        }
         foreach (var name in steps)
         {
             _ = name switch

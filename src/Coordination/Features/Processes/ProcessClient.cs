@@ -2,8 +2,8 @@ using System.Runtime.CompilerServices;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The process types that this instance has added to one deployment.</summary>
-internal sealed class DeclaredProcesses : IProcesses
+/// <summary>Reads and repairs the processes of all types that this instance has added to one deployment.</summary>
+internal sealed class ProcessClient : IProcesses
 {
     private const int MinPollMilliseconds = 10;
     private const int MaxPollMilliseconds = 500;
@@ -11,23 +11,23 @@ internal sealed class DeclaredProcesses : IProcesses
     private readonly RedisStore _records;
 
     /// <exception cref="InvalidOperationException">A declaration is invalid.</exception>
-    public DeclaredProcesses(RedisStore records, IEnumerable<ProcessDefinition> definitions)
+    public ProcessClient(RedisStore records, IEnumerable<ProcessDefinition> definitions)
     {
         _records = records;
-        All = [.. definitions.Select(definition => new DeclaredProcess(records, definition))];
+        All = [.. definitions.Select(definition => new ProcessWriter(records, definition))];
         foreach (var process in All)
         {
             records.Processes.Add(process.State, process);
         }
     }
 
-    public IReadOnlyList<DeclaredProcess> All { get; }
+    public IReadOnlyList<ProcessWriter> All { get; }
 
     public async Task<ProcessInfo<T>?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class
     {
         ArgumentException.ThrowIfNullOrEmpty(id);
-        var process = await DeclaredProcess.Of<T>(_records).Store.GetAsync(id, cancellationToken).ConfigureAwait(false);
+        var process = await ProcessWriter.Of<T>(_records).Store.GetAsync(id, cancellationToken).ConfigureAwait(false);
         var state = await _records.GetAsync<T>(id, cancellationToken).ConfigureAwait(false);
         return process is null || state is null ? null : new ProcessInfo<T>(process, state);
     }
@@ -82,7 +82,7 @@ internal sealed class DeclaredProcesses : IProcesses
         string? cursor = null,
         CancellationToken cancellationToken = default)
         where T : class
-        => DeclaredProcess.Of<T>(_records).Store.ListAsync(status, stepName, cursor, cancellationToken);
+        => ProcessWriter.Of<T>(_records).Store.ListAsync(status, stepName, cursor, cancellationToken);
 
     public Task RetryAsync(ProcessInfo process, CancellationToken cancellationToken = default)
         => RepairAsync(process, ProcessCommand.Retry, cancellationToken);
@@ -93,7 +93,7 @@ internal sealed class DeclaredProcesses : IProcesses
     private Task RepairAsync(ProcessInfo process, ProcessCommand command, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(process);
-        var store = All.First(declared => declared.Definition.Name == process.Name).Store;
+        var store = All.First(writer => writer.Definition.Name == process.Name).Store;
         return store.SendAsync(new ProcessMessage(process.Id, command) { Visit = process.Record.Visit }, cancellationToken);
     }
 }

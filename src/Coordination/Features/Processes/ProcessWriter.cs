@@ -1,10 +1,10 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>Connects the declaration of a process type with its data. Safe for concurrent use.</summary>
-internal sealed class DeclaredProcess
+/// <summary>Starts and changes the processes of one type by its definition. Safe for concurrent use.</summary>
+internal sealed class ProcessWriter
 {
     /// <exception cref="InvalidOperationException">The state or a signal cannot be stored.</exception>
-    public DeclaredProcess(RedisStore records, ProcessDefinition definition)
+    public ProcessWriter(RedisStore records, ProcessDefinition definition)
     {
         Records = records;
         Definition = definition;
@@ -31,9 +31,9 @@ internal sealed class DeclaredProcess
     public ProcessStore Store { get; }
 
     /// <exception cref="InvalidOperationException">The application has not added the process.</exception>
-    public static DeclaredProcess Of<T>(RedisStore records)
+    public static ProcessWriter Of<T>(RedisStore records)
     {
-        return records.Processes.GetValueOrDefault(records.Records.Of<T>()) as DeclaredProcess
+        return records.Processes.GetValueOrDefault(records.Records.Of<T>()) as ProcessWriter
             ?? throw new InvalidOperationException($"{typeof(T)} is not the state of a process. Call AddProcess for it.");
     }
 

@@ -1,7 +1,7 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>Describes a type of process to programs that lack its classes, such as the page for operators.</summary>
-internal sealed record ProcessType(string Name, Partitions? Partitions, bool HasTenants, IReadOnlyList<string> Steps)
+internal sealed record ProcessLayout(string Name, Partitions? Partitions, IReadOnlyList<string> Steps)
 {
     public static string StreamOf(string name) => $"process:{name}";
 
@@ -14,10 +14,13 @@ internal sealed record ProcessType(string Name, Partitions? Partitions, bool Has
         Stream = StreamOf(Name),
         Schema = ProcessMessage.Schema,
         Partitions = Partitions,
-        PartitionKey = TenantOf,
-        FairnessKey = HasTenants ? TenantOf : null,
+        PartitionKey = message => Partitions.KeyIn(message.ProcessId),
+        FairnessKey = TenantOf,
+        AllowsEmptyFairnessKey = true,
         OrderingKey = message => message.ProcessId,
     };
 
-    private static string TenantOf(ProcessMessage message) => Partitions.KeyIn(message.ProcessId);
+    // The queue keeps the order only within a tenant, so the tenant must not depend on an option that a release can change.
+    private static string TenantOf(ProcessMessage message)
+        => message.ProcessId.Contains('/', StringComparison.Ordinal) ? Partitions.KeyIn(message.ProcessId) : "";
 }
