@@ -74,9 +74,10 @@ public sealed class JobRecoveryTests(RedisFixture redis) : IClassFixture<RedisFi
     {
         var storage = DispatchProxy.Create<IStorage, FormerPrimary>();
         var former = (FormerPrimary)storage;
-        await using var scene = new JobScene(redis.ConnectionString, Before)
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        await using var scene = new JobScene(own.ConnectionString, Before)
         {
-            Configure = app => app.Services.ChangeBackend(backend =>
+            Configure = app => app.Configure(options => options.Durability = Durability.Replica).Services.ChangeBackend(backend =>
             {
                 former.Successor = backend.Storage;
                 backend.Storage = storage;
@@ -85,8 +86,7 @@ public sealed class JobRecoveryTests(RedisFixture redis) : IClassFixture<RedisFi
         var instance = await scene.StartAsync(cron: null);
         await instance.Jobs.SetAsync(scene.Name, "ann", Daily);
 
-        // The first two reads would make the handler skip the run and acknowledge the event.
-        former.ReadsWithoutJob = 2;
+        former.ReadsWithoutJob = 1;
         scene.SetTime(s_time);
 
         await scene.UntilRunsAsync(1);

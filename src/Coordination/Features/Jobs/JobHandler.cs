@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Handles the <see cref="JobEvent"/> of all jobs that share a name: calls the job, and records its history.</summary>
 /// <remarks>The queue decides when and where a run starts, whether it is repeated, and when it is given up.</remarks>
-internal sealed class JobHandler
+internal sealed class JobHandler : IAttemptRecorder
 {
     private const string Work = "start or record a run";
 
@@ -32,11 +32,8 @@ internal sealed class JobHandler
         }
 
         var type = new EventType(typeof(JobEvent), new EventOptions(), job.Stream, JobJson.Default.Options);
-        var routes = new EventRoutes([new EventRoute(type, HandleAsync)], options);
-        Group = new GroupContext(job.Stream, routes, options, environment.Marks, environment.Clock, environment.Logger)
-        {
-            FinishAsync = FinishAsync,
-        };
+        var routes = new EventRoutes([new EventRoute(type, HandleAsync) { Recorder = this }], options);
+        Group = new GroupContext(job.Stream, routes, options, environment.Marks, environment.Clock, environment.Logger);
         Monitor = new JobMonitor(job, Group, environment);
     }
 
@@ -46,6 +43,12 @@ internal sealed class JobHandler
 
     private JobStore Store => _environment.Store;
 
+    public Task RecordEarlierCommitAsync(Delivery delivery, CancellationToken cancellationToken)
+        => EndOccurrenceAsync(delivery, RecurringJobOutcome.Succeeded, cancellationToken);
+
+    public Task RecordGiveUpAsync(Delivery delivery, CancellationToken cancellationToken)
+        => EndOccurrenceAsync(delivery, RecurringJobOutcome.GivenUp, cancellationToken);
+
     private async Task HandleAsync(Delivery delivery, CancellationToken cancellationToken)
     {
         using var interrupted = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _outOfTime);
@@ -53,16 +56,18 @@ internal sealed class JobHandler
         try
         {
             failure = await TryRunAsync(delivery, interrupted.Token).ConfigureAwait(false);
+            if (failure is null)
+            {
+                await UpdateHealthAsync(interrupted.Token).ConfigureAwait(false);
+                return;
+            }
         }
         catch (Exception e) when (e is not RetryLaterException)
         {
             throw Postpone(e);
         }
 
-        if (failure is not null)
-        {
-            ExceptionDispatchInfo.Throw(failure);
-        }
+        ExceptionDispatchInfo.Throw(failure);
     }
 
     /// <summary>Returns the exception that the queue uses to decide whether to retry; null if no retry is needed.</summary>
@@ -111,28 +116,24 @@ internal sealed class JobHandler
             : new RetryLaterException(result.RetryDelay(_job.Options));
     }
 
-    /// <summary>Ends an occurrence when the queue gives up on it, or finds that a crashed attempt already made the final commit.</summary>
-    private async Task<DeliveryDecision> FinishAsync(QueuedEvent queued, DeliveryDecision decision, CancellationToken interrupted)
+    private async Task EndOccurrenceAsync(Delivery delivery, RecurringJobOutcome outcome, CancellationToken interrupted)
     {
-        var due = JobEvent.Parse(queued.Field(StreamFields.RawEventId) ?? "");
-        var outcome = decision.IsAcknowledged ? RecurringJobOutcome.Succeeded : RecurringJobOutcome.GivenUp;
+        var due = JobEvent.Parse(delivery.Context.EventId);
         try
         {
-            if (!await Store.IsObsoleteAsync(_job, due, interrupted).ConfigureAwait(false))
-            {
-                await RecordAsync(due, (job, _) => job.Finish(outcome), [], interrupted).ConfigureAwait(false);
-            }
-
-            await Monitor.CheckOverdueAsync(interrupted).ConfigureAwait(false);
+            await RecordAsync(due, (job, _) => job.Finish(outcome), [], interrupted).ConfigureAwait(false);
+            await UpdateHealthAsync(interrupted).ConfigureAwait(false);
         }
         catch (Exception e)
         {
             throw Postpone(e);
         }
+    }
 
-        // The history of the job replaces the dead letter.
+    private async Task UpdateHealthAsync(CancellationToken cancellationToken)
+    {
+        await Monitor.CheckOverdueAsync(cancellationToken).ConfigureAwait(false);
         Group.Failures.Clear(_job.Stream.Parts[0], Work);
-        return decision.IsAcknowledged ? decision : new DeliveryDecision(EntryOutcome.Skipped);
     }
 
     /// <summary>

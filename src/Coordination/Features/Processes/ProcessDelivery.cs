@@ -234,7 +234,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
     private Task<bool> FailAsync(StepDefinition step, StepContext context, Exception failure)
     {
         var isUndo = context.UndoReason is not null;
-        var retries = step.Options.ToRetryOptions(isUndo);
+        var retries = step.Options.RetriesOf(isUndo);
         var decision = retries.Decide(new EntryAttempts { Failures = context.Attempt - 1 }, failure, isCancelled: false);
         if (decision.BlamesEvent)
         {
@@ -243,10 +243,10 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
                 isUndo && decision.Outcome == EntryOutcome.GivenUp ? LogLevel.Error : LogLevel.Warning,
                 failure,
                 "Process {Process} {ProcessId} failed to {Action} step {Step}, attempt {Attempt} of {MaxAttempts}.",
-                Name, Id, isUndo ? "undo" : "run", step.Name, context.Attempt, retries.MaxDeliveries);
+                Name, Id, isUndo ? "undo" : "run", step.Name, context.Attempt, retries.MaxAttempts);
         }
 
-        var write = ToWrite(rules => rules.FailAttempt(decision, failure, retries.MaxDeliveries));
+        var write = ToWrite(rules => rules.FailAttempt(decision, failure, retries.MaxAttempts));
         return delivery.Context.CommitAsync(tx => WriteUnlessObsoleteAsync((Transaction)tx, write));
     }
 

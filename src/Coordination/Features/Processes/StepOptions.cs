@@ -1,4 +1,5 @@
 using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Queue;
 
 namespace AspireRedis.Coordination;
 
@@ -29,13 +30,7 @@ public sealed class StepOptions
     /// </summary>
     public bool IsRetired { get; set; }
 
-    /// <summary>Returns the options from which the rules for events decide about a retry.</summary>
-    internal ConsumerGroupOptions ToRetryOptions(bool isUndo) => new()
-    {
-        MaxDeliveries = isUndo ? MaxUndoAttempts : MaxAttempts,
-        RetryDelay = RetryDelay,
-        MaxRetryDelay = MaxRetryDelay,
-    };
+    internal RetryPolicy RetriesOf(bool isUndo) => new(isUndo ? MaxUndoAttempts : MaxAttempts, RetryDelay, MaxRetryDelay);
 
     internal void Validate()
     {

@@ -141,6 +141,8 @@ public class ConsumerGroupOptions
 
     internal TimeSpan HeartbeatInterval => TimeSpan.FromSeconds(Math.Min(1, MinIdle.TotalSeconds / 5));
 
+    internal RetryPolicy Retries => new(MaxDeliveries, RetryDelay, MaxRetryDelay);
+
     internal bool HasRateLimit => MaxKeyRate is not null || MaxGroupRate is not null;
 
     // By default, a key whose handlers hang leaves most workers to the other keys.

@@ -17,6 +17,9 @@ internal sealed record EventRoute(
     /// <summary>Gets a function that returns true if this instance has the <see cref="EventFormat.MissingCode"/>.</summary>
     public Func<EventFormat, bool> HasCode { get; init; } = _ => false;
 
+    /// <summary>Gets the handler's own history of attempts; null if it has none.</summary>
+    public IAttemptRecorder? Recorder { get; init; }
+
     public bool IsBatched => HandleBatchAsync is not null;
 
     /// <summary>Creates a route that resolves the handler from a new service scope for each delivery.</summary>

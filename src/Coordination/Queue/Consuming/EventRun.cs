@@ -156,7 +156,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
         {
             ReturnRest();
             var later = new RetryLaterException(delay, RetryScope.FairnessKey);
-            Finish(0, group.Options.Decide(events[0].Attempts, later, isCancelled: false));
+            Finish(0, group.Options.Retries.Decide(events[0].Attempts, later, isCancelled: false));
         }
 
         End();
@@ -228,7 +228,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
             ReturnRest();
             if (RunningIndexes() is [var index])
             {
-                Finish(index, group.Options.Decide(events[index].Attempts, group.Options.TimeoutOf(null), IsCancelled));
+                Finish(index, group.Options.Retries.Decide(events[index].Attempts, group.Options.TimeoutOf(null), IsCancelled));
             }
 
             // Any event of a hung batch could be the cause.

@@ -26,12 +26,6 @@ internal sealed record GroupContext(
     /// <summary>Gets or sets a value indicating whether this instance leaves all new events to the others.</summary>
     public bool IsSuspended { get; set; }
 
-    /// <summary>
-    /// Gets a function that runs before an event is acknowledged or becomes a dead letter, and returns the final decision.
-    /// It also runs if the handler was skipped because of an earlier commit.
-    /// </summary>
-    public Func<QueuedEvent, DeliveryDecision, CancellationToken, Task<DeliveryDecision>>? FinishAsync { get; init; }
-
     /// <summary>Gets the callback with which a test learns that the queue has stored an outcome.</summary>
     public Action<EntryOutcome>? OnSettled { get; init; }
 }

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination.Queue;
 
 /// <summary>
-/// Delivers the events of a run: decodes each one, calls its handler, and applies the <see cref="DeliveryRules"/>. Safe
+/// Delivers the events of a run: decodes each one, calls its handler, and applies the <see cref="RetryPolicy"/>. Safe
 /// for concurrent use.
 /// </summary>
 /// <param name="group">The handlers and options.</param>
@@ -62,11 +62,6 @@ internal sealed class Worker(GroupContext group, Action wake)
         try
         {
             decision = await DecideAsync(run, index, unreadable).ConfigureAwait(false);
-            if (group.FinishAsync is not null && decision.Outcome is EntryOutcome.Handled or EntryOutcome.DeadLettered)
-            {
-                decision = await group.FinishAsync(queued, decision, run.Token).ConfigureAwait(false);
-            }
-
             group.Failures.Clear(run.Part, Work);
         }
         catch (StreamDecodeException e)
@@ -78,7 +73,7 @@ internal sealed class Worker(GroupContext group, Action wake)
         {
             var isTimeout = e is OperationCanceledException && run.Token.IsCancellationRequested;
             var failure = isTimeout ? group.Options.TimeoutOf(e) : e;
-            decision = group.Options.Decide(queued.Attempts, failure, run.IsCancelled);
+            decision = group.Options.Retries.Decide(queued.Attempts, failure, run.IsCancelled);
             ReportFailure(run, queued, decision, failure, activity);
         }
 
@@ -138,13 +133,29 @@ internal sealed class Worker(GroupContext group, Action wake)
 
         // A batch handler never gets a duplicate.
         var mayBeHandled = queued.IsRepeated || route!.IsBatched;
-        if (!mayBeHandled || !await delivery.TryResumeAsync(run.Token).ConfigureAwait(false))
+        if (mayBeHandled && await TryResumeAsync(delivery, route).ConfigureAwait(false))
         {
-            _telemetry.RecordDelay(run.Part, delivery, group.Clock.GetUtcNow());
-            await delivery.CallAsync(route!.HandleAsync, run.Token).ConfigureAwait(false);
+            return Handled(delivery);
         }
 
+        _telemetry.RecordDelay(run.Part, delivery, group.Clock.GetUtcNow());
+        var handling = route!.Recorder is null
+            ? delivery.CallAsync(route.HandleAsync, run.Token)
+            : route.HandleAsync(delivery, run.Token);
+        await handling.ConfigureAwait(false);
         return Handled(delivery);
+    }
+
+    /// <inheritdoc cref="Delivery.TryResumeAsync"/>
+    private static async Task<bool> TryResumeAsync(Delivery delivery, EventRoute? route)
+    {
+        var hasCommitted = await delivery.TryResumeAsync(delivery.Run.Token).ConfigureAwait(false);
+        if (hasCommitted && route?.Recorder is { } recorder)
+        {
+            await recorder.RecordEarlierCommitAsync(delivery, delivery.Run.Token).ConfigureAwait(false);
+        }
+
+        return hasCommitted;
     }
 
     private static bool IsExpired(EventFormat format, IReadOnlyList<UnreadableEvents> unreadable)
@@ -174,9 +185,15 @@ internal sealed class Worker(GroupContext group, Action wake)
         EntryAttempts attempts,
         EventRoute? route = null)
     {
-        if (await delivery.TryResumeAsync(run.Token).ConfigureAwait(false))
+        if (await TryResumeAsync(delivery, route).ConfigureAwait(false))
         {
             return Handled(delivery);
+        }
+
+        if (route?.Recorder is { } recorder)
+        {
+            await recorder.RecordGiveUpAsync(delivery, run.Token).ConfigureAwait(false);
+            return new DeliveryDecision(EntryOutcome.Skipped);
         }
 
         // Without the limit on crashes, a give-up handler that crashes its process would run for ever.

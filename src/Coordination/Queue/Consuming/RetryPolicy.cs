@@ -1,0 +1,71 @@
+namespace AspireRedis.Coordination.Queue;
+
+/// <summary>Decides whether and when an event, a job or a step gets another attempt.</summary>
+internal sealed record RetryPolicy(int MaxAttempts, TimeSpan RetryDelay, TimeSpan MaxRetryDelay)
+{
+    // Limits the retry delay during an outage, so that the group resumes soon after Redis is available again.
+    private const int MaxOutageDoublings = 4;
+
+    /// <summary>Returns the next step after a handler or an <see cref="IGiveUpHandler{T}"/> has thrown.</summary>
+    /// <param name="attempts">The earlier deliveries.</param>
+    /// <param name="failure">The exception.</param>
+    /// <param name="isCancelled">true if the consumer has cancelled the handler.</param>
+    public DeliveryDecision Decide(EntryAttempts attempts, Exception failure, bool isCancelled)
+    {
+        if (isCancelled)
+        {
+            return new DeliveryDecision(EntryOutcome.Cancelled, attempts);
+        }
+
+        if (failure is RetryLaterException later)
+        {
+            return new DeliveryDecision(EntryOutcome.Deferred, attempts, later.Delay, failure);
+        }
+
+        if (DeliveryRules.IsInterruption(failure))
+        {
+            return AfterOutage(attempts, failure);
+        }
+
+        return AfterFailure(attempts, failure);
+    }
+
+    /// <summary>Returns the longest time before a retry.</summary>
+    public TimeSpan RetryDelayAfter(long doublings)
+    {
+        // This calculation uses doubles, because 60 doublings would overflow a TimeSpan.
+        var milliseconds = RetryDelay.TotalMilliseconds * Math.Pow(2, Math.Min(doublings, 60));
+        return TimeSpan.FromMilliseconds(Math.Min(milliseconds, MaxRetryDelay.TotalMilliseconds));
+    }
+
+    /// <summary>Returns the decision for an exception that counts towards MaxAttempts.</summary>
+    private DeliveryDecision AfterFailure(EntryAttempts attempts, Exception failure)
+    {
+        var failures = attempts.Failures + 1;
+        var isPermanent = failure is PermanentFailureException;
+        if (!isPermanent && failures < MaxAttempts)
+        {
+            var failed = attempts with { Failures = failures };
+            var delay = RetryDelayAfter(attempts.Failures);
+            return new DeliveryDecision(EntryOutcome.Failed, failed, delay, failure);
+        }
+
+        var error = $"{failure.GetType().Name}: {failure.Message}";
+        if (attempts.GivenUp is { } givenUp)
+        {
+            var both = givenUp with { Text = $"{givenUp.Text}; the give-up handler failed too, with {error}" };
+            return new DeliveryDecision(EntryOutcome.DeadLettered, attempts with { GivenUp = both });
+        }
+
+        var reason = isPermanent ? failure.Message : $"failed in {failures} deliveries, the last time with {error}";
+        return new DeliveryDecision(EntryOutcome.GivenUp, attempts.GiveUp(reason, failure));
+    }
+
+    /// <summary>Returns the decision for a delivery that an outage has interrupted.</summary>
+    private DeliveryDecision AfterOutage(EntryAttempts attempts, Exception? failure)
+    {
+        var delay = RetryDelayAfter(Math.Min(attempts.Interruptions, MaxOutageDoublings));
+        var interrupted = attempts with { Interruptions = attempts.Interruptions + 1 };
+        return new DeliveryDecision(EntryOutcome.Interrupted, interrupted, delay, failure);
+    }
+}
