@@ -34,7 +34,7 @@ internal sealed class ProcessScenario(
             _random.Shuffle(steps);
             var root = await DeployAsync(steps, retired: $"added{release - 2}", stopping.Token);
             var models = Enumerable.Range(0, ProcessesInRelease)
-                .Select(number => new ProcessModel($"tenant{number % 5}/{release}-{number}", [.. steps.Intersect(ProcessModel.CommonSteps)], _random))
+                .Select(number => new ProcessModel(IdOf(release, number), [.. steps.Intersect(ProcessModel.CommonSteps)], _random))
                 .ToList();
             results.AddRange(models.Select(model => JudgeAsync(root, model, stopping.Token)));
 
@@ -162,6 +162,10 @@ internal sealed class ProcessScenario(
         });
         return root;
     }
+
+    // Every fifth process has no tenant.
+    private static string IdOf(int release, int number)
+        => number % 5 == 0 ? $"{release}-{number}" : $"tenant{number % 5}/{release}-{number}";
 
     private void Declare(ProcessBuilder<Trip> trip, string[] steps, string retired)
     {
