@@ -64,12 +64,12 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     /// <param name="processId">The id of the process that the function starts, signals or cancels; null if there is none.</param>
     public OutboxEvent CreateRow(Action<IRedisTransaction> write, object? published, string? processId)
     {
-        var transaction = new Transaction(Store, new Commit(), new ReadCache(_ => throw new NotSupportedException()));
+        var transaction = new Transaction(Store, new Commit(), new ReadCache(Store.Storage));
         write(transaction);
         transaction.EndSpans(isSent: true);
 
         var change = transaction.Commit.Changes[0];
-        var content = StoredChange.From(change, transaction.Layouts[0]);
+        var content = StoredChange.From(change, transaction.Commit.Layouts[0]);
         var key = published is null
             ? content.Timer ?? processId
             : Store.Events.Of(published.GetType()).OrderingKeyOf?.Invoke(published);

@@ -173,25 +173,9 @@ internal sealed class MemoryStorage(
             }
         }
 
-        foreach (var (key, shape) in commit.Shapes)
-        {
-            if (StoredRecord.Parse(key, state.ValueOf(key).Value) is { } stored && stored.Shape != shape)
-            {
-                yield return key;
-            }
-        }
-
         foreach (var name in commit.FreeLocks)
         {
             if (state.Leases.Of(LeaseKeys.Of(name).Lease!).Any())
-            {
-                yield return name;
-            }
-        }
-
-        foreach (var (name, key) in commit.AbsentWithLock)
-        {
-            if (state.ValueOf(key).Value is not null)
             {
                 yield return name;
             }

@@ -108,9 +108,9 @@ internal sealed class TestClient : IAsyncDisposable
 
     public IDeadLetters DeadLettersOf(TestTopic<Numbered> topic) => new RedisDeadLetters(Deployment, topic.Types, Commands);
 
-    public IMarkStore MarksOf<T>(TestTopic<T> topic)
+    public RedisStore MarksOf<T>(TestTopic<T> topic)
         where T : class
-        => (IMarkStore)StoreOf(topic);
+        => (RedisStore)StoreOf(topic);
 
     /// <summary>Returns a store for the events of a topic, and for <see cref="Progress"/> records in its partitions.</summary>
     public IRedisStore StoreOf<T>(TestTopic<T> topic)

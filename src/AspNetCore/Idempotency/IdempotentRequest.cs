@@ -14,7 +14,7 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// Claims the key of a request, and then replays its response or starts a <see cref="RequestAttempt"/>.
 /// </summary>
 internal sealed class IdempotentRequest(
-    IMarkStore store,
+    RedisStore store,
     RequestIds ids,
     EndpointDataSource? endpoints,
     IHostEnvironment host,
@@ -89,7 +89,7 @@ internal sealed class IdempotentRequest(
                 .ConfigureAwait(false);
         }
 
-        static async Task<bool> EraseAsync(IRawTransaction tx, string key, TimeSpan period)
+        static async Task<bool> EraseAsync(Transaction tx, string key, TimeSpan period)
         {
             var stored = await IdempotencyJson.ReadAsync<StoredRequest>(tx, key).ConfigureAwait(false);
             var hasResponse = stored?.Response is not null;

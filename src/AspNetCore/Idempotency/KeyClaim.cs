@@ -16,7 +16,7 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <param name="options">The endpoint's options.</param>
 /// <param name="clock">The clock.</param>
 internal sealed class KeyClaim(
-    IMarkStore store,
+    RedisStore store,
     RequestKeys keys,
     string hash,
     StoredKey request,
@@ -85,7 +85,7 @@ internal sealed class KeyClaim(
     /// </summary>
     public async Task<IResult> CommitAsync(
         UnitOfWork work,
-        Func<IRawTransaction, Task<StoredResponse>> function,
+        Func<Transaction, Task<StoredResponse>> function,
         TransactionOptions? transaction,
         CancellationToken cancellationToken)
     {
@@ -99,7 +99,7 @@ internal sealed class KeyClaim(
 
         return await FindResponseAsync(refusal, cancellationToken).ConfigureAwait(false) ?? IdempotencyProblems.InUse;
 
-        async Task<KeyState?> RunAsync(IRawTransaction tx)
+        async Task<KeyState?> RunAsync(Transaction tx)
         {
             foreach (var write in _claimWrites)
             {
@@ -146,7 +146,7 @@ internal sealed class KeyClaim(
             return await TryTakeAsync(expectsNewKey: false).ConfigureAwait(false);
         }
 
-        async Task<KeyState> RunAsync(IRawTransaction tx)
+        async Task<KeyState> RunAsync(Transaction tx)
         {
             if (expectsNewKey)
             {
@@ -162,14 +162,14 @@ internal sealed class KeyClaim(
                 _request = state.Key ?? _request;
                 IdempotencyJson.Write(tx, _key, _request, options.RetentionPeriod);
                 IdempotencyJson.Write(tx, RequestKey, new StoredRequest(_attempt, Response: null), s_timeToLive);
-                _claimWrites = [.. ((Transaction)tx).Commit.Writes.Values];
+                _claimWrites = [.. tx.Commit.Writes.Values];
             }
 
             return state;
         }
     }
 
-    private async Task<KeyState> ReadAsync(IRawTransaction tx)
+    private async Task<KeyState> ReadAsync(Transaction tx)
     {
         tx.Prefetch(RequestKey);
         var key = await IdempotencyJson.ReadAsync<StoredKey>(tx, _key).ConfigureAwait(false);
@@ -220,7 +220,7 @@ internal sealed class KeyClaim(
     }
 
     /// <summary>Stores a response for as long as docs/guides/requests.md promises.</summary>
-    private void Store(IRawTransaction tx, StoredResponse response, bool isHeld)
+    private void Store(Transaction tx, StoredResponse response, bool isHeld)
     {
         var isRefusal = response.Status >= 400 && !tx.HasChanges;
         if (isRefusal && IsTransient(response.Status))
@@ -249,7 +249,7 @@ internal sealed class KeyClaim(
     }
 
     /// <summary>Lets the next attempt start. If the key is freed too, the client may also correct its request.</summary>
-    private void Release(IRawTransaction tx, bool freesKey)
+    private void Release(Transaction tx, bool freesKey)
     {
         tx.Write(RequestKey, value: null, timeToLive: null);
         if (freesKey)
@@ -266,11 +266,11 @@ internal sealed class KeyClaim(
         }
     }
 
-    private Task<bool> ChangeIfHeldAsync(Action<IRawTransaction> change)
+    private Task<bool> ChangeIfHeldAsync(Action<Transaction> change)
     {
         return store.TransactAsync(work: null, RunAsync, s_withoutReplicas, CancellationToken.None).Observed();
 
-        async Task<bool> RunAsync(IRawTransaction tx)
+        async Task<bool> RunAsync(Transaction tx)
         {
             var stored = await IdempotencyJson.ReadAsync<StoredRequest>(tx, RequestKey).ConfigureAwait(false);
             var isHeld = stored?.Attempt == _attempt;

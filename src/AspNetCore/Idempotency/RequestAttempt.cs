@@ -16,7 +16,7 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <param name="logger">The logger.</param>
 internal sealed class RequestAttempt(
     HttpContext context,
-    IMarkStore store,
+    RedisStore store,
     string partition,
     KeyClaim? claim,
     ILogger logger) : UnitOfWork(RemedyForWrite)
@@ -114,7 +114,7 @@ internal sealed class RequestAttempt(
             await rendering.CancelAsync().ConfigureAwait(false);
         }
 
-        async Task<StoredResponse> RenderAsync(IRawTransaction tx)
+        async Task<StoredResponse> RenderAsync(Transaction tx)
         {
             tx.Use(partition, RemedyForPartition);
             var result = await function(tx).ConfigureAwait(false);

@@ -13,7 +13,7 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// The id is an HMAC, so it stays the same even if a failover loses the claim on the key. An application's first request
 /// stores the secret in Redis, which replicates it to all regions.
 /// </remarks>
-internal sealed class RequestIds(IMarkStore store, TimeProvider clock)
+internal sealed class RequestIds(RedisStore store, TimeProvider clock)
 {
     // A restore can lose or replace the secret. All instances must then agree on one again.
     private static readonly TimeSpan s_checkInterval = TimeSpan.FromMinutes(1);
@@ -58,7 +58,7 @@ internal sealed class RequestIds(IMarkStore store, TimeProvider clock)
         _secrets[application] = secret;
         return secret;
 
-        async Task<byte[]> RunAsync(IRawTransaction tx)
+        async Task<byte[]> RunAsync(Transaction tx)
         {
             if (await tx.ReadAsync(key).ConfigureAwait(false) is { } stored)
             {

@@ -34,7 +34,7 @@ internal sealed record RequestKeys(string Application, string Partition)
 [JsonSerializable(typeof(StoredRequest))]
 internal sealed partial class IdempotencyJson : JsonSerializerContext
 {
-    public static async Task<T?> ReadAsync<T>(IRawTransaction tx, string key)
+    public static async Task<T?> ReadAsync<T>(Transaction tx, string key)
         where T : class
     {
         tx.Use(key);
@@ -42,6 +42,6 @@ internal sealed partial class IdempotencyJson : JsonSerializerContext
         return stored is { } json ? (T?)JsonSerializer.Deserialize(json.Span, typeof(T), Default) : null;
     }
 
-    public static void Write<T>(IRawTransaction tx, string key, T value, TimeSpan timeToLive)
+    public static void Write<T>(Transaction tx, string key, T value, TimeSpan timeToLive)
         => tx.Write(key, JsonSerializer.SerializeToUtf8Bytes(value, typeof(T), Default), timeToLive);
 }

@@ -136,7 +136,7 @@ public abstract class HistoryCases : TestHosts
         var appending = AppendAsync(1);
         await append.IsDelayed.Task.WaitAsync(Harness.Eventually.DefaultBound);
 
-        await Store.TransactAsync(tx => ((Transaction)tx).MigrateAsync(Get<DeploymentRoot>().Store.Records.Of<Account>(), "ann"));
+        await Store.TransactAsync(tx => Store.MigrationOf<Account>().MigrateAsync((Transaction)tx, "ann"));
 
         Assert.Equal(1, await appending);
     }

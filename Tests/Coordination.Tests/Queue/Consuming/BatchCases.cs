@@ -147,7 +147,7 @@ public abstract class BatchCases : TestHosts
             var mark = Mark.Of(HashTag.Default, Stream, "credited", context);
             await Store.TransactAsync(tx =>
             {
-                mark.Write((IRawTransaction)tx, Mark.Handled);
+                mark.Write((Transaction)tx, Mark.Handled);
                 return CreditAsync(tx, "copy");
             }, new() { IsRepeatable = true });
             isApplied = await CommitAsync(batch);

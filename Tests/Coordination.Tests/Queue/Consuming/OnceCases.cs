@@ -200,7 +200,7 @@ public abstract partial class OnceCases : IAsyncLifetime
             _claims.TryRemove(key, out _);
             await store.TransactAsync(async tx =>
             {
-                var raw = (IRawTransaction)tx;
+                var raw = (Transaction)tx;
                 raw.Use(key);
                 if (await raw.ReadAsync(key) is { } value && FaultyStorage.IsClaim(value))
                 {

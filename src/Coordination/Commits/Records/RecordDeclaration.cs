@@ -18,10 +18,42 @@ internal sealed class RecordDeclaration
     /// <summary>Gets or sets the functions that apply events; null if the type has no history.</summary>
     public RecordFold? Fold { get; set; }
 
-    /// <summary>
-    /// Gets a value indicating whether each record has index or history metadata; see <see cref="Memberships"/>.
-    /// </summary>
-    public bool HasMemberships => Indexes.Count > 0 || Fold is not null;
+    /// <exception cref="InvalidOperationException">The settings contradict each other.</exception>
+    public void Validate(Type type)
+    {
+        if (Upcasts.Keys.Any(earlier => earlier >= Version))
+        {
+            throw new InvalidOperationException(
+                $"The Version of the record {type} must be above each version in Upcast.");
+        }
+
+        var hasGlobalValue = Indexes.Values.Any(index => index.IsUnique && !index.IsPerPartitionKey);
+        if (hasGlobalValue && Partitions?.Count > 1)
+        {
+            throw new InvalidOperationException(
+                $"The record {type} has several partitions, so no transaction can check a Unique index. Use "
+                + "UniquePerPartitionKey, or keep the value in a record type without partitions.");
+        }
+
+        if (Fold is { Starts.Count: 0 })
+        {
+            throw new InvalidOperationException($"The record {type} declares a Fold, so it also needs StartsWith.");
+        }
+
+        if (Fold is not null && Upcasts.Count > 0)
+        {
+            throw new InvalidOperationException(
+                $"The record {type} has a history, so a new Version rebuilds it from its events. Delete the Upcast.");
+        }
+
+        if (Indexes.Count > 0 && Upcasts.Values.Any(upcast => !upcast.KeepsIndexes))
+        {
+            throw new InvalidOperationException(
+                $"The record {type} has indexes, which still contain the values from before its Upcast. "
+                + "Give a new name to each index whose value or order the upcast changes. "
+                + "Then confirm this with 'keepsIndexes: true'.");
+        }
+    }
 }
 
 /// <summary>The conversion from an earlier version of a record type.</summary>

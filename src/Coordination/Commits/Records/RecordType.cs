@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
-using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
@@ -18,9 +17,6 @@ internal sealed class RecordType
     // Permissions and the restore of a region recognize the records of jobs by this prefix, so no other type may use it.
     private const string JobPrefix = "recurring-job-";
 
-    // A transaction needs the name of a lock several times. Hashing it each time took a tenth of a busy process's time.
-    private static readonly RecentLock?[] s_recentLocks = new RecentLock?[1024];
-
     private readonly Dictionary<int, Schema> _earlier;
     private readonly string _shapeWithUnknown;
 
@@ -29,7 +25,13 @@ internal sealed class RecordType
     {
         Options = options;
         Name = TypeName.Of(type, options.Name);
-        Validate(type, Name, options);
+        options.Validate(type);
+        if (Name.StartsWith(JobPrefix, StringComparison.Ordinal) && type.Assembly != typeof(RecordType).Assembly)
+        {
+            throw new InvalidOperationException(
+                $"The record {type} has the name '{Name}', but names that begin with '{JobPrefix}' are reserved. "
+                + "Declare another Name.");
+        }
 
         Changes = TypeChange.AllOf(options);
         IsWriter = Changes.Count > 0;
@@ -89,19 +91,9 @@ internal sealed class RecordType
             return $"lock:{key}:record";
         }
 
-        var slot = (uint)key.GetHashCode(StringComparison.Ordinal) % s_recentLocks.Length;
-        var recent = Volatile.Read(ref s_recentLocks[slot]);
-        if (recent?.Key == key)
-        {
-            return recent.Name;
-        }
-
         var idStart = key.IndexOf("}:", StringComparison.Ordinal) + 2;
-        Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
-        SHA256.HashData(MemoryMarshal.AsBytes(key.AsSpan(idStart)), hash);
-        var name = $"lock:{key.AsSpan(0, idStart)}{Convert.ToHexStringLower(hash[..12])}:record";
-        Volatile.Write(ref s_recentLocks[slot], new RecentLock(key, name));
-        return name;
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(key[idStart..]));
+        return $"lock:{key[..idStart]}{Convert.ToHexStringLower(hash, 0, 12)}:record";
     }
 
     /// <summary>Returns the name of the type in a record's key.</summary>
@@ -117,16 +109,11 @@ internal sealed class RecordType
 
         // Redis would get the same replacement character for every half of a surrogate pair, so different ids would share a record.
         var status = Utf8.FromUtf16(id, stackalloc byte[MaxIdBytes], out _, out _, replaceInvalidSequences: false);
-        if (status == OperationStatus.DestinationTooSmall)
-        {
-            throw new ArgumentException(
-                $"The id of a '{Name}' must not be longer than {MaxIdBytes} bytes.",
-                nameof(id));
-        }
-
         if (status != OperationStatus.Done)
         {
-            throw new ArgumentException($"The id of a '{Name}' must not contain half of a surrogate pair.", nameof(id));
+            throw new ArgumentException(
+                $"The id of a '{Name}' must not be longer than {MaxIdBytes} bytes, or contain half of a surrogate pair.",
+                nameof(id));
         }
 
         return Layout.Tags[Layout.NumberOf(id)];
@@ -231,59 +218,13 @@ internal sealed class RecordType
             return null;
         }
 
-        // Code may overwrite a record of its own shape without reading it, and would then overlook the history.
-        var hasUnknownHistory = write.HistoryVersion > 0 && Options.Fold is null;
-        var shape = hasUnknownHistory ? _shapeWithUnknown : Shape;
-        var record = new StoredRecord(shape, Options.Version, memberships, write.Json);
+        var record = new StoredRecord(Shape, Options.Version, memberships, write.Json);
         if (earlier is not null && earlier.Shape != Shape && !write.IsReplacement && !NeedsReplay(earlier))
         {
-            record = KeepUnknown(KeyOf(write.Id), earlier, record);
+            record = KeepUnknown(write.Key, earlier, record);
         }
 
         return record.ToBytes();
-    }
-
-    private static void Validate(Type type, string name, RecordDeclaration options)
-    {
-        if (name.StartsWith(JobPrefix, StringComparison.Ordinal) && type.Assembly != typeof(RecordType).Assembly)
-        {
-            throw new InvalidOperationException(
-                $"The record {type} has the name '{name}', but names that begin with '{JobPrefix}' are reserved. "
-                + "Declare another Name.");
-        }
-
-        if (options.Upcasts.Keys.Any(earlier => earlier >= options.Version))
-        {
-            throw new InvalidOperationException(
-                $"The Version of the record {type} must be above each version in Upcast.");
-        }
-
-        var hasGlobalValue = options.Indexes.Values.Any(index => index.IsUnique && !index.IsPerPartitionKey);
-        if (hasGlobalValue && options.Partitions?.Count > 1)
-        {
-            throw new InvalidOperationException(
-                $"The record {type} has several partitions, so no transaction can check a Unique index. Use "
-                + "UniquePerPartitionKey, or keep the value in a record type without partitions.");
-        }
-
-        if (options.Fold is { Starts.Count: 0 })
-        {
-            throw new InvalidOperationException($"The record {type} declares a Fold, so it also needs StartsWith.");
-        }
-
-        if (options.Fold is not null && options.Upcasts.Count > 0)
-        {
-            throw new InvalidOperationException(
-                $"The record {type} has a history, so a new Version rebuilds it from its events. Delete the Upcast.");
-        }
-
-        if (options.Indexes.Count > 0 && options.Upcasts.Values.Any(upcast => !upcast.KeepsIndexes))
-        {
-            throw new InvalidOperationException(
-                $"The record {type} has indexes, which still contain the values from before its Upcast. "
-                + "Give a new name to each index whose value or order the upcast changes. "
-                + "Then confirm this with 'keepsIndexes: true'.");
-        }
     }
 
     private static string HashOf(string text)
@@ -377,6 +318,4 @@ internal sealed class RecordType
                 e);
         }
     }
-
-    private sealed record RecentLock(string Key, string Name);
 }

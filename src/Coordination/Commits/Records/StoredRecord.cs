@@ -43,25 +43,3 @@ internal sealed record StoredRecord(string Shape, int Version, string Membership
         return [.. Encoding.UTF8.GetBytes($"{Shape}{Version}{separator}{Memberships}\n"), .. Json.Span];
     }
 }
-
-/// <summary>The last <c>Set</c> or <c>Delete</c> of a record in a transaction.</summary>
-/// <param name="Type">The type of the record.</param>
-/// <param name="Id">The id of the record.</param>
-/// <param name="Json">The new value; null to delete the record.</param>
-/// <param name="TimeToLive">The new time to live; null to keep the current one, or infinite for no expiry.</param>
-/// <param name="IsReplacement">
-/// true to discard the stored record's unknown properties, for example because the transaction deleted it first.
-/// </param>
-internal sealed record RecordWrite(
-    RecordType Type,
-    string Id,
-    byte[]? Json,
-    TimeSpan? TimeToLive,
-    bool IsReplacement = false)
-{
-    /// <summary>Gets the number of events in the record's history; 0 if it has none.</summary>
-    public long HistoryVersion { get; init; }
-
-    /// <summary>Gets or sets the index entries of the new value; null until they are first needed.</summary>
-    public List<Placement>? Places { get; set; }
-}

@@ -12,11 +12,7 @@ namespace AspireRedis.Coordination;
 internal abstract record Change(string Key)
 {
     /// <summary>Replaces a key or a <see cref="HashField"/>. A null value deletes a key.</summary>
-    public sealed record Write(string Key, StoredValue Stored, TimeSpan? TimeToLive) : Change(Key)
-    {
-        /// <summary>Gets a value indicating whether an existing key keeps its time to live.</summary>
-        public bool KeepsTimeToLive { get; init; }
-    }
+    public sealed record Write(string Key, StoredValue Stored, TimeSpan? TimeToLive, bool KeepsTimeToLive) : Change(Key);
 
     /// <summary>Appends an event to a stream, and wakes its consumers.</summary>
     public sealed record Append(string Key, RedisValue[] Fields) : Change(Key);

@@ -16,37 +16,33 @@ internal sealed class Commit
 
     /// <summary>Gets a value indicating whether this is the first run of the function.</summary>
     /// <remarks>The in-memory storage can reject such a commit, so that a test sees each function run twice.</remarks>
-    public bool IsFirstRun { get; init; }
+    public bool IsFirstRun => EarlierRuns == 0;
 
-    /// <summary>Gets or sets a value indicating whether a value came from a commit that may yet fail.</summary>
-    public bool MayHaveUncommittedReads { get; set; }
+    public int EarlierRuns { get; init; }
+
+    /// <summary>Gets or sets a value indicating whether the run has assumed a value instead of reading it.</summary>
+    public bool HasAssumedReads { get; set; }
 
     /// <summary>Gets the version that each key must still have.</summary>
-    public Dictionary<string, string> Reads { get; } = new(StringComparer.Ordinal);
-
-    /// <summary>Gets the <see cref="StoredRecord.Shape"/> that each record must have, if it exists. These records were not read.</summary>
-    public Dictionary<string, string> Shapes { get; } = new(StringComparer.Ordinal);
+    public Dictionary<string, string> Reads { get; } = [];
 
     /// <summary>Gets the last write to each key.</summary>
-    public Dictionary<string, Change.Write> Writes { get; } = new(StringComparer.Ordinal);
+    public Dictionary<string, Change.Write> Writes { get; } = [];
 
     /// <summary>Gets all other changes, in order.</summary>
     public List<Change> Changes { get; } = [];
 
+    /// <summary>Gets the partitions of the streams that the changes concern.</summary>
+    public List<PartitionLayout> Layouts { get; } = [];
+
     /// <summary>Gets the keys of the application's records that were read or written. Each of them has a lock.</summary>
-    public HashSet<string> Records { get; } = new(StringComparer.Ordinal);
+    public HashSet<string> Records { get; } = [];
 
     /// <summary>Gets the leases that must still be held.</summary>
     public List<ILease> Leases { get; } = [];
 
     /// <summary>Gets the names of the locks that must have no holder and no waiter.</summary>
     public List<string> FreeLocks { get; } = [];
-
-    /// <summary>
-    /// Gets further keys that must not exist, by the name of a lock in <see cref="FreeLocks"/>. The command that checks
-    /// the lock also checks its key, which saves a command.
-    /// </summary>
-    public Dictionary<string, string> AbsentWithLock { get; } = new(StringComparer.Ordinal);
 
     public bool HasChanges => Writes.Count + Changes.Count > 0;
 

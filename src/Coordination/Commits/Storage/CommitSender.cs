@@ -151,37 +151,3 @@ internal sealed class CommitSender
         public long Sequence { get; set; }
     }
 }
-
-/// <summary>The keys and arguments of one commit for <c>commit.lua</c>, and its result.</summary>
-internal sealed class CommitCall(Commit commit)
-{
-    private const int BytesPerArgument = 16;
-
-    public Commit Commit => commit;
-
-    public List<RedisKey> Keys { get; } = [];
-
-    public List<RedisValue> Arguments { get; } = new(32);
-
-    /// <summary>Gets the approximate size of the keys and arguments.</summary>
-    public long Bytes { get; private set; }
-
-    // Callers continue on the thread pool, so that they cannot delay each other.
-    public TaskCompletionSource<string> Result { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-    public void Add(string operation, string? key, params ReadOnlySpan<RedisValue> arguments)
-    {
-        if (key is not null)
-        {
-            Keys.Add(key);
-        }
-
-        Arguments.AddRange(operation, arguments.Length);
-        Arguments.AddRange(arguments);
-        Bytes += key?.Length ?? 0;
-        foreach (var argument in arguments)
-        {
-            Bytes += BytesPerArgument + argument.Length();
-        }
-    }
-}

@@ -33,7 +33,7 @@ internal interface IStorage
     Task<string> IdentifyServersAsync(PartitionLayout layout, CancellationToken cancellationToken);
 
     /// <inheritdoc cref="PartitionLayout.EnsureAsync"/>
-    ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken);
+    ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken = default);
 
     /// <inheritdoc cref="IRedisStore.GetDefaultDurabilityAsync"/>
     ValueTask<Durability> DefaultDurabilityAsync(CancellationToken cancellationToken);

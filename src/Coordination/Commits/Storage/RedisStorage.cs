@@ -14,12 +14,13 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         .Load<RedisStorage>("list-index", repeatable: true)
         .ForAnyRegion();
 
-    private readonly ReadSender _reads = new(deployment);
     private readonly CommitSender _commits = new(deployment, writer, defaults);
 
     public async Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken)
     {
-        var text = (byte[]?)await _reads.GetAsync(key, cancellationToken).AsReadAsync().ConfigureAwait(false);
+        var field = HashField.Parse(key);
+        var name = field?.Key ?? key;
+        var text = (byte[]?)await QueryAsync(name, GetAsync, cancellationToken).ConfigureAwait(false);
         if (text is null)
         {
             return StoredValue.Missing;
@@ -27,34 +28,26 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
         if (!HasHeader(text))
         {
-            var name = HashField.Parse(key)?.Key ?? key;
             throw new InvalidDataException(
                 $"The key '{name}' does not contain a record of this library. Rename or delete it with redis-cli.");
         }
 
         var version = Encoding.ASCII.GetString(text, 0, StoredValue.VersionLength);
         return new StoredValue(version, text.AsMemory(HeaderLength));
+
+        Task<RedisValue> GetAsync(IDatabase database) => field is null
+            ? database.StringGetAsync(name, CommandFlags.DemandMaster)
+            : database.HashGetAsync(name, field.Value.Name, CommandFlags.DemandMaster);
     }
 
-    public async Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken)
-    {
-        var counting = deployment.RunAsync(
+    public Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken)
+        => QueryAsync(
             key,
             database => database.SortedSetLengthAsync(key, max: maxScore, flags: CommandFlags.DemandMaster),
-            repeatable: true,
             cancellationToken);
-        return await counting.AsReadAsync().ConfigureAwait(false);
-    }
 
-    public async Task<TimeSpan?> TimeToLiveAsync(string key)
-    {
-        var reading = deployment.RunAsync(
-            key,
-            database => database.KeyTimeToLiveAsync(key, CommandFlags.DemandMaster),
-            repeatable: true,
-            CancellationToken.None);
-        return await reading.AsReadAsync().ConfigureAwait(false);
-    }
+    public Task<TimeSpan?> TimeToLiveAsync(string key)
+        => QueryAsync(key, database => database.KeyTimeToLiveAsync(key, CommandFlags.DemandMaster));
 
     public async Task<CommitOutcome> CommitAsync(Commit commit)
     {
@@ -64,7 +57,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         }
 
         var leases = commit.Leases.ConvertAll(lease => LeaseQueue.QueuedLease.Of(lease, deployment)!);
-        var refusals = await _commits.SendAsync(Encode(commit, leases)).ConfigureAwait(false);
+        var refusals = await _commits.SendAsync(new CommitCall(commit, leases, deployment.ChannelPrefix)).ConfigureAwait(false);
 
         // The receipt now rejects any earlier attempt that is still on its way.
         foreach (var lease in leases)
@@ -86,7 +79,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             return new CommitOutcome([], commit.Leases[failed[0]]);
         }
 
-        string[] checkedNames = [.. commit.Reads.Keys, .. commit.FreeLocks, .. commit.Shapes.Keys];
+        string[] checkedNames = [.. commit.Reads.Keys, .. commit.FreeLocks];
         return new CommitOutcome(Array.ConvertAll(failed, check => checkedNames[check - leases.Count]));
     }
 
@@ -125,39 +118,13 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             && text[StoredValue.VersionLength] == ' '
             && Ascii.IsValid(text.AsSpan(0, HeaderLength));
 
-    private static long ToMilliseconds(TimeSpan time) => (long)Math.Ceiling(time.TotalMilliseconds);
-
-    private static void AddWrite(CommitCall call, Change.Write write)
-    {
-        if (write.Stored.Value is not { } value)
-        {
-            call.Add("DEL", write.Key);
-            return;
-        }
-
-        byte[] text = [.. Encoding.ASCII.GetBytes(write.Stored.Version), (byte)' ', .. value.Span];
-        if (HashField.Parse(write.Key) is { } field)
-        {
-            call.Add("HSET", field.Key, field.Name, text);
-        }
-        else if (write.KeepsTimeToLive)
-        {
-            call.Add("SET", write.Key, text, "KEEPTTL");
-        }
-        else if (write.TimeToLive is { } time)
-        {
-            call.Add("SET", write.Key, text, "PX", ToMilliseconds(time));
-        }
-        else
-        {
-            call.Add("SET", write.Key, text);
-        }
-    }
+    private Task<T> QueryAsync<T>(string key, Func<IDatabase, Task<T>> command, CancellationToken cancellationToken = default)
+        => deployment.RunAsync(key, command, repeatable: true, cancellationToken).AsReadAsync();
 
     private async ValueTask<bool> NeedsNoCheckAsync(Commit commit)
     {
         var hasLocks = commit.Leases.Count + commit.FreeLocks.Count > 0;
-        if (commit.HasChanges || hasLocks || commit.Reads.Count > 1 || commit.MayHaveUncommittedReads)
+        if (commit.HasChanges || hasLocks || commit.Reads.Count > 1 || commit.HasAssumedReads)
         {
             return false;
         }
@@ -172,99 +139,4 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             ?? await defaults.ForAsync(commit.Partition, CancellationToken.None).ConfigureAwait(false);
         return durability == Durability.Memory;
     }
-
-    private CommitCall Encode(Commit commit, List<LeaseQueue.QueuedLease> leases)
-    {
-        var call = new CommitCall(commit);
-
-        // The checks come first and in this order, because the reply contains only their numbers.
-        foreach (var lease in leases)
-        {
-            // The server rejects any holder that does not match the lease.
-            call.Add("holds", lease.Key, lease.TryBeginWrite() ?? "lost");
-        }
-
-        foreach (var (key, version) in commit.Reads)
-        {
-            if (HashField.Parse(key) is { } field)
-            {
-                call.Add("unchanged-field", field.Key, field.Name, version);
-                continue;
-            }
-
-            call.Add("unchanged", key, version);
-        }
-
-        foreach (var name in commit.FreeLocks)
-        {
-            var keys = LeaseKeys.Of(name);
-            var absent = commit.AbsentWithLock.GetValueOrDefault(name);
-            call.Add("free", keys.Lease);
-            call.Keys.AddRange(keys.Queue, absent is null ? keys.Queue : absent);
-        }
-
-        foreach (var (key, shape) in commit.Shapes)
-        {
-            call.Add("shaped", key, shape);
-        }
-
-        foreach (var change in commit.Writes.Values.Concat(commit.Changes))
-        {
-            Add(call, change);
-        }
-
-        return call;
-    }
-
-    private void Add(CommitCall call, Change change)
-    {
-        switch (change)
-        {
-            case Change.Write write:
-                AddWrite(call, write);
-                break;
-            case Change.Append append:
-                AddEvent(call, append);
-                break;
-            case Change.Schedule timer:
-                AddTimer(call, timer);
-                break;
-            case Change.Unschedule timer:
-                var schedule = StreamKeys.ScheduleOf(timer.Key);
-                call.Add("ZREM", schedule[0]!, timer.Timer);
-                call.Add("HDEL", schedule[1]!, timer.Timer);
-                break;
-            case Change.Index { Score: { } score } index:
-                call.Add("ZADD", index.Key, score, index.Id);
-                break;
-            case Change.Index index:
-                call.Add("ZREM", index.Key, index.Id);
-                break;
-            case Change.Send send:
-                var command = send.Channel.IsSharded ? "SPUBLISH" : "PUBLISH";
-                call.Add(command, key: null, deployment.ChannelPrefix + send.Key, send.Payload);
-                break;
-            case Change.Expire expiry:
-                call.Add("PEXPIRE", change.Key, ToMilliseconds(expiry.TimeToLive));
-                break;
-            default:
-                throw new NotSupportedException($"The change {change.GetType().Name} is not supported on Redis.");
-        }
-    }
-
-    private void AddEvent(CommitCall call, Change.Append append)
-    {
-        call.Add("XADD", append.Key, ["*", .. append.Fields]);
-        call.Add("wake", key: null, ChannelOf(append.Key));
-    }
-
-    private void AddTimer(CommitCall call, Change.Schedule timer)
-    {
-        var schedule = StreamKeys.ScheduleOf(timer.Key);
-        var due = timer.Delay is { } delay ? ToMilliseconds(delay) : timer.DueAt.ToUnixTimeMilliseconds();
-        call.Add("due", schedule[0]!, timer.Timer, due, timer.Delay is not null, ChannelOf(timer.Key));
-        call.Add("timer", schedule[1]!, [timer.Timer, .. timer.Fields]);
-    }
-
-    private string ChannelOf(string stream) => deployment.ChannelPrefix + StreamKeys.ChannelOf(stream);
 }

@@ -55,13 +55,10 @@ local function commit(next_key, at, last_argument)
       if versions[key] ~= ARGV[from] then failed[#failed + 1] = number end
     elseif name == 'unchanged-field' then
       if string.sub(redis.call('HGET', key, ARGV[from]) or '', 1, 16) ~= ARGV[from + 1] then failed[#failed + 1] = number end
-    elseif name == 'shaped' then
-      local shape = redis.call('GETRANGE', key, 17, 24)
-      if shape ~= '' and shape ~= ARGV[from] then failed[#failed + 1] = number end
     elseif name == 'free' then
-      -- The second key is the lock's queue. The third must not exist either; see Commit.AbsentWithLock.
-      if redis.call('EXISTS', key, KEYS[next_key], KEYS[next_key + 1]) > 0 then failed[#failed + 1] = number end
-      next_key = next_key + 2
+      -- The second key is the lock's queue.
+      if redis.call('EXISTS', key, KEYS[next_key]) > 0 then failed[#failed + 1] = number end
+      next_key = next_key + 1
     elseif name == 'holds' then
       if holders[key] == ARGV[from] or is_holder(key, ARGV[from]) then holders[key] = ARGV[from] else failed[#failed + 1] = number end
     elseif failed[1] then

@@ -43,7 +43,10 @@ internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store,
             while (await ListDueAsync(key).ConfigureAwait(false) is [_, ..] notes)
             {
                 await store
-                    .TransactAsync(tx => RemoveAsync((Transaction)tx, notes), s_options, cancellationToken)
+                    .TransactAsync(
+                        tx => Task.WhenAll(notes.Select(note => RemoveAsync((Transaction)tx, type, note, now))),
+                        s_options,
+                        cancellationToken)
                     .ConfigureAwait(false);
             }
         }
@@ -54,12 +57,35 @@ internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store,
                 .ConfigureAwait(false);
             return [.. entries.Where(entry => entry.Score <= due).Select(entry => entry.Id)];
         }
+    }
 
-        async Task<bool> RemoveAsync(Transaction tx, string[] notes)
+    /// <summary>
+    /// Removes the index entries of an expired record, unless a new record with the same id needs them. The note comes
+    /// from <see cref="Memberships.SweepNoteOf"/>.
+    /// </summary>
+    private static async Task RemoveAsync(Transaction tx, RecordType type, string note, DateTimeOffset now)
+    {
+        var parts = note.Split('\n', 2);
+        var id = parts[1];
+        var record = await tx.Records.ReadAsync(type, id).ConfigureAwait(false);
+        var current = Memberships.Of(record);
+        foreach (var list in parts[0].Split(' ').Except(current.Lists))
         {
-            await Task.WhenAll(notes.Select(note => tx.SweepAsync(type, note, now))).ConfigureAwait(false);
-            return true;
+            if (!RecordIndex.IsUniqueList(list) || await tx.Indexes.FindHolderAsync(type, list).ConfigureAwait(false) is null)
+            {
+                tx.Indexes.RemoveEntry(type, id, list);
+            }
         }
+
+        // The record may still exist, because Redis has its own clock.
+        double? nextSweep = null;
+        if (current.SweepNoteOf(id) == note)
+        {
+            var soon = now.AddSeconds(10).ToUnixTimeMilliseconds();
+            nextSweep = Math.Max(soon, current.ExpiresAt!.Value);
+        }
+
+        tx.Index(type.SweepKeyOf(type.TagOf(id)), note, nextSweep);
     }
 
     private void Log(Exception e)

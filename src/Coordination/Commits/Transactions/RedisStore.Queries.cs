@@ -42,8 +42,7 @@ internal sealed partial class RedisStore
             var found = parts.SelectMany(entries => entries).ToList();
             var ordered = descending ? found.OrderDescending(IndexEntry.Order) : found.Order(IndexEntry.Order);
             var entries = ordered.Take(size).ToList();
-            var reads = entries.ConvertAll(
-                entry => storage.ReadAsync(type.KeyOf(entry.Id), cancellationToken).Observed());
+            var reads = entries.ConvertAll(entry => ReadRecordAsync(type, entry.Id, cancellationToken).Observed());
 
             var used = 0;
             while (used < entries.Count && items.Count < count)
@@ -59,19 +58,13 @@ internal sealed partial class RedisStore
         var next = hasMore ? after!.ToCursor() : null;
         return new(items, next) { UnreadableIds = unreadable };
 
-        async Task AddAsync(string id, Task<StoredValue> read)
+        async Task AddAsync(string id, Task<StoredRecord?> read)
         {
             var key = type.KeyOf(id);
             try
             {
                 // The entry may belong to a record that has expired, and another record may have its id by now.
-                var stored = await read.ConfigureAwait(false);
-                var record = StoredRecord.Parse(key, stored.Value);
-                if (type.NeedsReplay(record))
-                {
-                    record = await ReplayAsync(type, id, cancellationToken).ConfigureAwait(false);
-                }
-
+                var record = await read.ConfigureAwait(false);
                 if (Memberships.Of(record).Lists.Contains(list) && type.Read(key, record!) is T item)
                 {
                     items.Add(KeyValuePair.Create(id, item));
@@ -95,9 +88,7 @@ internal sealed partial class RedisStore
         where T : class
     {
         var count = await CountEventsAsync<T>(id, cancellationToken).ConfigureAwait(false);
-        var type = records.Of<T>();
-        var fold = RecordFold.Of(type);
-        var history = fold.ReadAsync(type, id, count, events, ReaderFor(cancellationToken), isStrict: false);
+        var history = HistoryOf<T>(id, cancellationToken).ReadAsync(count, isStrict: false);
         await foreach (var entry in history.ConfigureAwait(false))
         {
             yield return entry;
@@ -113,9 +104,7 @@ internal sealed partial class RedisStore
             return null;
         }
 
-        var type = records.Of<T>();
-        var fold = RecordFold.Of(type);
-        return (T?)await fold.FoldAsync(type, id, version, events, ReaderFor(cancellationToken)).ConfigureAwait(false);
+        return (T?)await HistoryOf<T>(id, cancellationToken).FoldAsync(version).ConfigureAwait(false);
     }
 
     /// <summary>Returns the catalog of each partition.</summary>
@@ -128,12 +117,24 @@ internal sealed partial class RedisStore
         return [.. values.Select(stored => new TypeCatalog(type, stored))];
     }
 
-    private Func<string, Task<StoredValue>> ReaderFor(CancellationToken cancellationToken)
-        => key => storage.ReadAsync(key, cancellationToken);
+    private RecordHistory HistoryOf<T>(string id, CancellationToken cancellationToken)
+        => new(records.Of<T>(), id, events, key => storage.ReadAsync(key, cancellationToken));
 
-    // Outside a transaction, a record that is deleted during the replay would seem to have lost events.
-    private Task<StoredRecord?> ReplayAsync(RecordType type, string id, CancellationToken cancellationToken)
-        => TransactAsync(tx => ((Transaction)tx).ReadReplayedAsync(type, id), s_withoutReplicas, cancellationToken);
+    private async Task<StoredRecord?> ReadRecordAsync(RecordType type, string id, CancellationToken cancellationToken)
+    {
+        var key = type.KeyOf(id);
+        var stored = await storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
+        await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+        var record = StoredRecord.Parse(key, stored.Value);
+        if (!type.NeedsReplay(record))
+        {
+            return record;
+        }
+
+        // Outside a transaction, a record that is deleted during the replay would seem to have lost events.
+        return await TransactAsync(work: null, tx => tx.Records.ReadReplayedAsync(type, id), s_withoutReplicas, cancellationToken)
+            .ConfigureAwait(false);
+    }
 
     private Task<long> CountEventsAsync<T>(string id, CancellationToken cancellationToken)
         where T : class
@@ -144,11 +145,11 @@ internal sealed partial class RedisStore
 
     private static void ThrowIfInsideFunction()
     {
-        if (FunctionScope.IsInside)
+        if (KeyTransaction.IsInsideFunction)
         {
             throw new InvalidOperationException(
-                "A transaction would not notice a change of this list. Read it before the transaction. To "
-                + "enforce a limit, keep the count in a record; see docs/guides/records.md.");
+                "A transaction would not notice a change of this data. Read it before the transaction, or read a record "
+                + "with the transaction's own GetAsync. To enforce a limit, keep the count in a record; see docs/guides/records.md.");
         }
     }
 }

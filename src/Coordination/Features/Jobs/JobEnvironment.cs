@@ -9,7 +9,7 @@ internal sealed record JobEnvironment(
     JobAlarms Alarms,
     RegionRole Region,
     ILeaseProvider Leases,
-    IMarkStore Marks,
+    RedisStore Marks,
     IConsumerGroups Groups,
     IServiceScopeFactory Scopes,
     TimeProvider Clock,

@@ -50,13 +50,37 @@ internal sealed class Migration(RedisStore store, RecordType type)
         async Task SaveAsync(Transaction tx)
         {
             // A run that has stalled must not replace the progress of a later one.
-            await tx.ReadStoredAsync(_key).ConfigureAwait(false);
-            tx.Use(_key);
-            if (tx.Commit.Reads[_key] == stored.Version)
+            var current = await tx.ReadStoredAsync(_key).ConfigureAwait(false);
+            if (current.Version == stored.Version)
             {
-                tx.Write(_key, json, timeToLive: null);
+                tx.Write(_key, json);
             }
         }
+    }
+
+    /// <summary>Rewrites a record with the version and indexes that this instance declares, unless it is up to date.</summary>
+    public async Task MigrateAsync(Transaction tx, string id)
+    {
+        var earlier = await tx.Records.ReadAsync(type, id).ConfigureAwait(false);
+        if (earlier is null || type.IsCurrent(earlier))
+        {
+            return;
+        }
+
+        var current = await tx.Records.ReadReplayedAsync(type, id).ConfigureAwait(false);
+        var json = type.Serialize(type.Read(type.KeyOf(id), current!));
+        long eventCount = 0;
+        if (type.Options.Fold is not null)
+        {
+            eventCount = await tx.Records.CountEventsAsync(type, id).ConfigureAwait(false);
+        }
+        else if (earlier.Version == type.Options.Version)
+        {
+            // Only the indexes change, so a service that does not declare the folds can keep the history.
+            eventCount = Memberships.Of(earlier).Version;
+        }
+
+        tx.Records.Write(new RecordWrite(type, id, json) { HistoryVersion = eventCount });
     }
 
     private MigrationProgress? Parse(StoredValue stored)
@@ -111,7 +135,7 @@ internal sealed class Migration(RedisStore store, RecordType type)
         {
             try
             {
-                await store.TransactAsync(tx => ((Transaction)tx).MigrateAsync(type, id), s_options, cancellationToken)
+                await store.TransactAsync(tx => MigrateAsync((Transaction)tx, id), s_options, cancellationToken)
                     .ConfigureAwait(false);
                 return null;
             }
@@ -132,9 +156,9 @@ internal sealed class Migration(RedisStore store, RecordType type)
         async Task<string> RequireAsync(Transaction tx, string tag)
         {
             var key = TypeCatalog.KeyOf(type, tag);
-            var catalog = await tx.ReadCatalogAsync(type, tag).ConfigureAwait(false);
+            var catalog = await tx.Indexes.ReadCatalogAsync(type, tag).ConfigureAwait(false);
             catalog.ThrowIfWriterIsOutdated();
-            tx.Write(key, catalog.AdvanceTo(ChangeStage.Required), timeToLive: null);
+            tx.Write(key, catalog.AdvanceTo(ChangeStage.Required));
             return tx.Commit.Writes[key].Stored.Version;
         }
     }
@@ -161,10 +185,10 @@ internal sealed class Migration(RedisStore store, RecordType type)
     private async Task FinishAsync(Transaction tx, string tag, string expectedVersion)
     {
         var key = TypeCatalog.KeyOf(type, tag);
-        var catalog = await tx.ReadCatalogAsync(type, tag).ConfigureAwait(false);
+        var catalog = await tx.Indexes.ReadCatalogAsync(type, tag).ConfigureAwait(false);
         if (tx.Commit.Reads[key] == expectedVersion)
         {
-            tx.Write(key, catalog.AdvanceTo(ChangeStage.Finished), timeToLive: null);
+            tx.Write(key, catalog.AdvanceTo(ChangeStage.Finished));
         }
     }
 }

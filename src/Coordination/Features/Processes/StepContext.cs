@@ -34,7 +34,7 @@ public sealed class StepContext
     public void OnCommit(Func<IRedisTransaction, Task> changes)
     {
         ArgumentNullException.ThrowIfNull(changes);
-        if (FunctionScope.IsInside)
+        if (KeyTransaction.IsInsideFunction)
         {
             throw new InvalidOperationException("This code is already in a transaction. Use that instead of OnCommit.");
         }

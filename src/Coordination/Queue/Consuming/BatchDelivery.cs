@@ -66,7 +66,7 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
         }
     }
 
-    private async Task RunAsync(IRawTransaction tx, Func<IRedisTransaction, Task> function)
+    private async Task RunAsync(Transaction tx, Func<IRedisTransaction, Task> function)
     {
         var others = deliveries.Skip(1).ToList();
         foreach (var other in others)

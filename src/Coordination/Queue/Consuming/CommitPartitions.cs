@@ -11,7 +11,7 @@ internal sealed record CommitPartition(string Description, Func<Delivery, string
 /// Refuses a changed <see cref="CommitPartition"/>, because the instance would look for earlier marks in the wrong place. The
 /// first final commit stores the declaration in Redis. Safe for concurrent use.
 /// </summary>
-internal sealed class CommitPartitions(IMarkStore store, string stream, ConsumerGroupOptions options)
+internal sealed class CommitPartitions(RedisStore store, string stream, ConsumerGroupOptions options)
 {
     private const string Remedy = "With another CommitIn, events could take effect twice. Restore the earlier "
         + "declaration. To change it, let the group catch up, and call IConsumerGroups.RestartAsync; see docs/explanation/once.md. Give a job a new name instead.";
@@ -24,7 +24,7 @@ internal sealed class CommitPartitions(IMarkStore store, string stream, Consumer
         var layout = _layouts.GetOrAdd((type, epoch), CreateLayout);
         try
         {
-            await store.EnsureAsync(layout, store: isCommitting, cancellationToken).ConfigureAwait(false);
+            await store.Storage.EnsureAsync(layout, store: isCommitting, cancellationToken).ConfigureAwait(false);
         }
         catch (PartitionException e)
         {

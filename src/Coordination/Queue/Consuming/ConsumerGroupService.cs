@@ -24,7 +24,7 @@ internal sealed class ConsumerGroupService : BackgroundService
         IEnumerable<HandlerRegistration> handlers,
         EventTypes events,
         Func<GroupContext, IEventQueue> createQueue,
-        IMarkStore marks,
+        RedisStore marks,
         TimeProvider clock,
         ILogger logger,
         IOptionsMonitor<ConsumerGroupOptions> groupOptions,

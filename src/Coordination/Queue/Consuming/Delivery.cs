@@ -109,7 +109,7 @@ internal sealed class Delivery : UnitOfWork
 
     /// <inheritdoc cref="AttemptContext.CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> CommitAsync(
-        Func<IRawTransaction, Task> function,
+        Func<Transaction, Task> function,
         TransactionOptions? options,
         CancellationToken cancellationToken)
     {
@@ -127,7 +127,8 @@ internal sealed class Delivery : UnitOfWork
             await CheckCommitPartitionAsync(isCommitting: false, cancellationToken).ConfigureAwait(false);
         }
 
-        if (await _group.Marks.PeekAsync(Mark.Key, cancellationToken).ConfigureAwait(false) is null)
+        var stored = await _group.Marks.Storage.ReadAsync(Mark.Key, cancellationToken).ConfigureAwait(false);
+        if (stored.Value is null)
         {
             return false;
         }
@@ -140,7 +141,7 @@ internal sealed class Delivery : UnitOfWork
     }
 
     /// <summary>Runs the application's function, and keeps its changes only if no earlier commit has left its mark.</summary>
-    private async Task<bool> ApplyOnceAsync(IRawTransaction tx, Func<IRawTransaction, Task> function)
+    private async Task<bool> ApplyOnceAsync(Transaction tx, Func<Transaction, Task> function)
     {
         tx.Use(Mark.Key, RemedyForPartition);
         tx.Prefetch(Mark.Key);

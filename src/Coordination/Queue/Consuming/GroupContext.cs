@@ -7,7 +7,7 @@ internal sealed record GroupContext(
     EventStream Stream,
     EventRoutes Routes,
     ConsumerGroupOptions Options,
-    IMarkStore Marks,
+    RedisStore Marks,
     TimeProvider Clock,
     ILogger Logger)
 {

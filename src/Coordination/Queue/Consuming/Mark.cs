@@ -30,12 +30,12 @@ internal sealed record Mark(string Partition, string DeliveryId)
     }
 
     /// <summary>Returns the value; null if there is no mark.</summary>
-    public async Task<string?> ReadAsync(IRawTransaction tx)
+    public async Task<string?> ReadAsync(Transaction tx)
     {
         tx.Use(Key);
         var stored = await tx.ReadAsync(Key).ConfigureAwait(false);
         return stored is { } value ? Encoding.UTF8.GetString(value.Span) : null;
     }
 
-    public void Write(IRawTransaction tx, string value) => tx.Write(Key, Encoding.UTF8.GetBytes(value), s_maxAge);
+    public void Write(Transaction tx, string value) => tx.Write(Key, Encoding.UTF8.GetBytes(value), s_maxAge);
 }

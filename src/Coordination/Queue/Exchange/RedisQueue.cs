@@ -132,7 +132,7 @@ internal sealed class RedisQueue(
             _ = group.Marks.TransactAsync(work: null, tx => ExpireAsync(tx, ofPartition), options, default).Observed();
         }
 
-        Task<bool> ExpireAsync(IRawTransaction tx, IEnumerable<Mark> handled)
+        Task<bool> ExpireAsync(Transaction tx, IEnumerable<Mark> handled)
         {
             foreach (var mark in handled)
             {

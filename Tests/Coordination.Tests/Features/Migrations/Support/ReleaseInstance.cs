@@ -61,7 +61,6 @@ internal sealed class ReleaseInstance : IAsyncDisposable
     {
         if (_fault == MigrationFault.UncheckedCatalog && commit.Records.Any(commit.Writes.ContainsKey))
         {
-            commit.AbsentWithLock.Clear();
             commit.Reads.Remove($"lock:item:{commit.Partition}:indexes");
         }
 

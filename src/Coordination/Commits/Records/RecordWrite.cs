@@ -1,0 +1,42 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>The last <c>Set</c> or <c>Delete</c> of a record in a transaction.</summary>
+/// <param name="Type">The type of the record.</param>
+/// <param name="Id">The id of the record.</param>
+/// <param name="Json">The new value; null to delete the record.</param>
+/// <param name="TimeToLive">The new time to live; null to keep the current one, or infinite for no expiry.</param>
+/// <param name="IsReplacement">
+/// true to discard the stored record's unknown properties, for example because the transaction deleted it first.
+/// </param>
+internal sealed record RecordWrite(
+    RecordType Type,
+    string Id,
+    byte[]? Json,
+    TimeSpan? TimeToLive = null,
+    bool IsReplacement = false)
+{
+    public string Key { get; } = Type.KeyOf(Id);
+
+    /// <summary>Gets the number of events in the record's history; 0 if it has none.</summary>
+    public long HistoryVersion { get; init; }
+
+    /// <summary>Gets the new value, without unknown properties and memberships; null if the record is deleted.</summary>
+    public StoredRecord? Record => Json is null ? null : new(Type.Shape, Type.Options.Version, "", Json);
+
+    /// <summary>Gets the index entries of the new value.</summary>
+    public List<Placement> Places => field ??= FindPlaces();
+
+    public bool IsIn(string list) => Places.Exists(place => place.List == list);
+
+    private List<Placement> FindPlaces()
+    {
+        if (Json is null || Type.Options.Indexes.Count == 0)
+        {
+            return [];
+        }
+
+        var record = Type.Schema.Deserialize(Json);
+        var places = Type.Options.Indexes.Values.Select(index => index.Place(record, Id, Type.Schema.Json.Options));
+        return [.. places.OfType<Placement>()];
+    }
+}

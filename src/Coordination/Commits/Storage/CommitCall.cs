@@ -1,0 +1,152 @@
+using System.Text;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Encodes one commit as the keys and arguments of <c>commit.lua</c>, and receives its result.</summary>
+internal sealed class CommitCall
+{
+    private const int BytesPerArgument = 16;
+
+    private readonly string? _channelPrefix;
+
+    public CommitCall(Commit commit, List<LeaseQueue.QueuedLease> leases, string? channelPrefix)
+    {
+        Commit = commit;
+        _channelPrefix = channelPrefix;
+
+        // The checks come first and in this order, because the reply contains only their numbers.
+        foreach (var lease in leases)
+        {
+            // The server rejects any holder that does not match the lease.
+            Add("holds", lease.Key, lease.TryBeginWrite() ?? "lost");
+        }
+
+        foreach (var (key, version) in commit.Reads)
+        {
+            if (HashField.Parse(key) is { } field)
+            {
+                Add("unchanged-field", field.Key, field.Name, version);
+                continue;
+            }
+
+            Add("unchanged", key, version);
+        }
+
+        foreach (var name in commit.FreeLocks)
+        {
+            var keys = LeaseKeys.Of(name);
+            Add("free", keys.Lease);
+            Keys.Add(keys.Queue);
+        }
+
+        foreach (var change in commit.Writes.Values.Concat(commit.Changes))
+        {
+            Add(change);
+        }
+    }
+
+    public Commit Commit { get; }
+
+    public List<RedisKey> Keys { get; } = [];
+
+    public List<RedisValue> Arguments { get; } = new(32);
+
+    /// <summary>Gets the approximate size of the keys and arguments.</summary>
+    public long Bytes { get; private set; }
+
+    // Callers continue on the thread pool, so that they cannot delay each other.
+    public TaskCompletionSource<string> Result { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    private void Add(string operation, string? key, params ReadOnlySpan<RedisValue> arguments)
+    {
+        if (key is not null)
+        {
+            Keys.Add(key);
+        }
+
+        Arguments.AddRange(operation, arguments.Length);
+        Arguments.AddRange(arguments);
+        Bytes += key?.Length ?? 0;
+        foreach (var argument in arguments)
+        {
+            Bytes += BytesPerArgument + argument.Length();
+        }
+    }
+
+    private static long ToMilliseconds(TimeSpan time) => (long)Math.Ceiling(time.TotalMilliseconds);
+
+    private void AddWrite(Change.Write write)
+    {
+        if (write.Stored.Value is not { } value)
+        {
+            Add("DEL", write.Key);
+            return;
+        }
+
+        byte[] text = [.. Encoding.ASCII.GetBytes(write.Stored.Version), (byte)' ', .. value.Span];
+        if (HashField.Parse(write.Key) is { } field)
+        {
+            Add("HSET", field.Key, field.Name, text);
+        }
+        else if (write.KeepsTimeToLive)
+        {
+            Add("SET", write.Key, text, "KEEPTTL");
+        }
+        else if (write.TimeToLive is { } time)
+        {
+            Add("SET", write.Key, text, "PX", ToMilliseconds(time));
+        }
+        else
+        {
+            Add("SET", write.Key, text);
+        }
+    }
+
+    private void Add(Change change)
+    {
+        switch (change)
+        {
+            case Change.Write write:
+                AddWrite(write);
+                break;
+            case Change.Append append:
+                Add("XADD", append.Key, ["*", .. append.Fields]);
+                Add("wake", key: null, ChannelOf(append.Key));
+                break;
+            case Change.Schedule timer:
+                AddTimer(timer);
+                break;
+            case Change.Unschedule timer:
+                var schedule = StreamKeys.ScheduleOf(timer.Key);
+                Add("ZREM", schedule[0]!, timer.Timer);
+                Add("HDEL", schedule[1]!, timer.Timer);
+                break;
+            case Change.Index { Score: { } score } index:
+                Add("ZADD", index.Key, score, index.Id);
+                break;
+            case Change.Index index:
+                Add("ZREM", index.Key, index.Id);
+                break;
+            case Change.Send send:
+                var command = send.Channel.IsSharded ? "SPUBLISH" : "PUBLISH";
+                Add(command, key: null, _channelPrefix + send.Key, send.Payload);
+                break;
+            case Change.Expire expiry:
+                Add("PEXPIRE", change.Key, ToMilliseconds(expiry.TimeToLive));
+                break;
+            default:
+                throw new NotSupportedException($"The change {change.GetType().Name} is not supported on Redis.");
+        }
+    }
+
+    private void AddTimer(Change.Schedule timer)
+    {
+        var schedule = StreamKeys.ScheduleOf(timer.Key);
+        var due = timer.Delay is { } delay ? ToMilliseconds(delay) : timer.DueAt.ToUnixTimeMilliseconds();
+        Add("due", schedule[0]!, timer.Timer, due, timer.Delay is not null, ChannelOf(timer.Key));
+        Add("timer", schedule[1]!, [timer.Timer, .. timer.Fields]);
+    }
+
+    private string ChannelOf(string stream) => _channelPrefix + StreamKeys.ChannelOf(stream);
+}

@@ -1,0 +1,215 @@
+using System.Text;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Reads and updates the indexes of the records in one transaction, as far as their catalogs allow it.</summary>
+internal sealed class TransactionIndexes(Transaction tx)
+{
+    // The unique values that records take. They are checked last, so that two records can swap their values.
+    private readonly List<(RecordWrite Write, Placement Place)> _claims = [];
+
+    private string Partition => tx.Commit.Partition;
+
+    /// <inheritdoc cref="IRedisTransaction.FindAsync"/>
+    public async Task<KeyValuePair<string, T>?> FindAsync<T>(string index, object value, string? partitionKey)
+        where T : class
+    {
+        var type = tx.Store.Records.Of<T>();
+        var declared = type.IndexOf(index, isUnique: true);
+        if (declared.IsPerPartitionKey == (partitionKey is null))
+        {
+            throw new ArgumentException(
+                "Pass a partition key if, and only if, the index is UniquePerPartitionKey.",
+                nameof(partitionKey));
+        }
+
+        var list = declared.GetListName(value, partitionKey, tx.Store.Records.Json);
+        var tag = partitionKey is null ? type.Layout.Tags[0] : type.TagOf(partitionKey);
+        var catalog = await ReadCatalogAsync(type, tag).ConfigureAwait(false);
+        catalog.ThrowIfIncomplete(declared);
+
+        // The indexes do not contain the changes of this transaction yet.
+        var own = Array.Find(tx.Records.CopyWrites(), write => write.Type == type && write.IsIn(list));
+        var id = own?.Id ?? await FindHolderAsync(type, list).ConfigureAwait(false);
+        if (id is null)
+        {
+            return null;
+        }
+
+        var record = await tx.GetAsync<T>(id).ConfigureAwait(false);
+        return KeyValuePair.Create(id, record!);
+    }
+
+    /// <summary>
+    /// Reads the <see cref="TypeCatalog"/>. A first run uses the cached copy, which is safe because the commit checks
+    /// its version.
+    /// </summary>
+    public async ValueTask<TypeCatalog> ReadCatalogAsync(RecordType type, string tag)
+    {
+        // Until a catalog is stored, the stored layout takes its place.
+        await tx.Store.Storage.EnsureAsync(type.Layout, store: false).ConfigureAwait(false);
+
+        var key = TypeCatalog.KeyOf(type, tag);
+        if (type.Catalogs.TryGetValue(tag, out var cached))
+        {
+            tx.Assume(key, cached);
+        }
+
+        var stored = await tx.ReadStoredAsync(key).ConfigureAwait(false);
+        type.Catalogs[tag] = stored;
+        return new TypeCatalog(type, stored);
+    }
+
+    /// <summary>Changes the index entries of a record, and returns the metadata to store with it.</summary>
+    public async ValueTask<Memberships> UpdateAsync(RecordWrite write, StoredRecord? earlier)
+    {
+        // If the record was stored with this instance's declaration, no newer migration has reached it yet. That
+        // migration will still see this write. A record lists its index entries, so even older code can delete it.
+        var type = write.Type;
+        var hasOwnShape = earlier is not null && type.IsCurrent(earlier);
+        if (!hasOwnShape && write.Json is not null)
+        {
+            await CheckCatalogAsync(type).ConfigureAwait(false);
+        }
+
+        var before = Memberships.Of(earlier);
+        var lists = await UpdateListsAsync(write, before.Lists).ConfigureAwait(false);
+        var expiresAt = await ExpiryOfAsync(write, earlier, before).ConfigureAwait(false);
+        var after = new Memberships(lists, expiresAt, write.HistoryVersion);
+        if (before.SweepNoteOf(write.Id) is { } oldNote)
+        {
+            tx.Index(type.SweepKeyOf(Partition), oldNote, score: null);
+        }
+
+        if (after.SweepNoteOf(write.Id) is { } note)
+        {
+            tx.Index(type.SweepKeyOf(Partition), note, expiresAt);
+        }
+
+        return after;
+    }
+
+    /// <summary>Writes the new entries of unique indexes. Call this after <see cref="UpdateAsync"/> for all records.</summary>
+    public async ValueTask ClaimUniqueValuesAsync()
+    {
+        foreach (var (write, place) in _claims)
+        {
+            var holder = await FindHolderAsync(write.Type, place.List).ConfigureAwait(false);
+            if (holder is not null && holder != write.Id)
+            {
+                throw new DuplicateValueException(write.Type.Name, place.Index.Name, write.Id, holder);
+            }
+
+            tx.Write(KeyOf(write.Type, place.List), Encoding.UTF8.GetBytes(write.Id));
+        }
+    }
+
+    /// <summary>Returns the id of the record that has a unique value; null if there is none.</summary>
+    public async Task<string?> FindHolderAsync(RecordType type, string list)
+    {
+        if (await tx.ReadAsync(KeyOf(type, list)).ConfigureAwait(false) is not { } entry)
+        {
+            return null;
+        }
+
+        var id = Encoding.UTF8.GetString(entry.Span);
+        if (tx.Records.FindWrite(type.KeyOf(id)) is { } own)
+        {
+            return own.IsIn(list) ? id : null;
+        }
+
+        // The record with this value may have expired, and another record may have its id by now.
+        var holder = await tx.Records.ReadAsync(type, id).ConfigureAwait(false);
+        return Memberships.Of(holder).Lists.Contains(list) ? id : null;
+    }
+
+    public void RemoveEntry(RecordType type, string id, string list)
+    {
+        if (RecordIndex.IsUniqueList(list))
+        {
+            tx.Write(KeyOf(type, list), value: null);
+            return;
+        }
+
+        tx.Index(KeyOf(type, list), id, score: null);
+    }
+
+    private string KeyOf(RecordType type, string list) => type.IndexKeyOf(list, Partition);
+
+    /// <summary>Throws if a write would undo a migration. Otherwise, notes in the catalog which changes the write uses.</summary>
+    private async ValueTask CheckCatalogAsync(RecordType type)
+    {
+        var catalog = await ReadCatalogAsync(type, Partition).ConfigureAwait(false);
+        catalog.ThrowIfWriterIsOutdated();
+        if (catalog.IsChangedByWrite)
+        {
+            tx.Write(TypeCatalog.KeyOf(type, Partition), catalog.AdvanceTo(ChangeStage.Used));
+        }
+    }
+
+    /// <summary>Moves a record from its earlier lists to its new ones, and returns the new ones.</summary>
+    private async ValueTask<string[]> UpdateListsAsync(RecordWrite write, string[] earlierLists)
+    {
+        var type = write.Type;
+        var places = write.Places;
+        if (places.Exists(place => !earlierLists.Contains(place.List)))
+        {
+            // Older code must not fill a removed index again.
+            var catalog = await ReadCatalogAsync(type, Partition).ConfigureAwait(false);
+            places = places.FindAll(place => !catalog.IsRemoved(place.Index.Name));
+        }
+
+        string[] lists = [.. places.Select(place => place.List)];
+        foreach (var list in earlierLists.Except(lists))
+        {
+            RemoveEntry(type, write.Id, list);
+        }
+
+        foreach (var place in places)
+        {
+            if (place.Index.OrderOf is null && earlierLists.Contains(place.List))
+            {
+                continue;
+            }
+
+            if (place.Index.IsUnique)
+            {
+                _claims.Add((write, place));
+                tx.Prefetch(KeyOf(type, place.List));
+            }
+            else
+            {
+                tx.Index(KeyOf(type, place.List), write.Id, place.Score);
+            }
+        }
+
+        return lists;
+    }
+
+    private async ValueTask<long?> ExpiryOfAsync(RecordWrite write, StoredRecord? earlier, Memberships before)
+    {
+        if (write.Type.Options.Indexes.Count == 0)
+        {
+            return null;
+        }
+
+        var timeToLive = write.TimeToLive;
+        if (timeToLive is null && earlier is not null)
+        {
+            if (before.Lists.Length > 0 || write.Type.IsCurrent(earlier))
+            {
+                return before.ExpiresAt;
+            }
+
+            // Code without indexes may have written the record, and does not store its expiry.
+            timeToLive = await tx.Store.Storage.TimeToLiveAsync(write.Key).ConfigureAwait(false);
+        }
+
+        if (timeToLive is not { } time || time == Timeout.InfiniteTimeSpan)
+        {
+            return null;
+        }
+
+        return tx.Store.Clock.GetUtcNow().ToUnixTimeMilliseconds() + (long)Math.Ceiling(time.TotalMilliseconds);
+    }
+}

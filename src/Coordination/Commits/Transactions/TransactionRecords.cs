@@ -1,0 +1,230 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>Reads the records of one transaction, and keeps their new values until its function has returned.</summary>
+internal sealed class TransactionRecords(Transaction tx)
+{
+    // The keys of the records that the function has read without their unknown properties.
+    private readonly HashSet<string> _partlyRead = [];
+
+    /// <summary>Gets the last change of each record, by key. Use it under the transaction's lock.</summary>
+    public Dictionary<string, RecordWrite> Writes { get; } = [];
+
+    public async Task<T?> GetAsync<T>(string id)
+        where T : class
+    {
+        var type = tx.Store.Records.Of<T>();
+        var key = type.KeyOf(id);
+        if (FindWrite(key) is { } own)
+        {
+            return type.Read<T>(key, own.Record);
+        }
+
+        var stored = await ReadReplayedAsync(type, id).ConfigureAwait(false);
+        var record = type.Read<T>(key, stored);
+        if (stored is not null && type.HasUnknownProperties(stored))
+        {
+            lock (tx.Lock)
+            {
+                _partlyRead.Add(key);
+            }
+        }
+
+        return record;
+    }
+
+    /// <summary>Returns a record as it was stored before this transaction; null if there was none.</summary>
+    public async ValueTask<StoredRecord?> ReadAsync(RecordType type, string id)
+    {
+        var key = type.KeyOf(id);
+        lock (tx.Lock)
+        {
+            tx.Use(key);
+            tx.Commit.Records.Add(key);
+        }
+
+        var stored = await tx.ReadStoredAsync(key).ConfigureAwait(false);
+        await tx.Store.Storage.EnsureAsync(type.Layout, store: false).ConfigureAwait(false);
+        return StoredRecord.Parse(key, stored.Value);
+    }
+
+    /// <summary>Returns a stored record, after replaying its history if another version has computed it.</summary>
+    public async Task<StoredRecord?> ReadReplayedAsync(RecordType type, string id)
+    {
+        var stored = await ReadAsync(type, id).ConfigureAwait(false);
+        if (!type.NeedsReplay(stored))
+        {
+            return stored;
+        }
+
+        var history = new RecordHistory(type, id, tx.Store.Events, ReadEventAsync);
+        var state = await history.FoldAsync(CountEvents(type.KeyOf(id), stored)).ConfigureAwait(false);
+        return new StoredRecord(type.Shape, type.Options.Version, stored.Memberships, type.Serialize(state!));
+    }
+
+    public void Write(RecordWrite write)
+    {
+        if (write.Json is not null)
+        {
+            write.Type.IsWriter = true;
+        }
+
+        lock (tx.Lock)
+        {
+            if (FindWrite(write.Key) is { } before)
+            {
+                write = write with
+                {
+                    TimeToLive = write.TimeToLive ?? before.TimeToLive,
+                    IsReplacement = before.IsReplacement || before.Json is null,
+                };
+            }
+
+            Writes[write.Key] = write;
+        }
+    }
+
+    /// <inheritdoc cref="IRedisTransaction.AppendAsync"/>
+    public async Task<long> AppendAsync(RecordType type, string id, object message, long? expectedVersion)
+    {
+        ArgumentNullException.ThrowIfNull(message);
+        var fold = RecordFold.Of(type);
+        var key = type.KeyOf(id);
+        var earlier = await ReadReplayedAsync(type, id).ConfigureAwait(false);
+
+        // Concurrent appends must see each other, so nothing is awaited from here on.
+        lock (tx.Lock)
+        {
+            var own = FindWrite(key);
+            if (own is { Json: null })
+            {
+                throw new InvalidOperationException(
+                    $"This transaction deletes '{key}'. Begin its new history in another transaction.");
+            }
+
+            var version = own?.HistoryVersion ?? CountEvents(key, earlier);
+            if (expectedVersion is { } expected && expected != version)
+            {
+                throw new VersionConflictException(expected, version);
+            }
+
+            // The function may catch an exception and still commit, so everything that can fail precedes the first change.
+            version++;
+            var address = RecordHistory.AddressOf(type, id, version);
+            var state = type.Read<object>(key, own?.Record ?? earlier);
+            var eventType = tx.Store.Events.Of(message.GetType());
+
+            // The fold must get the same event as in a later replay.
+            var json = type.Serialize(fold.Apply(state, eventType.RoundTrip(message), tx.Store.Events));
+            var fields = tx.PublishEntry(eventType, message);
+            tx.Write(address, RecordHistory.Encode(fields));
+            Write(new RecordWrite(type, id, json) { HistoryVersion = version });
+            return version;
+        }
+    }
+
+    /// <inheritdoc cref="IRedisTransaction.GetVersionAsync"/>
+    public async Task<long> CountEventsAsync(RecordType type, string id)
+    {
+        RecordFold.Of(type);
+        var key = type.KeyOf(id);
+        var earlier = await ReadAsync(type, id).ConfigureAwait(false);
+        return FindWrite(key)?.HistoryVersion ?? CountEvents(key, earlier);
+    }
+
+    /// <summary>Returns this transaction's last change of a record; null if there is none.</summary>
+    public RecordWrite? FindWrite(string key)
+    {
+        lock (tx.Lock)
+        {
+            tx.Use(key);
+            return Writes.GetValueOrDefault(key);
+        }
+    }
+
+    public RecordWrite[] CopyWrites()
+    {
+        lock (tx.Lock)
+        {
+            return [.. Writes.Values];
+        }
+    }
+
+    /// <summary>Combines each written record with the stored one, and adds the result to the commit.</summary>
+    /// <exception cref="InvalidDataException">A write would lose a part of the stored record.</exception>
+    public async ValueTask CompleteAsync()
+    {
+        var writes = CopyWrites();
+        foreach (var write in writes)
+        {
+            ThrowIfMoved(write, writes);
+            tx.Prefetch(write.Key);
+        }
+
+        foreach (var write in writes)
+        {
+            await tx.Store.Storage.EnsureAsync(write.Type.Layout, store: true).ConfigureAwait(false);
+            var earlier = await ReadAsync(write.Type, write.Id).ConfigureAwait(false);
+            var memberships = await tx.Indexes.UpdateAsync(write, earlier).ConfigureAwait(false);
+            CompleteHistory(write, Memberships.Of(earlier).Version);
+
+            var value = write.Type.Encode(write, earlier, memberships.ToString());
+            var timeToLive = write.TimeToLive == Timeout.InfiniteTimeSpan ? null : write.TimeToLive;
+            tx.Write(write.Key, value, timeToLive, keepsTimeToLive: write.TimeToLive is null);
+        }
+    }
+
+    private static long CountEvents(string key, StoredRecord? record)
+    {
+        var count = Memberships.Of(record).Version;
+        if (record is not null && count == 0)
+        {
+            throw new InvalidDataException(
+                $"'{key}' was written without a history. Delete it, and then append its first event.");
+        }
+
+        return count;
+    }
+
+    /// <summary>Reads an event of a history. Events never change, so the commit checks only those that are missing.</summary>
+    private async Task<StoredValue> ReadEventAsync(string address)
+    {
+        var stored = await tx.Cache.GetAsync(address).ConfigureAwait(false);
+        if (stored.Value is null)
+        {
+            // The record may come from a commit of this instance that has not reached Redis yet.
+            await tx.ReadStoredAsync(address).ConfigureAwait(false);
+        }
+
+        return stored;
+    }
+
+    /// <summary>Deletes the history together with its record, and refuses any other change that has no event.</summary>
+    private void CompleteHistory(RecordWrite write, long earlierVersion)
+    {
+        if (write.Json is null && (earlierVersion > 0 || write.Type.Options.Fold is not null))
+        {
+            tx.Write(RecordHistory.KeyOf(write.Type, write.Id), value: null);
+        }
+        else if (write.HistoryVersion == 0 && earlierVersion > 0)
+        {
+            throw new InvalidOperationException(
+                $"'{write.Key}' has a history, so only AppendAsync may change it.");
+        }
+    }
+
+    /// <summary>Refuses to delete a record with unknown properties if the function may have copied it to another id.</summary>
+    private void ThrowIfMoved(RecordWrite write, RecordWrite[] writes)
+    {
+        if (write.Json is not null || !_partlyRead.Contains(write.Key))
+        {
+            return;
+        }
+
+        if (Array.Find(writes, other => other.Type == write.Type && other.Json is not null) is { } copy)
+        {
+            throw new InvalidDataException(
+                $"Nothing was written. The transaction may move '{write.Key}' to '{copy.Key}', "
+                + "which would lose properties that this code does not know. Upgrade this instance.");
+        }
+    }
+}
