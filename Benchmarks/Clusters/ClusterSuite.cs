@@ -238,7 +238,7 @@ internal sealed class ClusterSuite : ISuite
             await using var load = WriteLoad.Start(
                 PerSecond, id => writer.EvaluateAsync(Scripts.Add, [key], [id], Durability.Replica, default));
             await Task.Delay(s_calm);
-            await new ClusterSwitchover(options, NullLogger<ClusterSwitchover>.Instance).RunAsync(key);
+            await new PlannedSwitchover(options, NullLogger<PlannedSwitchover>.Instance).RunForShardAsync(key);
             await Task.Delay(s_calm);
             await load.StopAsync();
             await cluster.WaitUntilCompleteAsync();

@@ -66,7 +66,7 @@ internal sealed class ClusterFaultInjector(ShopUnderTest shop) : FaultInjector(s
             case FaultKind.SwitchOver:
                 actions.Target(primary.Name);
                 var options = ConfigurationOptions.Parse(Cluster.Topology.PlainConnectionString);
-                await new ClusterSwitchover(options, NullLogger<ClusterSwitchover>.Instance).RunAsync(
+                await new PlannedSwitchover(options, NullLogger<PlannedSwitchover>.Instance).RunForShardAsync(
                     await KeyOfAsync(primary, actions.CancellationToken), cancellationToken: actions.CancellationToken);
                 break;
             default:

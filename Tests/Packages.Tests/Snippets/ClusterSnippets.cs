@@ -14,12 +14,12 @@ internal static class ClusterSnippets
         #endregion
     }
 
-    public static async Task SwitchOverAsync(ILogger<ClusterSwitchover> logger)
+    public static async Task SwitchOverAsync(ILogger<PlannedSwitchover> logger)
     {
         #region switchover
         var connection = ConfigurationOptions.Parse("10.0.0.1:6379");
-        var switchover = new ClusterSwitchover(connection, logger);
-        PlannedSwitchoverResult result = await switchover.RunAsync("orders:{5}");   // The shard that has this key.
+        var switchover = new PlannedSwitchover(connection, logger);
+        PlannedSwitchoverResult result = await switchover.RunForShardAsync("orders:{5}");   // The shard that has this key.
         #endregion
         Console.WriteLine(result.To);
     }

@@ -80,7 +80,7 @@ public sealed class ClusterShopTests(ClusterShopFixture fixture) : PartitionedSh
         var options = ConfigurationOptions.Parse(_shop.Cluster.Topology.PlainConnectionString);
         foreach (var (slot, primary) in slots.Zip(primaries))
         {
-            await new ClusterSwitchover(options, NullLogger<ClusterSwitchover>.Instance).RunAsync(KeyIn(slot));
+            await new PlannedSwitchover(options, NullLogger<PlannedSwitchover>.Instance).RunForShardAsync(KeyIn(slot));
             await RestartAsync(primary);
         }
 

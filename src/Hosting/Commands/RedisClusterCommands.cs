@@ -118,9 +118,9 @@ internal static class RedisClusterCommands
         }
 
         var options = await SwitchoverCommand.GetOptionsAsync(cluster, context.CancellationToken);
-        var switchover = new ClusterSwitchover(options, context.Get<ILogger<ClusterSwitchover>>());
+        var switchover = new PlannedSwitchover(options, context.Get<ILogger<PlannedSwitchover>>());
         var key = KeySlot.AnyKey(shard.Slots.ToHashSet().Contains);
-        var result = await switchover.RunAsync(key, cancellationToken: context.CancellationToken);
+        var result = await switchover.RunForShardAsync(key, cancellationToken: context.CancellationToken);
         return await SwitchoverCommand.ReportAsync(cluster, result, ShowsPrimary, context);
     }
 

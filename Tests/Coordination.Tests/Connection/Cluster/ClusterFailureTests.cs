@@ -120,17 +120,17 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
     public async Task Switchover_does_not_wait_forever_for_earlier_failover_votes_to_expire()
     {
         var tag = Tags.OfAll(redis.Cluster)[1];
-        await Switchover().RunAsync(tag);
+        await Switchover().RunForShardAsync(tag);
         await redis.Cluster.WaitUntilCompleteAsync();
         var winner = redis.Cluster[await redis.Cluster.PrimaryOfAsync(KeySlot.Of(tag))];
-        await Switchover().RunAsync(tag);
+        await Switchover().RunForShardAsync(tag);
         await redis.Cluster.WaitUntilCompleteAsync();
         var nodeTimeout = (string)((object?[])(await winner.ExecuteAsync(default, "CONFIG", "GET", "cluster-node-timeout"))!)[1]!;
         await winner.ExecuteAsync(default, "CONFIG", "SET", "cluster-node-timeout", "600000");
         var clock = new FakeTimeProvider();
 
         // Only the fake clock advances. The replica's connection always looks new, as if the replica kept reconnecting.
-        var switching = Switchover(clock).RunAsync(tag);
+        var switching = Switchover(clock).RunForShardAsync(tag);
         await Eventually.TrueAsync(() => { clock.Advance(TimeSpan.FromHours(1)); return switching.IsCompleted; }, "the switchover ends");
 
         await winner.ExecuteAsync(default, "CONFIG", "SET", "cluster-node-timeout", nodeTimeout);
@@ -173,7 +173,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
                 () => client.Deployment.RunAsync(key, d => d.KeyExistsAsync(key), repeatable: true),
                 "the write is applied");
             Assert.False(writing.IsCompleted);
-            await Switchover().RunAsync(key);
+            await Switchover().RunForShardAsync(key);
         }
     }
 
@@ -257,7 +257,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
         for (var turn = 0; turn < turns; turn++)
         {
             var before = await redis.Cluster.PrimaryOfAsync(KeySlot.Of(tags[2]));
-            var result = await switchover.RunAsync(tags[2]);
+            var result = await switchover.RunForShardAsync(tags[2]);
             Assert.Equal(before.Address.ToString(), EndPointCollection.ToString(result.From));
             var after = await redis.Cluster.PrimaryOfAsync(KeySlot.Of(tags[2]));
             Assert.Equal(after.Address.ToString(), EndPointCollection.ToString(result.To));
@@ -278,8 +278,8 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
         Assert.True(client.Deployment.PrimaryOf(tags[2]).Route!.Observer.Last!.IsPlanned);
     }
 
-    private ClusterSwitchover Switchover(TimeProvider? clock = null) => new(
-        RedisConnectionString.Parse(redis.ConnectionString), NullLogger<ClusterSwitchover>.Instance, clock);
+    private PlannedSwitchover Switchover(TimeProvider? clock = null) => new(
+        RedisConnectionString.Parse(redis.ConnectionString), NullLogger<PlannedSwitchover>.Instance, clock);
 
     private void Write(string what, Loads loads)
         => output.WriteLine($"{what}: longest waits {string.Join(", ", loads.Select(l => $"{l.Longest.TotalMilliseconds:0}"))} ms");

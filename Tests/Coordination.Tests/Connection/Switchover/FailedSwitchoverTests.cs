@@ -18,7 +18,7 @@ public sealed class FailedSwitchoverTests
         var switchover = new PlannedSwitchover(ConfigurationOptions.Parse(own.ConnectionString), NullLogger<PlannedSwitchover>.Instance);
 
         var thrown = await Assert.ThrowsAsync<SwitchoverException>(
-            () => switchover.RunAsync(new() { MaxPause = 10 * Eventually.DefaultBound }));
+            () => switchover.RunAsync(maxPause: 10 * Eventually.DefaultBound));
 
         Assert.Contains("No suitable replica", thrown.Message, StringComparison.Ordinal);
         Assert.False(thrown.Promoted);
@@ -34,7 +34,7 @@ public sealed class FailedSwitchoverTests
         await own.Server.ExecuteAsync(default, "ACL", "SETUSER", "default", "-replicaof", "-slaveof");
         var switchover = new PlannedSwitchover(ConfigurationOptions.Parse(own.ConnectionString), NullLogger<PlannedSwitchover>.Instance);
 
-        var thrown = await Assert.ThrowsAsync<SwitchoverException>(() => switchover.RunAsync(new() { MaxPause = Eventually.DefaultBound }));
+        var thrown = await Assert.ThrowsAsync<SwitchoverException>(() => switchover.RunAsync(maxPause: Eventually.DefaultBound));
 
         Assert.Contains("writes may be lost", thrown.Message, StringComparison.Ordinal);
         Assert.True(thrown.Promoted);
@@ -49,7 +49,7 @@ public sealed class FailedSwitchoverTests
         var switchover = new PlannedSwitchover(ConfigurationOptions.Parse(own.ConnectionString), NullLogger<PlannedSwitchover>.Instance);
 
         var errors = await Task.WhenAll(Enumerable.Range(0, 2)
-            .Select(_ => Record.ExceptionAsync(() => switchover.RunAsync(new() { MaxPause = Eventually.DefaultBound }))));
+            .Select(_ => Record.ExceptionAsync(() => switchover.RunAsync(maxPause: Eventually.DefaultBound))));
 
         // If the refused call had ended the write pause, the other call would have thrown an exception about lost writes.
         Assert.Contains(null, errors);
@@ -62,7 +62,7 @@ public sealed class FailedSwitchoverTests
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1 });
         var switchover = new PlannedSwitchover(ConfigurationOptions.Parse(own.ConnectionString), NullLogger<PlannedSwitchover>.Instance);
         // The key of a switchover lasts twice as long as its maximum pause.
-        var first = await switchover.RunAsync(new() { MaxPause = Eventually.DefaultBound });
+        var first = await switchover.RunAsync(maxPause: Eventually.DefaultBound);
         await own.Redis.WaitUntilCompleteAsync();
         var promoted = await own.Redis.CurrentPrimaryAsync();
         own.Redis[promoted].Kill();
@@ -91,7 +91,7 @@ public sealed class FailedSwitchoverTests
         };
         var switchover = new PlannedSwitchover(options, NullLogger<PlannedSwitchover>.Instance);
 
-        var thrown = await Assert.ThrowsAsync<SwitchoverException>(() => switchover.RunAsync(new() { MaxPause = TimeSpan.FromSeconds(8) }));
+        var thrown = await Assert.ThrowsAsync<SwitchoverException>(() => switchover.RunAsync(maxPause: TimeSpan.FromSeconds(8)));
 
         Assert.Contains("has not promoted a replica within 8000 ms, but may still do so", thrown.Message, StringComparison.Ordinal);
     }

@@ -167,7 +167,7 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
 
     /// <summary>
     /// Returns true if the replica may still have votes from its last election. Redis 7.0 would count them again, and
-    /// the promotion would fail; see <c>ClusterSwitchover</c>.
+    /// the promotion would fail; see <c>PlannedSwitchover</c>.
     /// </summary>
     private async Task<bool> WasElectedRecentlyAsync(ClusterShard shard, ClusterNodeMonitor replica)
     {
