@@ -314,6 +314,50 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Equal([1], await app.NotesAsync());
     }
 
+    [DatabaseFact]
+    public async Task Duplicate_changes_nothing_in_SQL_if_the_first_event_has_committed_in_Redis()
+    {
+        List<bool> results = [];
+        var app = await StartAsync(new App
+        {
+            Handle = async (message, context, ledger) => results.Add(results.Count == 0
+                ? await context.CommitAsync(tx => tx.Publish(new Said("handled")))
+                : await App.NoteAsync(message, context, ledger)),
+        });
+
+        for (var copy = 0; copy < 2; copy++)
+        {
+            await app.Get<IEventPublisher>().PublishAsync(new Numbered("a", 1), new PublishOptions { EventId = "same" });
+            await app.Redis.WaitUntilIdleAsync();
+        }
+
+        Assert.Equal([true, false], results);
+        Assert.Empty(await app.NotesAsync());
+    }
+
+    [DatabaseFact]
+    public async Task Database_error_counts_as_a_failed_delivery_only_if_the_database_is_available()
+    {
+        List<long> counts = [];
+        var app = await StartAsync(new App
+        {
+            Handle = (_, context, ledger) =>
+            {
+                counts.Add(context.DeliveryCount);
+                return ledger.Database.ExecuteSqlRawAsync("DELETE FROM missing_table");
+            },
+        });
+
+        // Only deliveries see the outage, because the test needs the database to detect that the outbox is idle.
+        app.Faults.BeforeConnect = () => UnitOfWork.Current is not null && counts.Count < 3
+            ? throw new Npgsql.NpgsqlException("The connection was refused.")
+            : Task.CompletedTask;
+        await HandleAsync(app);
+        await app.Redis.AdvanceAsync(TimeSpan.FromSeconds(5));
+
+        Assert.Equal([1, 1, 1, 2], counts.Take(4));
+    }
+
     private static async Task HandleAsync(App app)
     {
         await app.Get<IEventPublisher>().PublishAsync(new Numbered("a", 1));

@@ -203,6 +203,25 @@ public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(dat
         });
     }
 
+    [DatabaseFact]
+    public async Task Failed_save_of_another_context_does_not_reject_an_unsaved_event()
+    {
+        var app = await StartAsync();
+        await using var billing = OpenBilling(app);
+        await using var transaction = await billing.Database.BeginTransactionAsync();
+        await using var ledger = OpenWithoutPool(app);
+        await JoinAsync(ledger, billing);
+        ledger.Publish(new Numbered("a", 1));
+
+        billing.Update(new Note { Id = 404 });
+        await Assert.ThrowsAsync<DbUpdateConcurrencyException>(() => billing.SaveChangesAsync());
+        await ledger.SaveChangesAsync();
+        await transaction.CommitAsync();
+
+        await app.OutboxIsEmptyAsync();
+        Assert.Equal([1], app.Numbers);
+    }
+
     private static Ledger OpenWithoutPool(App app) => new(app.Get<DbContextOptions<Ledger>>());
 
     private static Billing OpenBilling(App app) => app.Get<IDbContextFactory<Billing>>().CreateDbContext();

@@ -10,6 +10,9 @@ internal sealed class ConnectionEvents
 {
     private static readonly ConditionalWeakTable<DbConnection, ConnectionEvents> s_all = [];
 
+    // Each action restores the state that another context had before the latest SaveChanges.
+    private List<Action> _restoreOthers = [];
+
     public HashSet<PendingEvents> Contexts { get; } = [];
 
     /// <summary>Gets the outboxes in which events were saved since the last commit.</summary>
@@ -36,4 +39,20 @@ internal sealed class ConnectionEvents
 
         WrittenOutboxes.Clear();
     }
+
+    /// <summary>Keeps a failed <c>SaveChanges</c> of a context from counting as a rollback for the other contexts.</summary>
+    /// <remarks>Such a call returns to a savepoint of its own, which EF Core reports like one of the application.</remarks>
+    public void WatchSaves(DbContext database)
+    {
+        _restoreOthers = [];
+        database.SavingChanges -= OnSaving;
+        database.SavingChanges += OnSaving;
+        database.SaveChangesFailed -= OnSaveFailed;
+        database.SaveChangesFailed += OnSaveFailed;
+    }
+
+    private void OnSaving(object? database, EventArgs e)
+        => _restoreOthers = [.. Contexts.Where(events => events.Context != database).Select(events => events.CaptureState())];
+
+    private void OnSaveFailed(object? database, EventArgs e) => _restoreOthers.ForEach(restore => restore());
 }

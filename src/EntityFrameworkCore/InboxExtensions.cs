@@ -1,5 +1,4 @@
 using System.Data.Common;
-using AspireRedis.Coordination.Queue;
 using AspireRedis.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore;
 
@@ -40,18 +39,26 @@ public static class InboxExtensions
         ArgumentNullException.ThrowIfNull(context);
         ArgumentNullException.ThrowIfNull(transaction);
         var delivery = context.Attempt;
-        return delivery.RunFinalCommitAsync(() =>
+        return delivery.RunFinalCommitAsync(async () =>
         {
             var outbox = PendingEvents.Of(database).Outbox;
             ThrowIfInUse(database);
+
+            // An earlier release of the handler may have made its final commit in Redis.
+            if (await delivery.TryResumeAsync(cancellationToken).ConfigureAwait(false))
+            {
+                return false;
+            }
+
             var mark = new InboxMark
             {
                 Id = InboxMark.IdOf(delivery.Mark.DeliveryId, delivery.IsGivingUp),
                 CommitId = Guid.NewGuid(),
                 HandledAt = outbox.Now,
             };
-            return database.Database.CreateExecutionStrategy().ExecuteAsync(
-                token => CommitOnceAsync(delivery, database, transaction, mark, token), cancellationToken);
+            return await database.Database.CreateExecutionStrategy()
+                .ExecuteAsync(token => CommitOnceAsync(database, transaction, mark, token), cancellationToken)
+                .ConfigureAwait(false);
         });
     }
 
@@ -74,17 +81,8 @@ public static class InboxExtensions
     }
 
     private static async Task<bool> CommitOnceAsync(
-        Delivery delivery, DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
+        DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
     {
-        if (delivery.IsRepeated)
-        {
-            var earlier = await FindCommitAsync(database, mark.Id, cancellationToken).ConfigureAwait(false);
-            if (earlier is not null)
-            {
-                return earlier == mark.CommitId;
-            }
-        }
-
         try
         {
             await RunAsync(database, function, mark, cancellationToken).ConfigureAwait(false);
@@ -95,13 +93,13 @@ public static class InboxExtensions
             // The event may be handled despite the exception. A duplicate conflicts with the inbox row or the data that
             // the first delivery wrote. Or this commit succeeded, and only its reply was lost.
             PendingEvents.Of(database).DiscardChanges();
-            var winner = await FindCommitAsync(database, mark.Id, cancellationToken).ConfigureAwait(false);
+            var winner = await database.FindMarkAsync(mark.Id, cancellationToken).ConfigureAwait(false);
             if (winner is null)
             {
                 throw;
             }
 
-            return winner == mark.CommitId;
+            return winner.CommitId == mark.CommitId;
         }
     }
 
@@ -136,10 +134,4 @@ public static class InboxExtensions
         s_committing.Value = null;
         await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
     }
-
-    private static Task<Guid?> FindCommitAsync(DbContext database, Guid id, CancellationToken cancellationToken)
-        => database.AllRows<InboxMark>()
-            .Where(mark => mark.Id == id)
-            .Select(mark => (Guid?)mark.CommitId)
-            .SingleOrDefaultAsync(cancellationToken);
 }

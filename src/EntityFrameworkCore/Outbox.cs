@@ -3,24 +3,21 @@ using System.Threading.Channels;
 using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.EntityFrameworkCore;
 
-/// <summary>The settings, queries and wake-up signals of one outbox in this process. Safe for concurrent use.</summary>
+/// <summary>The settings, queries and wake-up signals of one outbox in this instance. Safe for concurrent use.</summary>
 /// <remarks>
 /// It resolves services on first use, because EF Core's migration tools create a context without Redis.
 /// </remarks>
 internal abstract class Outbox(string name, OutboxOptions options, string connectionName, IServiceProvider services)
-    : IOutbox, IHealthCheck
+    : IOutbox
 {
     private const long LogIntervalMilliseconds = 60_000;
 
     private readonly ConcurrentDictionary<(string Stream, Partitions? Partitions), PartitionLayout> _layouts = new();
-    private readonly ConcurrentDictionary<string, bool> _writtenTables = new();
     private readonly Dictionary<string, long> _nextLogTimes = [];
-    private volatile bool _hasRelay;
 
     public string Name => name;
 
@@ -34,22 +31,21 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
 
     public long Now => Store.Clock.GetUtcNow().ToUnixTimeMilliseconds();
 
-    /// <summary>Gets the signal that wakes the relay of this process.</summary>
+    /// <summary>Gets the signal that wakes the relay of this instance.</summary>
     public Channel<bool> LocalWakeUps { get; } = CreateSignal();
 
-    /// <summary>Gets the signal that makes this process wake the relay in another process.</summary>
+    /// <summary>Gets the signal that makes this instance wake the relay in another instance.</summary>
     public Channel<bool> RemoteWakeUps { get; } = CreateSignal();
 
-    /// <summary>Gets or sets a value indicating whether this process runs the relay.</summary>
-    public bool HasRelay
-    {
-        get => _hasRelay;
-        set => _hasRelay = value;
-    }
+    /// <summary>Gets or sets a value indicating whether this instance runs the relay.</summary>
+    public bool HasRelay { get; set; }
 
     /// <summary>Gets the batches whose outcomes are not in the database yet. Only the relay uses this list.</summary>
     /// <remarks>It outlives the relay's lease. Otherwise, each new relay would repeat rows that cannot be deleted.</remarks>
     public List<RelayBatch> Batches { get; } = [];
+
+    /// <summary>Gets the tables in which contexts have saved events. The health check compares them with the relay's.</summary>
+    public ConcurrentDictionary<string, bool> WrittenTables { get; } = new();
 
     protected abstract Type ContextType { get; }
 
@@ -82,9 +78,6 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
             EnqueuedAt = Now,
         };
     }
-
-    /// <summary>Notes the table in which a context saves events, so that the health check can compare it with the relay's.</summary>
-    public void NoteTableOf(DbContext writer) => _writtenTables.GetOrAdd(TableOf(writer), true);
 
     public PartitionLayout LayoutOf(StoredChange content) => _layouts.GetOrAdd((content.Stream, content.Partitions), _ =>
     {
@@ -138,55 +131,21 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
         (database, token) => database.NewRows(name).Concat(database.DueRetries(name, Now)).AnyAsync(token),
         cancellationToken);
 
-    public Task<bool> HasHandledAsync(string deliveryId, CancellationToken cancellationToken)
+    public async Task<bool> HasHandledAsync(string deliveryId, CancellationToken cancellationToken)
     {
         var id = InboxMark.IdOf(deliveryId);
-        return UseAsync(
-            (database, token) => database.AllRows<InboxMark>().AnyAsync(mark => mark.Id == id, token), cancellationToken);
+        try
+        {
+            var mark = await UseAsync((database, token) => database.FindMarkAsync(id, token), cancellationToken).ConfigureAwait(false);
+            return mark is not null;
+        }
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new InboxUnavailableException(name, e);
+        }
     }
 
-    /// <summary>
-    /// Examines the rows of all outboxes, so that rows left behind by a renamed outbox are reported too.
-    /// </summary>
-    public Task<OutboxStatus> ReadStatusAsync(CancellationToken cancellationToken) => UseAsync(async (database, token) =>
-    {
-        // SQLite reports the full path of its file only while the connection is open.
-        await database.Database.OpenConnectionAsync(token).ConfigureAwait(false);
-        var relayedTable = TableOf(database);
-        await database.Database.CloseConnectionAsync().ConfigureAwait(false);
-
-        var rows = database.AllRows<OutboxEvent>();
-        var failed = await rows.CountAsync(row => row.RetryAt != null, token).ConfigureAwait(false);
-        var oldest = await rows.OrderBy(row => row.Id).Select(row => (long?)row.EnqueuedAt)
-            .FirstOrDefaultAsync(token).ConfigureAwait(false);
-        var lag = Now - oldest ?? 0;
-        var unreadTable = _writtenTables.Keys.FirstOrDefault(table => table != relayedTable);
-        return new OutboxStatus(TimeSpan.FromMilliseconds(Math.Max(0, lag)), failed, unreadTable);
-    }, cancellationToken);
-
-    public async Task<HealthCheckResult> CheckHealthAsync(
-        HealthCheckContext context, CancellationToken cancellationToken = default)
-    {
-        var status = await ReadStatusAsync(cancellationToken).ConfigureAwait(false);
-        if (status.UnreadTable is not null)
-        {
-            return HealthCheckResult.Degraded(
-                $"Events were saved in {status.UnreadTable}, which the relay of the outbox '{name}' does not read. "
-                + "A database or schema for each tenant is not supported.");
-        }
-
-        if (status.Failed > 0)
-        {
-            return HealthCheckResult.Degraded(
-                $"Events that cannot be published: {status.Failed}. See the column Error of the outbox '{name}'.");
-        }
-
-        return status.Lag > options.MaxLag
-            ? HealthCheckResult.Degraded($"The oldest event of the outbox '{name}' has waited for {status.Lag}.")
-            : HealthCheckResult.Healthy();
-    }
-
-    private static string TableOf(DbContext database)
+    public static string TableOf(DbContext database)
     {
         var table = database.Set<OutboxEvent>().EntityType.GetSchemaQualifiedTableName();
         var connection = database.Database.GetDbConnection();
@@ -208,9 +167,6 @@ internal sealed class Outbox<TContext>(string name, OutboxOptions options, strin
 {
     protected override Type ContextType => typeof(TContext);
 }
-
-/// <summary>The age of the oldest row, the number of failed rows, and a table with events that the relay does not read.</summary>
-internal sealed record OutboxStatus(TimeSpan Lag, int Failed, string? UnreadTable);
 
 /// <summary>The channel message that announces a commit to the relay.</summary>
 internal sealed record OutboxWake(string Name);

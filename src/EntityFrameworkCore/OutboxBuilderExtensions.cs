@@ -53,7 +53,8 @@ public static class OutboxBuilderExtensions
             ServiceDescriptor.Singleton(typeof(IDbContextOptionsConfiguration<>), typeof(TransactionInterceptor<>)));
         if (!options.DisableHealthChecks)
         {
-            var check = new HealthCheckRegistration($"outbox:{name}", OutboxOf, HealthStatus.Degraded, ["ready"]);
+            var check = new HealthCheckRegistration(
+                $"outbox:{name}", provider => new OutboxHealthCheck(OutboxOf(provider)), HealthStatus.Degraded, ["ready"]);
             services.AddHealthChecks().Add(check);
         }
 
@@ -74,10 +75,10 @@ public static class OutboxBuilderExtensions
 
         // This overrides an application's conventions for the length of all strings.
         const int Unlimited = -1;
-        events.Property(row => row.Outbox).HasMaxLength(Unlimited).HasColumnType(null);
-        events.Property(row => row.Stream).HasMaxLength(Unlimited).HasColumnType(null);
-        events.Property(row => row.Content).HasMaxLength(Unlimited).HasColumnType(null);
-        events.Property(row => row.Error).HasMaxLength(Unlimited).HasColumnType(null);
+        foreach (var column in new[] { "Outbox", "Stream", "Content", "Error" })
+        {
+            events.Property(column).HasMaxLength(Unlimited).HasColumnType(null);
+        }
 
         AddTable<OutboxLock>(model, "redis_outbox_locks").Property(row => row.Id).ValueGeneratedNever();
         AddTable<InboxMark>(model, "redis_inbox").HasIndex(mark => mark.HandledAt);

@@ -30,7 +30,7 @@ internal sealed class OutboxMonitor<TContext>(Outbox<TContext> outbox, TimeProvi
         }
 
         async Task SampleAsync()
-            => OutboxMetrics.Samples[outbox] = await outbox.ReadStatusAsync(stoppingToken).ConfigureAwait(false);
+            => OutboxMetrics.Samples[outbox] = await new OutboxHealthCheck(outbox).ReadStatusAsync(stoppingToken).ConfigureAwait(false);
 
         // The relay polls anyway, and the health check reports a lasting failure.
         void Log(Exception e) => logger.LogDebug(e, "Cannot sample the outbox {Outbox}, or wake its relay.", outbox.Name);

@@ -33,4 +33,7 @@ internal static class OutboxQueries
         var latest = rows.Max(row => row.EnqueuedAt);
         return database.AllRows<OutboxEvent>().Where(row => ids.Contains(row.Id) && row.EnqueuedAt <= latest);
     }
+
+    public static Task<InboxMark?> FindMarkAsync(this DbContext database, Guid id, CancellationToken cancellationToken)
+        => database.AllRows<InboxMark>().SingleOrDefaultAsync(mark => mark.Id == id, cancellationToken);
 }

@@ -40,6 +40,8 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
 
     public Outbox Outbox { get; } = options.FindExtension<OutboxOptionsExtension>()!.Outbox;
 
+    public DbContext Context => _database;
+
     public bool HasUnsaved => _unsaved.Any(IsAdded);
 
     public bool IsPartlySaved => _partlySavedIn is not null && _partlySavedIn == _database.Database.CurrentTransaction;
@@ -165,7 +167,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         _isSaveRolledBack = false;
         GuardAmbientTransaction();
         _unsaved.Clear();
-        Outbox.NoteTableOf(_database);
+        Outbox.WrittenTables.GetOrAdd(Outbox.TableOf(_database), true);
         ConnectionEvents.Of(_database).WrittenOutboxes.Add(Outbox);
         AmbientTransaction?.TransactionCompleted += (_, _) => Outbox.WakeRelay();
 
@@ -198,6 +200,18 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
             _addedIn = new object();
             _partlySavedIn = null;
         }
+    }
+
+    /// <summary>Returns an action that undoes any later call of <see cref="OnRolledBack"/>.</summary>
+    public Action CaptureState()
+    {
+        var addedIn = _addedIn;
+        var partlySavedIn = _partlySavedIn;
+        return () =>
+        {
+            _addedIn = addedIn;
+            _partlySavedIn = partlySavedIn;
+        };
     }
 
     /// <summary>Clears the change tracker, without a warning about its unsaved events.</summary>

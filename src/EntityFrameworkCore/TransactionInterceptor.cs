@@ -16,16 +16,19 @@ internal sealed class TransactionInterceptor<TContext> : IDbTransactionIntercept
 
     public DbTransaction TransactionStarted(DbConnection connection, TransactionEndEventData eventData, DbTransaction result)
     {
-        ConnectionEvents.Of(eventData.Context!).LatestTransaction = eventData.TransactionId;
+        var events = ConnectionEvents.Of(eventData.Context!);
+        events.LatestTransaction = eventData.TransactionId;
+        events.WatchSaves(eventData.Context!);
 
         // Npgsql reuses the object, so a context that has joined the previous transaction would not notice its end.
-        NoteRollback(result, eventData);
+        RolledBackToSavepoint(result, eventData);
         PendingEvents.Find(eventData.Context)?.OnTransactionStarted(eventData.TransactionId);
         return result;
     }
 
     public DbTransaction TransactionUsed(DbConnection connection, TransactionEventData eventData, DbTransaction result)
     {
+        ConnectionEvents.Of(eventData.Context!).WatchSaves(eventData.Context!);
         PendingEvents.Find(eventData.Context)?.JoinConnection(hasTransaction: true);
         return result;
     }
@@ -52,7 +55,12 @@ internal sealed class TransactionInterceptor<TContext> : IDbTransactionIntercept
         => ConnectionEvents.Of(eventData.Context!).WakeRelays();
 
     public void RolledBackToSavepoint(DbTransaction transaction, TransactionEventData eventData)
-        => NoteRollback(transaction, eventData);
+    {
+        foreach (var events in ConnectionEvents.Of(eventData.Context!).ContextsIn(transaction))
+        {
+            events.OnRolledBack();
+        }
+    }
 
     public ValueTask<DbTransaction> TransactionStartedAsync(
         DbConnection connection, TransactionEndEventData eventData, DbTransaction result, CancellationToken cancellationToken)
@@ -78,13 +86,5 @@ internal sealed class TransactionInterceptor<TContext> : IDbTransactionIntercept
     {
         RolledBackToSavepoint(transaction, eventData);
         return Task.CompletedTask;
-    }
-
-    private static void NoteRollback(DbTransaction transaction, TransactionEventData eventData)
-    {
-        foreach (var events in ConnectionEvents.Of(eventData.Context!).ContextsIn(transaction))
-        {
-            events.OnRolledBack();
-        }
     }
 }

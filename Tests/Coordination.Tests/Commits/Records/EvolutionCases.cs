@@ -45,14 +45,6 @@ public abstract class EvolutionCases : TestHosts
             return new Upgrade($"type{number}", change, old, current, HasUpcast: number >= 54);
         }).ToList();
         var oldStore = await StoreAsync();
-
-        // If the new release wrote the first record of a type, it would need no migration, and exclude the old one at once.
-        foreach (var type in upgrades.Where(upgrade => upgrade.HasUpcast).Select(upgrade => upgrade.Old))
-        {
-            var record = type.Create();
-            type.Fields.ToList().ForEach(field => type.SetValue(record, field, NewValue(new Random(seed), field.Type)));
-            await oldStore.WriteAsync(tx => type.Set(tx, "first", record));
-        }
         var newStore = await StoreAsync(redis => upgrades.FindAll(upgrade => upgrade.HasUpcast)
             .ForEach(upgrade => upgrade.New.DeclareUpcast(redis, upgrade.Old, upgrade.Upcast)));
 

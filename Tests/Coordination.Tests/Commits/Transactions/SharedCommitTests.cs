@@ -44,6 +44,8 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
 
         var calls = Enumerable.Range(0, 100).Select(i => host.Store.WriteAsync(tx =>
         {
+            // Without a read, all commits are waiting before the first reply arrives.
+            ((Transaction)tx).Assume($"{_name}:{{default}}:{i}", StoredValue.Missing);
             tx.Set($"{i}", new Account(1));
             if (i % 10 == 5)
             {
@@ -109,24 +111,27 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
         await host.Events.PublishAsync(new Credited("loaded"));
         await other.Database.StringSetAsync($"events:{_name}:{{default}}", "not a stream");
         var held = await other.Leases.AcquireAsync(RecordType.LockOf($"{_name}:{{default}}:a"), new LeaseOptions { Ttl = s_patience });
+        var options = new TransactionOptions { Locks = [held.Resource], Timeout = s_patience };
         var network = new TaskCompletionSource();
-        var sent = proxy.Delay("\r\nholds\r\n", network.Task);
+        _ = proxy.Delay("\r\nholds\r\n", network.Task);
         var failing = host.Store.TransactAsync(async tx =>
         {
             await tx.CreditAsync("a", 100);
             tx.Publish(new Credited("a"));
-        }, new() { Timeout = s_patience });
+        }, options);
         await Eventually.TrueAsync(() => other.Database.KeyExistsAsync(LeaseKeys.Of(held.Resource).Queue), "the transaction waits");
-        await held.DisposeAsync();
-        await sent;
-        var queue = ((RedisStore)host.Store).Queue;
-        await Eventually.TrueAsync(
-            async () => await queue.Peek($"{_name}:{{default}}:a")! is { Value: { } json } && json.Span.IndexOf("101"u8) >= 0,
-            "the write is visible in this process");
         List<long> seen = [];
 
-        var reading = host.Store.TransactAsync(async tx => seen.Add(await tx.BalanceAsync("a")), new() { Timeout = s_patience });
-        network.SetResult();
+        // The first run reads nothing, so the call is in the queue when it returns its task.
+        var reading = host.Store.TransactAsync(async tx =>
+        {
+            if (!((Transaction)tx).Commit.IsFirstRun)
+            {
+                seen.Add(await tx.BalanceAsync("a"));
+                network.TrySetResult();
+            }
+        }, options);
+        await held.DisposeAsync();
 
         await reading;
         Assert.Equal([101, 1], seen);

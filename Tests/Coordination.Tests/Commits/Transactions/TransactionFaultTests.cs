@@ -167,10 +167,9 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         telemetry.Measurements.Clear();
         using var root = new Activity("request").SetIdFormat(ActivityIdFormat.W3C).Start();
 
-        // This function has no read, so the call is in the queue when it returns its task.
         var second = host.Store.WriteAsync(tx => tx.Set("a", new Account(5)));
 
-        Assert.Contains(("redis.lock.contentions", 1), telemetry.Values);
+        await Eventually.TrueAsync(() => telemetry.Values.Contains(("redis.lock.contentions", 1)), "the second call waits");
         await held.DisposeAsync();
         await Task.WhenAll(first, second);
         Assert.Contains($"lease acquire lock:{_name}", telemetry.OperationsOf(root).Select(span => span.DisplayName));
@@ -224,12 +223,122 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         Assert.Null(await host.Store.GetAsync<Account>("a"));
     }
 
+    [Theory]
+    [InlineData("CONFIG SET maxmemory 1")]
+    [InlineData("ACL SETUSER default -set")]
+    public async Task Applied_commit_is_not_reported_as_rejected_if_Redis_refuses_its_retry(string command)
+    {
+        await using var own = await OwnServers.StartAsync();
+        using var proxy = new FaultyProxy(own.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "a"));
+        _ = proxy.LoseReplyTo("schema_version", () => own.Server.ExecuteAsync(default, [.. command.Split(' ')]));
+
+        await Assert.ThrowsAsync<RedisOutcomeUnknownException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
+
+        Assert.Equal(2, await host.Store.BalanceAsync("a"));
+    }
+
+    [Fact]
+    public async Task Refused_append_publishes_nothing_if_the_function_catches_its_exception()
+    {
+        await using var host = await TestHost.StartAsync(redis.ConnectionString, WithHistory);
+
+        await host.Store.TransactAsync(
+            tx => Assert.ThrowsAsync<ArgumentException>(() => tx.AppendAsync<Account>("a\0b", new Credited("a"))));
+
+        Assert.Equal(0, await host.Database.StreamLengthAsync($"events:{_name}:{{default}}"));
+    }
+
+    [Fact]
+    public async Task Transaction_commits_nothing_if_its_function_returns_during_an_append()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await TestHost.StartAsync(proxy.ConnectionString, WithHistory);
+        await host.Events.PublishAsync(new Credited("loaded"));
+        var network = new TaskCompletionSource();
+        proxy.HoldReplies(network.Task);
+
+        var call = host.Store.WriteAsync(tx =>
+        {
+            _ = tx.AppendAsync<Account>("a", new Credited("a"));
+            tx.Publish(new Credited("b"));
+        });
+        network.SetResult();
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => call);
+        Assert.Equal(1, await host.Database.StreamLengthAsync($"events:{_name}:{{default}}"));
+    }
+
+    [Fact]
+    public async Task Duplicate_value_is_reported_although_the_record_that_has_it_keeps_changing()
+    {
+        await using var busy = await TestHost.StartAsync(redis.ConnectionString, app => Declare(app));
+        await using var slow = await TestHost.StartAsync(
+            redis.ConnectionString, app => Declare(app).Services.InterceptCommits(OvertakeAsync));
+        await busy.Store.TransactAsync(tx => tx.CreditAsync("hot"));
+
+        await Assert.ThrowsAsync<DuplicateValueException>(() => slow.Store.TransactAsync(tx => tx.CreditAsync("new")));
+
+        RedisCoordinationBuilder Declare(RedisCoordinationBuilder app)
+            => app.Named(_name).Record<Account>(record => record.Unique("positive", account => account.Balance > 0));
+
+        async Task<CommitOutcome> OvertakeAsync(Commit commit, IStorage storage)
+        {
+            if (commit.Leases.Count == 0)
+            {
+                await busy.Store.TransactAsync(tx => tx.CreditAsync("hot"));
+            }
+
+            return await storage.CommitAsync(commit);
+        }
+    }
+
+    [Fact]
+    public async Task Each_concurrent_read_fails_if_the_key_has_another_Redis_type()
+    {
+        await using var host = await StartAsync(redis.ConnectionString);
+        await host.Database.HashSetAsync($"{_name}:{{default}}:a", "name", "value");
+
+        var reads = Enumerable.Range(0, 20).Select(_ => host.Store.GetAsync<Account>("a")).ToList();
+
+        await Assert.AllAsync(reads, read => Assert.ThrowsAsync<RedisServerException>(() => read));
+    }
+
+    [Fact]
+    public async Task New_index_needs_a_migration_for_records_written_after_Redis_lost_its_data()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var empty = await OwnServers.StartAsync();
+        await using var old = await StartAsync(proxy.ConnectionString);
+        await old.Store.TransactAsync(tx => tx.CreditAsync("a"));
+        proxy.Redirect(empty.ConnectionString);
+        proxy.DisconnectClients();
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                await old.Store.TransactAsync(tx => tx.CreditAsync("a"));
+                return await old.Database.KeyExistsAsync($"{_name}:partitions");
+            },
+            "the instance has noticed the new connection",
+            TimeSpan.FromSeconds(30));
+        await old.Get<DeploymentRoot>().Reporter.ReportAsync(default);
+
+        await using var current = await TestHost.StartAsync(
+            empty.ConnectionString, app => app.Named(_name).Record<Account>(record => record.OrderedIndex("all")));
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => current.Store.ListAsync<Account>("all"));
+    }
+
     private static async Task<long> CreditAsync(IRedisTransaction tx, string id)
     {
         var balance = await tx.CreditAsync(id);
         tx.Publish(new Credited(id));
         return balance;
     }
+
+    private void WithHistory(RedisCoordinationBuilder app)
+        => app.Named(_name).Record<Account>(record => record.StartsWith<Credited>(credited => new(credited.Amount)));
 
     private Task<TestHost> StartAsync(string connectionString) => TestHost.StartAsync(connectionString, app => app.Named(_name));
 }

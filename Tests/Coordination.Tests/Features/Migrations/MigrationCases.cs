@@ -31,6 +31,48 @@ public abstract class MigrationCases : TestHosts
     }
 
     [Fact]
+    public async Task Running_old_instance_can_write_after_new_code_has_made_the_first_write()
+    {
+        var old = await DeployAsync<Member>();
+        var current = await DeployAsync<Member>(WithEmail);
+        await SetAsync(current, "ann");
+        await AssertFoundAsync(current, "ann");
+
+        await SetAsync(old, "bob");
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => AssertFoundAsync(current, "bob"));
+        await old.StopAsync();
+        await UntilFinishedAsync(current);
+        await AssertFoundAsync(current, "ann", "bob");
+    }
+
+    [Fact]
+    public async Task Old_code_that_starts_after_the_first_write_of_an_index_cannot_write()
+    {
+        var current = await DeployAsync<Member>(WithEmail);
+        await SetAsync(current, "ann");
+        var old = await DeployAsync<Member>();
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => SetAsync(old, "bob"));
+
+        await AssertFoundAsync(current, "ann");
+    }
+
+    [Fact]
+    public async Task Rolled_back_service_reports_its_missing_index_before_it_writes()
+    {
+        await StoreMembersAsync("ann");
+        var withdrawn = await DeployAsync<Member>(WithEmail);
+        await UntilFinishedAsync(withdrawn);
+        await withdrawn.StopAsync();
+
+        var rolledBack = await DeployAsync<Member>();
+        await rolledBack.Store().GetAsync<Member>("ann");
+
+        await UntilAsync(rolledBack, MigrationState.Outdated, "does not declare the index email");
+    }
+
+    [Fact]
     public async Task Migration_waits_for_another_service_only_if_that_service_writes_the_type()
     {
         var reader = await DeployAsync<Member>(service: "reader");

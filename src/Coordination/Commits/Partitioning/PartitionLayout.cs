@@ -1,23 +1,24 @@
 using System.Globalization;
+using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// The partitions of one stream or record type. Redis stores them too, because a process with other partitions would
+/// The partitions of one stream or record type. Redis stores them too, because an instance with other partitions would
 /// silently read and write other keys. Safe for concurrent use.
 /// </summary>
 /// <param name="name">The name of the stream or record type.</param>
 /// <param name="partitions">The partitions; null for the default partition.</param>
 /// <param name="type">The class whose name is stored with the partitions; null if there is none.</param>
 /// <param name="isNamed">true if the application has chosen the name, so that other classes may share it.</param>
-/// <param name="changes">The indexes, removed indexes and version that this instance declares for a record type.</param>
+/// <param name="changes">The indexes, removed indexes and version that this instance declares; null for a stream.</param>
 internal sealed class PartitionLayout(
     string name,
     Partitions? partitions,
     Type? type = null,
     bool isNamed = false,
-    string changes = "")
+    string? changes = null)
 {
     // A failover or a restore can lose the stored value, so it is checked again after this time.
     private const long RecheckMilliseconds = 60_000;
@@ -25,7 +26,8 @@ internal sealed class PartitionLayout(
     private static readonly RedisScript s_storeScript
         = RedisScript.Load<PartitionLayout>("store-partitions", repeatable: true);
 
-    private long _validUntil;
+    private long _nextCheck;
+    private volatile bool _isStored;
     private volatile string? _storedChanges;
 
     /// <summary>Gets the hash tags of the partitions, ordered by number.</summary>
@@ -41,15 +43,20 @@ internal sealed class PartitionLayout(
     public string Remedy { get; init; }
         = "Configure the same partitions in every service. To change them, use a new name.";
 
-    /// <summary>Gets the description that is stored.</summary>
-    public string Text => type is null ? Description : $"{Description}\t{type}\t{changes}".TrimEnd('\t');
+    /// <summary>Gets the description that the first write stores, together with its time.</summary>
+    public string Text => type is null ? Description : $"{Description}\t{type}\t{changes}\t{DateTimeOffset.UtcNow:O}";
 
     /// <summary>
     /// Gets the changes declared by the first instance that wrote the type. Call <see cref="EnsureAsync"/> first.
     /// </summary>
-    public string FirstChanges => _storedChanges ?? changes;
+    public string FirstChanges => _storedChanges ?? changes ?? "";
+
+    /// <summary>Gets the time of the first write, by the clock of its instance. Call <see cref="EnsureAsync"/> first.</summary>
+    public DateTimeOffset FirstWriteAt { get; private set; }
 
     public Partitions? Partitions => partitions;
+
+    private string Key => $"{name}:partitions";
 
     /// <summary>
     /// Returns the partitions that a stored <see cref="Text"/> describes; null for the default partition.
@@ -74,12 +81,18 @@ internal sealed class PartitionLayout(
     /// <exception cref="RedisUnavailableException">No primary replied in time.</exception>
     public ValueTask EnsureAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
     {
-        if (Environment.TickCount64 < Volatile.Read(ref _validUntil))
+        if (!_isStored)
         {
-            return ValueTask.CompletedTask;
+            return new ValueTask(CompareAsync(deployment, store, cancellationToken));
         }
 
-        return new ValueTask(CompareAsync(deployment, store, cancellationToken));
+        if (Environment.TickCount64 >= Volatile.Read(ref _nextCheck))
+        {
+            // The caller must not wait, because the key may be on another shard, which may be unavailable.
+            _ = Background.Start(() => RecheckAsync(deployment, store));
+        }
+
+        return ValueTask.CompletedTask;
     }
 
     /// <summary>Checks the text in Redis, and notes its <see cref="FirstChanges"/>.</summary>
@@ -108,32 +121,61 @@ internal sealed class PartitionLayout(
         }
 
         _storedChanges = parts.ElementAtOrDefault(2) ?? "";
+        if (parts is [_, _, _, var time])
+        {
+            FirstWriteAt = DateTimeOffset.Parse(time, CultureInfo.InvariantCulture);
+        }
+    }
+
+    /// <summary>Returns the <see cref="Text"/> in Redis; null if there is none, and <paramref name="store"/> is false.</summary>
+    public async Task<string?> ReadAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
+    {
+        if (store)
+        {
+            return (string?)await deployment.EvaluateAsync(s_storeScript, [Key], [Text], cancellationToken).ConfigureAwait(false);
+        }
+
+        // A standby region rejects scripts, but must still serve reads.
+        return await deployment.RunAsync(
+            Key,
+            database => database.StringGetAsync(Key, CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task RecheckAsync(RedisDeployment deployment, bool store)
+    {
+        try
+        {
+            await CompareAsync(deployment, store, CancellationToken.None).ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            // After any failure other than an outage, the next caller repeats the comparison and gets the exception.
+            _isStored &= RedisFailure.IsOutage(e);
+        }
     }
 
     private async Task CompareAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
     {
-        RedisKey key = $"{name}:partitions";
-        string? stored;
-        if (store)
-        {
-            var write = deployment.EvaluateAsync(s_storeScript, [key], [Text], cancellationToken);
-            stored = (string?)await write.AsReadAsync().ConfigureAwait(false);
-        }
-        else
-        {
-            // A standby region rejects scripts, but must still serve reads.
-            var read = deployment.RunAsync(
-                key,
-                database => database.StringGetAsync(key, CommandFlags.DemandMaster),
-                repeatable: true,
-                cancellationToken);
-            stored = await read.AsReadAsync().ConfigureAwait(false);
-        }
-
+        Volatile.Write(ref _nextCheck, Environment.TickCount64 + RecheckMilliseconds);
+        var stored = await ReadAsync(deployment, store, cancellationToken).AsReadAsync().ConfigureAwait(false);
         ThrowIfOther(stored);
-        if (stored is not null)
+        _isStored = stored is not null;
+        if (_isStored && changes is not null)
         {
-            Volatile.Write(ref _validUntil, Environment.TickCount64 + RecheckMilliseconds);
+            var connection = deployment.PrimaryOf(Key).Connection;
+            connection.ConnectionRestored -= OnReconnected;
+            connection.ConnectionRestored += OnReconnected;
+        }
+    }
+
+    // The server may have lost the key. Without it, a later release would take its new indexes for complete.
+    private void OnReconnected(object? sender, ConnectionFailedEventArgs restored)
+    {
+        if (restored.ConnectionType == ConnectionType.Interactive)
+        {
+            _isStored = false;
         }
     }
 }

@@ -9,6 +9,7 @@ internal interface IOutbox
     Task<bool> HasDueEventsAsync(CancellationToken cancellationToken);
 
     /// <summary>Returns true if the inbox records an event as handled.</summary>
+    /// <exception cref="InboxUnavailableException">The inbox cannot be read.</exception>
     Task<bool> HasHandledAsync(string deliveryId, CancellationToken cancellationToken);
 
     void WakeRelay();

@@ -64,6 +64,8 @@ internal sealed class RecordType
     /// </summary>
     public bool IsWriter { get; set; }
 
+    public DateTimeOffset InstanceStartedAt { get; init; }
+
     public PartitionLayout Layout { get; }
 
     public Schema Schema { get; }

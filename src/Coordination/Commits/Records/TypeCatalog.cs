@@ -5,16 +5,18 @@ namespace AspireRedis.Coordination;
 /// <summary>The stage of each <see cref="TypeChange"/> of one record type in one partition. Immutable.</summary>
 /// <remarks>
 /// Commits check the catalog's key, so a stalled instance cannot write by outdated rules. Until that key exists, the
-/// catalog consists of the <see cref="PartitionLayout.FirstChanges"/>, which need no migration.
+/// catalog consists of the <see cref="PartitionLayout.FirstChanges"/>, which need no migration. An instance that was
+/// already running at the first write may still write without them. Its first write then makes a migration necessary.
 /// </remarks>
 internal sealed class TypeCatalog(RecordType type, StoredValue stored)
 {
+    private readonly bool _isStored = stored.Value is not null;
     private readonly Dictionary<TypeChange, ChangeStage> _stages = Parse(type, stored);
 
-    /// <summary>
-    /// Returns the catalog's key. It has the same prefix as the type's locks, so that one command can check it together
-    /// with a record's lock.
-    /// </summary>
+    /// <summary>Gets a value indicating whether a write of this instance must store the catalog too.</summary>
+    public bool IsChangedByWrite
+        => ChangesBefore(ChangeStage.Used).Any() || (!_isStored && _stages.ContainsValue(ChangeStage.Used));
+
     public static string KeyOf(RecordType type, string tag) => $"lock:{type.Name}:{tag}:indexes";
 
     /// <summary>Returns this instance's declared changes that have not yet reached the given stage.</summary>
@@ -22,10 +24,10 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
         => type.Changes.Where(change => _stages.GetValueOrDefault(change) < stage);
 
     /// <summary>Returns the serialized catalog, with each of this instance's changes advanced to at least the given stage.</summary>
-    public byte[] AdvanceTo(ChangeStage stage)
+    public byte[] AdvanceTo(ChangeStage stage, params IEnumerable<string> writingServices)
     {
         var stages = new Dictionary<TypeChange, ChangeStage>(_stages);
-        foreach (var change in ChangesBefore(stage))
+        foreach (var change in ChangesBefore(stage).Concat(writingServices.Select(TypeChange.WrittenBy)))
         {
             stages[change] = stage;
         }
@@ -60,23 +62,31 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
     }
 
     /// <summary>Returns the reason why this instance's declaration is outdated; null if it is up to date.</summary>
-    public string? FindOutdatedDeclaration()
+    public string? FindOutdatedDeclaration(string service)
     {
         if (type.Options.Indexes.Keys.FirstOrDefault(IsRemoved) is { } removed)
         {
             return DescribeRemoval(removed);
         }
 
-        return FindNewerVersion(ChangeStage.Used) ?? (type.IsWriter ? FindUndeclaredIndex() : null);
+        // After a rollback, the service will probably write the type again.
+        var isWriter = type.IsWriter || _stages.ContainsKey(TypeChange.WrittenBy(service));
+        return FindNewerVersion(ChangeStage.Used) ?? (isWriter ? FindUndeclaredIndex() : null);
     }
 
     private static Dictionary<TypeChange, ChangeStage> Parse(RecordType type, StoredValue stored)
     {
-        var text = stored.Value is { } bytes ? Encoding.UTF8.GetString(bytes.Span) : type.Layout.FirstChanges;
-        var entries = text.Split(',', StringSplitOptions.RemoveEmptyEntries).Select(entry => entry.Split('='));
-        return entries.ToDictionary(
-            parts => new TypeChange(parts[0]),
-            parts => parts is [_, var stage] ? Enum.Parse<ChangeStage>(stage) : ChangeStage.Finished);
+        if (stored.Value is { } bytes)
+        {
+            return Encoding.UTF8.GetString(bytes.Span).Split(',', StringSplitOptions.RemoveEmptyEntries)
+                .Select(entry => entry.Split('='))
+                .ToDictionary(parts => new TypeChange(parts[0]), parts => Enum.Parse<ChangeStage>(parts[1]));
+        }
+
+        var undeclaredStage = type.InstanceStartedAt < type.Layout.FirstWriteAt ? ChangeStage.Used : ChangeStage.Finished;
+        return type.Layout.FirstChanges.Split(',', StringSplitOptions.RemoveEmptyEntries)
+            .Select(text => new TypeChange(text))
+            .ToDictionary(change => change, change => type.Changes.Contains(change) ? ChangeStage.Finished : undeclaredStage);
     }
 
     private IEnumerable<TypeChange> UndeclaredChanges(ChangeStage minStage)

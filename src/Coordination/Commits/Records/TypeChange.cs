@@ -16,6 +16,9 @@ internal sealed record TypeChange(string Text)
 
     public static TypeChange Remove(string index) => new($"removal of index {index}");
 
+    /// <summary>Returns the entry with which a catalog remembers that a service was a writer during a migration.</summary>
+    public static TypeChange WrittenBy(string service) => new($"writer {Uri.EscapeDataString(service)}");
+
     public static TypeChange[] AllOf(RecordDeclaration declaration)
     {
         var changes = declaration.Indexes.Values.Select(Add).Concat(declaration.RemovedIndexes.Select(Remove));
@@ -25,7 +28,7 @@ internal sealed record TypeChange(string Text)
     public override string ToString() => Text;
 }
 
-/// <summary>Specifies how far a <see cref="TypeChange"/> has come in one partition. A stage never goes back.</summary>
+/// <summary>Specifies how far a <see cref="TypeChange"/> has come in one partition. A stored stage never goes back.</summary>
 internal enum ChangeStage
 {
     /// <summary>The change has not been applied to any record.</summary>

@@ -9,8 +9,8 @@ namespace AspireRedis.Coordination;
 /// <param name="declared">The declared type of the collection.</param>
 internal sealed class CollectionCheck(JsonTypeInfo declared)
 {
-    // The classes that were accepted, each with the property that returns its comparer.
-    private readonly ConcurrentDictionary<Type, PropertyInfo?> _accepted = new();
+    private static readonly ConcurrentDictionary<Type, PropertyInfo?> s_comparerProperties = new();
+
     private object? _restored;
 
     /// <exception cref="InvalidOperationException">The collection would differ after a JSON round trip.</exception>
@@ -23,20 +23,17 @@ internal sealed class CollectionCheck(JsonTypeInfo declared)
             return;
         }
 
-        if (!_accepted.TryGetValue(type, out var property))
-        {
-            ThrowIfDerived(type);
-            property = Reflected.ComparerPropertyOf(type);
-            _accepted[type] = property;
-        }
-
-        if (property is not null && !IsRestored(property.GetValue(collection)))
+        ThrowIfDerived(type);
+        if (ComparerOf(collection) is { } comparer && !IsRestored(comparer))
         {
             throw new InvalidOperationException(
                 $"A {type} would be restored without its comparer. Use the default comparer and normalize the keys, "
                 + "or declare a derived class whose constructor sets the comparer.");
         }
     }
+
+    private static object? ComparerOf(object collection)
+        => s_comparerProperties.GetOrAdd(collection.GetType(), Reflected.ComparerPropertyOf)?.GetValue(collection);
 
     private void ThrowIfDerived(Type type)
     {
@@ -53,24 +50,14 @@ internal sealed class CollectionCheck(JsonTypeInfo declared)
     {
         var empty = declared.Kind == JsonTypeInfoKind.Enumerable ? "[]" : "{}";
         _restored ??= JsonSerializer.Deserialize(empty, declared)!;
-        if (!_accepted.TryGetValue(_restored.GetType(), out var property))
-        {
-            property = Reflected.ComparerPropertyOf(_restored.GetType());
-        }
-
-        // A set in a property such as IEnumerable<T> is only a sequence of items.
-        if (property is null)
-        {
-            return true;
-        }
-
-        var restored = property.GetValue(_restored);
+        var restored = ComparerOf(_restored);
         if (ReferenceEquals(restored, EqualityComparer<string>.Default)
             && ReferenceEquals(comparer, StringComparer.Ordinal))
         {
             return true;
         }
 
-        return Equals(comparer, restored);
+        // A set in a property such as IEnumerable<T> is only a sequence of items.
+        return restored is null || Equals(comparer, restored);
     }
 }

@@ -81,16 +81,10 @@ internal sealed partial class RedisStore(
         return StartAsync(function, options ?? s_defaults, work, usesMarks: true, cancellationToken);
     }
 
-    public Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
+    public async Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class
     {
         ThrowIfInsideFunction();
-        return ReadAsync<T>(id, cancellationToken);
-    }
-
-    private async Task<T?> ReadAsync<T>(string id, CancellationToken cancellationToken)
-        where T : class
-    {
         var type = records.Of<T>();
         var record = await ReadRecordAsync(type, id, cancellationToken).ConfigureAwait(false);
         return type.Read<T>(type.KeyOf(id), record);

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 /// The migration first makes each <see cref="TypeCatalog"/> refuse older writers. One complete scan then finds all
 /// records that still need migrating. No step relies on locks or timing, so runs may overlap, stall or crash.
 /// </remarks>
-internal sealed class Migration(RedisStore store, RecordType type)
+internal sealed class Migration(RedisStore store, RecordType type, params IEnumerable<string> writingServices)
 {
     private const int MaxReasonLength = 500;
 
@@ -158,7 +158,7 @@ internal sealed class Migration(RedisStore store, RecordType type)
             var key = TypeCatalog.KeyOf(type, tag);
             var catalog = await tx.Indexes.ReadCatalogAsync(type, tag).ConfigureAwait(false);
             catalog.ThrowIfWriterIsOutdated();
-            tx.Write(key, catalog.AdvanceTo(ChangeStage.Required));
+            tx.Write(key, catalog.AdvanceTo(ChangeStage.Required, writingServices));
             return tx.Commit.Writes[key].Stored.Version;
         }
     }

@@ -26,6 +26,7 @@ internal sealed class RecordMigrations(
     private static readonly TimeSpan s_runPeriod = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan s_checkInterval = TimeSpan.FromSeconds(10);
 
+    private readonly string _service = host?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
     private volatile IReadOnlyList<MigrationStatus> _unfinished = [];
 
     /// <summary>Gets the result of the last <see cref="CheckAsync"/>.</summary>
@@ -48,8 +49,7 @@ internal sealed class RecordMigrations(
         var changes = Types.Where(type => type.IsWriter).ToDictionary(
             type => type.Name,
             type => type.Changes.Select(change => change.Text).Append(type.PropertyChecksum).ToArray());
-        var service = host?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
-        return new RecordWriter(service, $"{Environment.MachineName}-{Environment.ProcessId}", changes);
+        return new RecordWriter(_service, $"{Environment.MachineName}-{Environment.ProcessId}", changes);
     }
 
     public async Task<IReadOnlyList<MigrationStatus>> ListAsync(CancellationToken cancellationToken = default)
@@ -98,7 +98,9 @@ internal sealed class RecordMigrations(
         var type = Types.First(type => JobNameOf(type.Name) == context.Name);
         if (MayRun(await DescribeAsync(type, cancellationToken).ConfigureAwait(false)))
         {
-            await new Migration(store, type).ContinueAsync(s_runPeriod, cancellationToken).ConfigureAwait(false);
+            var writers = await ListWritersAsync(type, cancellationToken).ConfigureAwait(false);
+            var migration = new Migration(store, type, writers.Select(writer => writer.Service));
+            await migration.ContinueAsync(s_runPeriod, cancellationToken).ConfigureAwait(false);
             return;
         }
 
@@ -144,7 +146,7 @@ internal sealed class RecordMigrations(
     private async Task<MigrationStatus?> DescribeAsync(RecordType type, CancellationToken cancellationToken)
     {
         var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
-        if (catalogs.Select(catalog => catalog.FindOutdatedDeclaration()).OfType<string>().FirstOrDefault() is { } problem)
+        if (catalogs.Select(catalog => catalog.FindOutdatedDeclaration(_service)).OfType<string>().FirstOrDefault() is { } problem)
         {
             return new(type.Name, MigrationState.Outdated, problem);
         }
@@ -157,7 +159,8 @@ internal sealed class RecordMigrations(
         }
 
         var subject = $"The migration of '{type.Name}' ({string.Join(", ", changes)})";
-        if (await FindWriterWithoutAsync(type, changes, cancellationToken).ConfigureAwait(false) is { } writer)
+        var writers = await ListWritersAsync(type, cancellationToken).ConfigureAwait(false);
+        if (writers.Find(instance => instance.Lacks(type, changes)) is { } writer)
         {
             var reason = $"{subject} waits for {writer.Service} on {writer.Process}. Upgrade or stop that instance.";
             return new(type.Name, MigrationState.Waiting, reason);
@@ -165,7 +168,7 @@ internal sealed class RecordMigrations(
 
         // Any writer may run the job. One whose class has fewer properties would convert the records without the others.
         if (unfinished.Exists(change => change.Version > 0)
-            && await FindWriterWithoutAsync(type, [type.PropertyChecksum], cancellationToken).ConfigureAwait(false) is { } other)
+            && writers.Find(instance => instance.Lacks(type, [type.PropertyChecksum])) is { } other)
         {
             var reason = $"{subject} waits, because {other.Service} on {other.Process} declares other properties for this "
                 + "version. Declare all properties in every service.";
@@ -184,11 +187,8 @@ internal sealed class RecordMigrations(
         };
     }
 
-    /// <summary>Returns a running instance that may write a type, but lacks one of its changes; null if there is none.</summary>
-    private async Task<RecordWriter?> FindWriterWithoutAsync(
-        RecordType type,
-        List<string> changes,
-        CancellationToken cancellationToken)
+    /// <summary>Returns the running instances that may write a type.</summary>
+    private async Task<List<RecordWriter>> ListWritersAsync(RecordType type, CancellationToken cancellationToken)
     {
         var instances = await listWritersAsync(cancellationToken).ConfigureAwait(false);
 
@@ -198,9 +198,7 @@ internal sealed class RecordMigrations(
             .Where(instance => instance.Changes.ContainsKey(type.Name))
             .Select(instance => instance.Service)
             .ToHashSet();
-        return instances
-            .Where(instance => writingServices.Contains(instance.Service))
-            .FirstOrDefault(instance => changes.Except(instance.Changes.GetValueOrDefault(type.Name, [])).Any());
+        return instances.FindAll(instance => writingServices.Contains(instance.Service));
     }
 
     private void LogChanges(IReadOnlyList<MigrationStatus> statuses)

@@ -7,4 +7,7 @@ namespace AspireRedis.Coordination;
 /// The <see cref="RecordType.Changes"/> and the <see cref="RecordType.PropertyChecksum"/> of each type that the instance
 /// writes, by name.
 /// </param>
-internal sealed record RecordWriter(string Service, string Process, Dictionary<string, string[]> Changes);
+internal sealed record RecordWriter(string Service, string Process, Dictionary<string, string[]> Changes)
+{
+    public bool Lacks(RecordType type, List<string> changes) => changes.Except(Changes.GetValueOrDefault(type.Name, [])).Any();
+}

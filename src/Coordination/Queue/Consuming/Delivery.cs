@@ -18,7 +18,6 @@ internal sealed class Delivery : UnitOfWork
 
     private readonly GroupContext _group;
     private readonly QueuedEvent _queued;
-    private CancellationToken _handlerToken;
 
     private Delivery(GroupContext group, EventRun run, QueuedEvent queued, EventContext context)
         : base(RemedyForWrite)
@@ -33,6 +32,8 @@ internal sealed class Delivery : UnitOfWork
     }
 
     public EventRun Run { get; }
+
+    public CancellationToken HandlerToken { get; private set; }
 
     public EventContext Context { get; }
 
@@ -76,7 +77,7 @@ internal sealed class Delivery : UnitOfWork
     public async Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        _handlerToken = cancellationToken;
+        HandlerToken = cancellationToken;
         try
         {
             await handlerAsync(this, cancellationToken).ConfigureAwait(false);
@@ -165,7 +166,7 @@ internal sealed class Delivery : UnitOfWork
         if (Mark.Partition != HashTag.Of(Context.Stream))
         {
             // In another partition, Redis cannot check whether this instance has lost the event.
-            _handlerToken.ThrowIfCancellationRequested();
+            HandlerToken.ThrowIfCancellationRequested();
         }
 
         Mark.Write(tx, IsGivingUp ? Context.EntryId : Mark.Handled);

@@ -9,7 +9,7 @@ internal static class DeliveryRules
 
     /// <summary>Returns true for an exception that is no fault of the event or its handler.</summary>
     public static bool IsInterruption(Exception? failure)
-        => RedisFailure.IsOutage(failure) || failure is CommitPartitionChangedException;
+        => RedisFailure.IsOutage(failure) || failure is CommitPartitionChangedException or InboxUnavailableException;
 
     /// <summary>Returns true if so many deliveries had no result that the event may be crashing the process.</summary>
     public static bool SuspectsCrashes(this ConsumerGroupOptions options, EntryAttempts attempts)

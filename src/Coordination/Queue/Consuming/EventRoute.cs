@@ -1,3 +1,4 @@
+using System.Data.Common;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Coordination.Queue;
@@ -108,7 +109,19 @@ internal sealed record EventRoute(
         delivery.Enter();
         var scope = scopes.CreateAsyncScope();
         await using var disposal = scope.ConfigureAwait(false);
-        await delivery.RunAsync(() => callAsync(scope.ServiceProvider.GetRequiredService<THandler>()))
-            .ConfigureAwait(false);
+        try
+        {
+            await delivery.RunAsync(() => callAsync(scope.ServiceProvider.GetRequiredService<THandler>()))
+                .ConfigureAwait(false);
+            delivery.CommitFailure?.Throw();
+        }
+        catch (Exception e) when (IsDatabaseError(e))
+        {
+            // During an outage of the database, this throws an exception that does not count as a failure of the event.
+            await IsHandledInSqlAsync(scopes, delivery, delivery.HandlerToken).ConfigureAwait(false);
+            throw;
+        }
+
+        static bool IsDatabaseError(Exception? e) => e is DbException || (e is not null && IsDatabaseError(e.InnerException));
     }
 }

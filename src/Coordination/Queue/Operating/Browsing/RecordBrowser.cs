@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text.Json;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
@@ -19,7 +18,9 @@ internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage
     /// <summary>Returns a record, or null if it does not exist.</summary>
     public async Task<FoundRecord?> FindAsync(string name, string id, CancellationToken cancellationToken)
     {
-        var partitions = await ReadPartitionsAsync(name, cancellationToken).ConfigureAwait(false);
+        var layout = new PartitionLayout(name, partitions: null);
+        var storedLayout = await layout.ReadAsync(deployment, store: false, cancellationToken).ConfigureAwait(false) ?? "";
+        var partitions = PartitionLayout.Parse(storedLayout.Split('\t')[0]);
         var tag = partitions?.TagOf(id) ?? HashTag.Default;
         var key = $"{name}:{tag}:{id}";
         var stored = await storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
@@ -47,17 +48,6 @@ internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage
 
     private static string ToText(JsonElement value)
         => value.ValueKind == JsonValueKind.String ? value.GetString()! : value.GetRawText();
-
-    private async Task<Partitions?> ReadPartitionsAsync(string name, CancellationToken cancellationToken)
-    {
-        RedisKey key = $"{name}:partitions";
-        var layout = await deployment.RunAsync(
-            key,
-            database => database.StringGetAsync(key, CommandFlags.DemandMaster),
-            repeatable: true,
-            cancellationToken).ConfigureAwait(false);
-        return PartitionLayout.Parse(layout.ToString().Split('\t', '\n')[0]);
-    }
 
     /// <summary>Returns the last events of a history, oldest first. A history can be long, and its events can be large.</summary>
     private async Task<List<StoredEvent>> ReadHistoryAsync(
