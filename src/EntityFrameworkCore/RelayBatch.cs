@@ -138,7 +138,7 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
     }
 
     private Task CommitAsync(ParsedRow[] rows)
-        => outbox.Store.TransactAsync(tx => WriteAsync((Transaction)tx, rows), null, stopping);
+        => outbox.Store.RunAsync(tx => WriteAsync(tx, rows), null, stopping);
 
     private Task WriteAsync(Transaction transaction, ParsedRow[] rows)
     {

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 

@@ -43,10 +43,7 @@ internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store,
             while (await ListDueAsync(key).ConfigureAwait(false) is [_, ..] notes)
             {
                 await store
-                    .TransactAsync(
-                        tx => Task.WhenAll(notes.Select(note => RemoveAsync((Transaction)tx, type, note, now))),
-                        s_options,
-                        cancellationToken)
+                    .RunAsync(tx => Task.WhenAll(notes.Select(note => RemoveAsync(tx, type, note, now))), s_options, cancellationToken)
                     .ConfigureAwait(false);
             }
         }

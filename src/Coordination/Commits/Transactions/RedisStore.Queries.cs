@@ -132,7 +132,7 @@ internal sealed partial class RedisStore
         }
 
         // Outside a transaction, a record that is deleted during the replay would seem to have lost events.
-        return await TransactAsync(work: null, tx => tx.Records.ReadReplayedAsync(type, id), s_withoutReplicas, cancellationToken)
+        return await RunAsync(tx => tx.Records.ReadReplayedAsync(type, id), s_withoutReplicas, cancellationToken)
             .ConfigureAwait(false);
     }
 

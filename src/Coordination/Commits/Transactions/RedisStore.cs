@@ -41,8 +41,7 @@ internal sealed partial class RedisStore(
         CancellationToken cancellationToken = default)
     {
         TransactionFunction.Validate(transaction);
-        options ??= s_defaults;
-        return StartAsync(transaction, options, UnitOfWork.Of(options), usesMarks: false, cancellationToken);
+        return RunAsync(transaction, options, cancellationToken);
     }
 
     public Task TransactAsync(
@@ -51,13 +50,7 @@ internal sealed partial class RedisStore(
         CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(transaction);
-        return TransactAsync<bool>(WithResultAsync, options, cancellationToken);
-
-        async Task<bool> WithResultAsync(IRedisTransaction tx)
-        {
-            await transaction(tx).ConfigureAwait(false);
-            return true;
-        }
+        return RunAsync(transaction, options, cancellationToken);
     }
 
     public Task WriteAsync(
@@ -65,6 +58,25 @@ internal sealed partial class RedisStore(
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
         => TransactAsync(TransactionFunction.From(transaction), options, cancellationToken);
+
+    /// <summary>Does the same as <c>TransactAsync</c>, for a function that also uses the library's own operations.</summary>
+    public Task<T> RunAsync<T>(Func<Transaction, Task<T>> function, TransactionOptions? options, CancellationToken cancellationToken)
+    {
+        options ??= s_defaults;
+        return StartAsync(function, options, UnitOfWork.Of(options), usesMarks: false, cancellationToken);
+    }
+
+    /// <inheritdoc cref="RunAsync{T}"/>
+    public Task RunAsync(Func<Transaction, Task> function, TransactionOptions? options, CancellationToken cancellationToken)
+    {
+        return RunAsync<bool>(WithResultAsync, options, cancellationToken);
+
+        async Task<bool> WithResultAsync(Transaction tx)
+        {
+            await function(tx).ConfigureAwait(false);
+            return true;
+        }
+    }
 
     /// <summary>Runs a final commit, or a transaction on the library's own keys. It may write without <c>IsRepeatable</c>.</summary>
     public Task<T> TransactAsync<T>(

@@ -27,7 +27,7 @@ internal sealed class TransactionCall<T>(
     /// <summary>Runs the function until it has committed, and returns its result.</summary>
     public async Task<T> RunAsync(CancellationToken cancellationToken)
     {
-        var telemetry = new TransactionTelemetry(_locks.NamedLocks, usesMarks);
+        var telemetry = new TransactionTelemetry(_locks.Plan.Named, usesMarks);
         try
         {
             await RunUntilCommittedAsync(cancellationToken).ConfigureAwait(false);
@@ -153,11 +153,7 @@ internal sealed class TransactionCall<T>(
             throw lost.ReportFenceRejection();
         }
 
-        if (work?.Fence is { } fence && outcome.Conflicts.Contains(fence.Field.Address))
-        {
-            throw new LeaseLostException(fence.Field.Key);
-        }
-
+        work?.ThrowIfFenced(outcome);
         return outcome.IsApplied;
     }
 
@@ -190,7 +186,7 @@ internal sealed class TransactionCall<T>(
 
     private void UseLocks(Transaction transaction)
     {
-        foreach (var name in _locks.NamedLocks)
+        foreach (var name in _locks.Plan.Named)
         {
             transaction.Use(HashTag.OrDefault(name));
         }
@@ -217,9 +213,9 @@ internal sealed class TransactionCall<T>(
                 $"A transaction can make at most {MaxChanges} changes. Divide the work into several.");
         }
 
-        if (commit.HasChanges && work is not null)
+        if (commit.HasChanges)
         {
-            ApplyRules(work, commit);
+            work?.Guard(commit, mayWrite: usesMarks || options.IsRepeatable);
         }
 
         foreach (var layout in commit.Layouts)
@@ -237,21 +233,6 @@ internal sealed class TransactionCall<T>(
             {
                 await transaction.FenceAsync(lease).ConfigureAwait(false);
             }
-        }
-    }
-
-    /// <summary>Applies the rules of a handler, job or request to a transaction that has changes.</summary>
-    private void ApplyRules(UnitOfWork attempt, Commit commit)
-    {
-        if (!usesMarks && !options.IsRepeatable)
-        {
-            throw new InvalidOperationException($"Nothing was written. {attempt.Remedy}");
-        }
-
-        // Otherwise, an instance that has lost its event could commit it after a later one.
-        if (attempt.Fence is { } fence && HashTag.Of(fence.Field.Key) == commit.Partition)
-        {
-            commit.Reads[fence.Field.Address] = fence.Version;
         }
     }
 }

@@ -80,6 +80,7 @@ internal sealed class TransactionRecords(Transaction tx)
             }
 
             Writes[write.Key] = write;
+            tx.Commit.Records.Add(write.Key);
         }
     }
 

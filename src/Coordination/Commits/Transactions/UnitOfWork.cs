@@ -19,8 +19,6 @@ internal class UnitOfWork(string remedy)
     /// <summary>Gets the attempt of the calling code, even if the code has outlived it; null if there is none.</summary>
     public static UnitOfWork? Current => s_current.Value;
 
-    public string Remedy => remedy;
-
     /// <summary>Gets the field that each write in its partition checks; null if there is none.</summary>
     public WriteFence? Fence { get; init; }
 
@@ -53,6 +51,29 @@ internal class UnitOfWork(string remedy)
 
     /// <summary>Makes this the attempt of the calling method and of everything that it calls.</summary>
     public void Enter() => s_current.Value = this;
+
+    /// <summary>Refuses changes that are neither final nor repeatable, and makes all others check the <see cref="Fence"/>.</summary>
+    public void Guard(Commit commit, bool mayWrite)
+    {
+        if (!mayWrite)
+        {
+            throw new InvalidOperationException($"Nothing was written. {remedy}");
+        }
+
+        // Otherwise, an instance that has lost its event could commit it after a later one.
+        if (Fence is { } fence && HashTag.Of(fence.Field.Key) == commit.Partition)
+        {
+            commit.Reads[fence.Field.Address] = fence.Version;
+        }
+    }
+
+    public void ThrowIfFenced(CommitOutcome outcome)
+    {
+        if (Fence is { } fence && outcome.Conflicts.Contains(fence.Field.Address))
+        {
+            throw new LeaseLostException(fence.Field.Key);
+        }
+    }
 
     /// <summary>Runs the application's code, and then ends the attempt.</summary>
     public async Task RunAsync(Func<Task> code)

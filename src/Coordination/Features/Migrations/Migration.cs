@@ -45,7 +45,7 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
             json = JsonSerializer.SerializeToUtf8Bytes(progress, MigrationJson.Default.MigrationProgress);
         }
 
-        await store.TransactAsync(tx => SaveAsync((Transaction)tx), s_options, cancellationToken).ConfigureAwait(false);
+        await store.RunAsync(SaveAsync, s_options, cancellationToken).ConfigureAwait(false);
 
         async Task SaveAsync(Transaction tx)
         {
@@ -135,7 +135,7 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
         {
             try
             {
-                await store.TransactAsync(tx => MigrateAsync((Transaction)tx, id), s_options, cancellationToken)
+                await store.RunAsync(tx => MigrateAsync(tx, id), s_options, cancellationToken)
                     .ConfigureAwait(false);
                 return null;
             }
@@ -151,7 +151,7 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
     private Task<string[]> RequireChangesAsync(CancellationToken cancellationToken)
     {
         return Task.WhenAll(type.Layout.Tags.Select(
-            tag => store.TransactAsync(tx => RequireAsync((Transaction)tx, tag), s_options, cancellationToken)));
+            tag => store.RunAsync(tx => RequireAsync(tx, tag), s_options, cancellationToken)));
 
         async Task<string> RequireAsync(Transaction tx, string tag)
         {
@@ -177,7 +177,7 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
 
         foreach (var (tag, version) in type.Layout.Tags.Zip(versions))
         {
-            await store.TransactAsync(tx => FinishAsync((Transaction)tx, tag, version), s_options, cancellationToken)
+            await store.RunAsync(tx => FinishAsync(tx, tag, version), s_options, cancellationToken)
                 .ConfigureAwait(false);
         }
     }
