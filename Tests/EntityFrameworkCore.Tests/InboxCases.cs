@@ -336,7 +336,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     [DatabaseFact]
-    public async Task Database_error_counts_as_a_failed_delivery_only_if_the_database_is_available()
+    public async Task Database_error_counts_as_a_failed_delivery_only_if_the_inbox_can_be_read()
     {
         List<long> counts = [];
         var app = await StartAsync(new App
@@ -348,12 +348,14 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
             },
         });
 
-        // Only deliveries see the outage, because the test needs the database to detect that the outbox is idle.
-        app.Faults.BeforeConnect = () => UnitOfWork.Current is not null && counts.Count < 3
-            ? throw new Npgsql.NpgsqlException("The connection was refused.")
-            : Task.CompletedTask;
+        // A missing table stands for an outage, because the test needs the database to detect that the outbox is idle.
+        await using var owner = app.Open();
+        var schema = owner.Database.IsNpgsql() ? $"{owner.Model.GetDefaultSchema() ?? "public"}." : "";
+        await app.ExecuteAsync($"ALTER TABLE {schema}redis_inbox RENAME TO hidden");
         await HandleAsync(app);
-        await app.Redis.AdvanceAsync(TimeSpan.FromSeconds(5));
+        await app.Redis.AdvanceAsync(TimeSpan.FromSeconds(1));
+        await app.ExecuteAsync($"ALTER TABLE {schema}hidden RENAME TO redis_inbox");
+        await app.Redis.AdvanceAsync(TimeSpan.FromSeconds(4));
 
         Assert.Equal([1, 1, 1, 2], counts.Take(4));
     }
