@@ -86,7 +86,7 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
 
         return stored?.ExpiresAt >= now ? stored.Class : null;
 
-        async Task<RecurringJobState> ReplaceAsync(IRedisTransaction tx)
+        async Task<RecurringJobState> ReplaceAsync(Transaction tx)
         {
             if (!isStarting && await tx.GetAsync<RecurringJobDeclaration>(job.Name).ConfigureAwait(false) != stored)
             {
@@ -172,7 +172,7 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
         => store.Records.Of<RecurringJobState>().IndexKeyOf($"{job.Name}:{index}", HashTag.Default);
 
     private async Task<RecurringJobState> CommitAsync(
-        Func<IRedisTransaction, Task<RecurringJobState>> function,
+        Func<Transaction, Task<RecurringJobState>> function,
         TransactionOptions options,
         CancellationToken cancellationToken)
     {
@@ -180,19 +180,18 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
 
         // If the change was applied although the call failed, a retry would have nothing to report.
         options.OnPossiblyApplied = uncertain => Report((RecurringJobState)uncertain);
-        var state = await store.TransactAsync(function, options, cancellationToken).ConfigureAwait(false);
+        var state = await store.RunAsync(function, options, cancellationToken).ConfigureAwait(false);
         Report(state);
         return state;
     }
 
     private async Task<RecurringJobState> ApplyAsync(
-        IRedisTransaction transaction,
+        Transaction tx,
         JobDefinition job,
         string? argument,
         JobChange change,
         CancellationToken cancellationToken)
     {
-        var tx = (Transaction)transaction;
         var id = job.IdOf(argument);
         var stored = await tx.GetAsync<RecurringJobState>(id).ConfigureAwait(false);
         var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);

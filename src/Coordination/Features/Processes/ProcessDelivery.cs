@@ -34,8 +34,8 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         return _message.Command switch
         {
             ProcessCommand.Continue => ContinueAsync(token),
-            ProcessCommand.Start => delivery.Context.CommitAsync(tx => writer.StartAsync<T>((Transaction)tx, _message), token),
-            _ => delivery.Context.CommitAsync(tx => ObeyAsync((Transaction)tx), token),
+            ProcessCommand.Start => delivery.CommitAsync(tx => writer.StartAsync<T>(tx, _message), options: null, token),
+            _ => delivery.CommitAsync(ObeyAsync, options: null, token),
         };
     }
 
@@ -247,7 +247,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         }
 
         var write = ToWrite(rules => rules.FailAttempt(decision, failure, retries.MaxAttempts));
-        return delivery.Context.CommitAsync(tx => WriteUnlessObsoleteAsync((Transaction)tx, write));
+        return delivery.CommitAsync(tx => WriteUnlessObsoleteAsync(tx, write), options: null, CancellationToken.None);
     }
 
     private Task ChangeAsync(Action<ProcessRules> change, CancellationToken token) => CommitAsync(ToWrite(change), token);
@@ -259,7 +259,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
     };
 
     private Task CommitAsync(Func<Transaction, ProcessRecord, Task> writeAsync, CancellationToken token)
-        => Records.TransactAsync(tx => WriteUnlessObsoleteAsync((Transaction)tx, writeAsync), s_withoutMark, token);
+        => Records.RunAsync(tx => WriteUnlessObsoleteAsync(tx, writeAsync), s_withoutMark, token);
 
     private async Task WriteUnlessObsoleteAsync(Transaction tx, Func<Transaction, ProcessRecord, Task> writeAsync)
     {
