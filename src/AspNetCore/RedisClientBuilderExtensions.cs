@@ -4,7 +4,6 @@ using AspireRedis.Coordination;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
-using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
 using OpenTelemetry.Metrics;
 using OpenTelemetry.Trace;
@@ -15,9 +14,6 @@ namespace Microsoft.Extensions.Hosting;
 /// <summary>Provides extension methods that add Redis to a host.</summary>
 public static class RedisClientBuilderExtensions
 {
-    // The tag for health checks of dependencies. If they fail, a restart of the service does not help.
-    private const string Ready = "ready";
-
     /// <summary>
     /// Adds the services of <see cref="RedisCoordinationServiceCollectionExtensions.AddRedisCoordinationCore"/> to a
     /// host, together with health checks, traces and metrics. The host starts even if Redis is unavailable.
@@ -102,7 +98,7 @@ public static class RedisClientBuilderExtensions
         AddTelemetry(builder.Services, settings);
         if (!settings.DisableHealthChecks)
         {
-            AddHealthChecks(builder.Services.AddHealthChecks(), builder.Services.KeyOf(connectionName));
+            DeploymentHealthCheck.AddTo(builder.Services.AddHealthChecks(), builder.Services.KeyOf(connectionName));
         }
 
         return redis;
@@ -140,42 +136,5 @@ public static class RedisClientBuilderExtensions
         {
             services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(CoordinationDiagnostics.Name));
         }
-    }
-
-    private static void AddHealthChecks(IHealthChecksBuilder health, string? key)
-    {
-        Add("redis", null, (root, _) => CreateConnectionCheck(root));
-        Add("consumers", HealthStatus.Degraded, CreateConsumerCheck);
-        Add("jobs", HealthStatus.Degraded, (root, _) => new JobHealthCheck(root.Backend.Region, root.JobService));
-        Add("redis-server", HealthStatus.Degraded, CreateServerCheck);
-        Add("processes", HealthStatus.Degraded, (root, _) => new ProcessHealthCheck(root.Processes, root.Clock));
-        Add("records", HealthStatus.Degraded, (root, _) => new RecordHealthCheck(root.Migrations));
-
-        void Add(string name, HealthStatus? failure, Func<DeploymentRoot, IServiceProvider, IHealthCheck> create)
-            => health.Add(new HealthCheckRegistration(
-                key is null ? name : $"{name}:{key}",
-                provider => create(provider.Deployment(key), provider),
-                failure,
-                [Ready]));
-    }
-
-    private static IHealthCheck CreateConnectionCheck(DeploymentRoot root)
-    {
-        var deployment = root.Redis.Deployment;
-        return deployment.IsCluster
-            ? new ClusterHealthCheck(deployment, root.Backend.Inspector, root.Clock)
-            : new RedisHealthCheck(deployment, root.Clock);
-    }
-
-    private static ConsumerHealthCheck CreateConsumerCheck(DeploymentRoot root, IServiceProvider provider)
-    {
-        var options = provider.GetRequiredService<IOptions<ConsumerHealthOptions>>();
-        return new ConsumerHealthCheck(root.Backend.Region, root.ConsumerGroups, root.Consumers, options, root.Clock);
-    }
-
-    private static ServerHealthCheck CreateServerCheck(DeploymentRoot root, IServiceProvider provider)
-    {
-        var options = provider.GetRequiredService<IOptions<ServerHealthOptions>>();
-        return new ServerHealthCheck(root.Redis.Deployment, root.Redis.Readings, options, root.Clock);
     }
 }

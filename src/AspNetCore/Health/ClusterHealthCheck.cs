@@ -8,63 +8,36 @@ namespace AspireRedis.AspNetCore;
 /// if no shard responds. The result is degraded if only some shards fail the check or a slot is moving, because other
 /// requests still work. This check writes nothing.
 /// </summary>
-internal sealed class ClusterHealthCheck(RedisDeployment deployment, IDeploymentInspector inspector, TimeProvider clock)
-    : IHealthCheck
+internal static class ClusterHealthCheck
 {
-    private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
-
-    public async Task<HealthCheckResult> CheckHealthAsync(
-        HealthCheckContext context,
-        CancellationToken cancellationToken = default)
+    public static async Task<HealthCheckResult> CheckAsync(DeploymentRoot root, CancellationToken deadline)
     {
-        ArgumentNullException.ThrowIfNull(context);
-        IReadOnlyList<ShardStatus> shards;
-        try
+        var shards = await root.Backend.Inspector.DescribeShardsAsync(deadline).WaitAsync(deadline).ConfigureAwait(false);
+        if (shards.All(shard => shard.Status is null))
         {
-            shards = await inspector.DescribeShardsAsync(cancellationToken)
-                .WaitAsync(s_timeout, clock, cancellationToken)
-                .ConfigureAwait(false);
-        }
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested && e.IsRedisError())
-        {
-            return new HealthCheckResult(
-                context.Registration.FailureStatus, $"Some shards did not respond within {s_timeout.TotalSeconds:0} s.");
+            return HealthCheckResult.Unhealthy("No shard in the cluster responds.");
         }
 
-        var data = shards.ToDictionary(s => $"shard {s.Number}", s => (object)Describe(s));
-        var unavailable = shards.Where(s => s.Status is null).ToList();
-        var withoutReplica = shards.Where(s => s.Status?.Replicas.Any(r => r.IsInSync) == false).ToList();
-        if (unavailable.Count == shards.Count)
+        List<string> problems = [];
+        foreach (var shard in shards)
         {
-            var reason = shards.Count == 0 ? "The cluster has no known shards." : "No shard in the cluster responds.";
-            return new HealthCheckResult(context.Registration.FailureStatus, reason, data: data);
+            if (shard.Status is null)
+            {
+                problems.Add($"Shard {shard.Number}: no response.");
+            }
+            else if (!shard.Status.Replicas.Any(replica => replica.IsInSync))
+            {
+                problems.Add($"Shard {shard.Number}: no replica.");
+            }
         }
 
-        if (unavailable.Count > 0)
+        if (root.Redis.Deployment.MovingSlots is [_, ..] moving)
         {
-            return HealthCheckResult.Degraded($"{FormatShards(unavailable)}: no response.", data: data);
-        }
-
-        if (deployment.MovingSlots is [_, ..] moving)
-        {
-            return HealthCheckResult.Degraded(
+            problems.Add(
                 $"Slot {string.Join(", ", moving)}: moving key by key. "
-                + "Its transactions and locks wait or fail until the move has ended.",
-                data: data);
+                + "Its transactions and locks wait or fail until the move has ended.");
         }
 
-        if (withoutReplica.Count > 0)
-        {
-            return HealthCheckResult.Degraded($"{FormatShards(withoutReplica)}: no replica.", data: data);
-        }
-
-        return HealthCheckResult.Healthy($"All {shards.Count} shards in the cluster have a primary and a replica.", data);
+        return DeploymentHealthCheck.ResultOf(problems);
     }
-
-    private static string Describe(ShardStatus shard)
-        => shard.Status is { } status
-            ? $"{status.Primary}, {status.Replicas.Count(r => r.IsInSync)} replicas, slots {shard.Slots}"
-            : $"no response, slots {shard.Slots}";
-
-    private static string FormatShards(List<ShardStatus> shards) => $"Shard {string.Join(", ", shards.Select(s => s.Number))}";
 }

@@ -4,30 +4,18 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 namespace AspireRedis.AspNetCore;
 
 /// <summary>Reports Degraded while a process whose steps this service runs is stuck or overdue.</summary>
-internal sealed class ProcessHealthCheck(ProcessClient processes, TimeProvider clock) : IHealthCheck
+internal sealed class ProcessHealthCheck(ProcessClient processes, TimeProvider clock)
 {
-    private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_overdueAfter = TimeSpan.FromMinutes(15);
     private static readonly ProcessStatus[] s_active = [ProcessStatus.Running, ProcessStatus.Waiting, ProcessStatus.Undoing];
 
-    public async Task<HealthCheckResult> CheckHealthAsync(
-        HealthCheckContext context,
-        CancellationToken cancellationToken = default)
+    public async Task<HealthCheckResult> CheckAsync(CancellationToken deadline)
     {
-        try
-        {
-            var queries = processes.All
-                .Where(process => process.Definition.Steps.Count > 0)
-                .Select(process => FindProblemAsync(process, cancellationToken));
-            var found = await Task.WhenAll(queries).WaitAsync(s_timeout, clock, cancellationToken).ConfigureAwait(false);
-            var problems = string.Join(' ', found.OfType<string>());
-            return problems.Length == 0 ? HealthCheckResult.Healthy() : HealthCheckResult.Degraded(problems);
-        }
-        catch (Exception e) when (e.IsRedisError() || e is TimeoutException)
-        {
-            // The 'redis' health check reports the cause.
-            return HealthCheckResult.Degraded("The state of the processes is unavailable.");
-        }
+        var queries = processes.All
+            .Where(process => process.Definition.Steps.Count > 0)
+            .Select(process => FindProblemAsync(process, deadline));
+        var problems = await Task.WhenAll(queries).WaitAsync(deadline).ConfigureAwait(false);
+        return DeploymentHealthCheck.ResultOf(problems.OfType<string>());
     }
 
     private async Task<string?> FindProblemAsync(ProcessWriter process, CancellationToken cancellationToken)

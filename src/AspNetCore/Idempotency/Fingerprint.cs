@@ -18,12 +18,11 @@ internal static class Fingerprint
         return Convert.ToHexStringLower(hash, 0, 16);
     }
 
-    /// <summary>Hashes the method, the URL and the content of a request whose body is buffered.</summary>
+    /// <summary>Hashes the method, the path, the query and the content of a request whose body is buffered.</summary>
     /// <exception cref="InvalidDataException">The form is invalid.</exception>
-    public static async Task<string> OfAsync(HttpRequest request, bool ignoreHost)
+    public static async Task<string> OfAsync(HttpRequest request)
     {
-        var host = ignoreHost ? null : request.Host.Host.ToUpperInvariant();
-        List<string?> parts = [request.Method, host, request.GetEncodedPathAndQuery()];
+        List<string?> parts = [request.Method, request.GetEncodedPathAndQuery()];
 
         request.Body.Position = 0;
         if (request.HasFormContentType)

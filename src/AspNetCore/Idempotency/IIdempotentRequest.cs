@@ -32,8 +32,8 @@ public interface IIdempotentRequest
     /// </param>
     /// <returns>The result that the endpoint should return.</returns>
     /// <exception cref="InvalidOperationException">
-    /// The endpoint lacks <c>RequireIdempotencyKey</c>, has already made its final commit, or has begun to send a
-    /// response. Or the response is a stream of events, is larger than 1 MB, or cannot be sent. Nothing was committed.
+    /// The endpoint lacks <c>RequireIdempotencyKey</c>, or has already made its final commit. Or the response is a stream
+    /// of events, is larger than 1 MB, or cannot be sent. Nothing was committed.
     /// </exception>
     /// <exception cref="PartitionException">
     /// The function used a partition other than the key's; see <see cref="IdempotencyOptions.Partitions"/>.
@@ -42,12 +42,4 @@ public interface IIdempotentRequest
         Func<IRedisTransaction, Task<TResult>> transaction,
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default);
-
-    /// <summary>
-    /// Erases the stored response of any request to this application, for example together with personal data. A
-    /// repetition of that request then gets status 410. Every endpoint can call this method.
-    /// </summary>
-    /// <param name="requestId">The value that <see cref="Id"/> had during that request.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    Task ForgetAsync(string requestId, CancellationToken cancellationToken = default);
 }

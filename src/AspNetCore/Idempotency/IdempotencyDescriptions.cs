@@ -12,7 +12,7 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <summary>Adds the header and its errors to the descriptions from which OpenAPI documents are generated.</summary>
 internal sealed class IdempotencyDescriptions(IServiceProvider services) : IApiDescriptionProvider
 {
-    private static readonly int[] s_errorStatuses = [400, 409, 410, 422];
+    private static readonly int[] s_errorStatuses = [400, 409, 422];
 
     private readonly EmptyModelMetadataProvider _models = new();
 

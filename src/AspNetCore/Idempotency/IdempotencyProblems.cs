@@ -25,11 +25,11 @@ internal static class IdempotencyProblems
         title: "Request in progress",
         detail: "A request with this idempotency key is still being processed. Try again later.");
 
-    public static IResult Forgotten => Create(
-        StatusCodes.Status410Gone,
-        kind: "forgotten",
-        title: "Response not available",
-        detail: "The request was processed, but its response has been erased or could not be stored.");
+    public static IResult Interrupted => Create(
+        StatusCodes.Status503ServiceUnavailable,
+        kind: "interrupted",
+        title: "Request interrupted",
+        detail: "This attempt could not finish, for example because of a failover. Repeat the request with the same key.");
 
     public static IResult Reused => Create(
         StatusCodes.Status422UnprocessableEntity,

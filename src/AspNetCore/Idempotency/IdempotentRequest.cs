@@ -14,11 +14,9 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// Claims the key of a request, and then replays its response or starts a <see cref="RequestAttempt"/>.
 /// </summary>
 internal sealed class IdempotentRequest(
-    RedisStore store,
+    DeploymentRoot root,
     RequestIds ids,
-    EndpointDataSource? endpoints,
     IHostEnvironment host,
-    TimeProvider clock,
     ILogger<IdempotentRequest> logger)
     : IIdempotentRequest
 {
@@ -46,22 +44,10 @@ internal sealed class IdempotentRequest(
     {
         redis.Services
             .AddSingleton(services => new RequestIds(services.Deployment().Store, services.Deployment().Clock))
-            .AddScoped(Create)
+            .AddScoped<IdempotentRequest>()
             .AddScoped<IIdempotentRequest>(services => services.GetRequiredService<IdempotentRequest>())
             .AddSingleton<MatcherPolicy, IdempotencyPolicy>()
             .AddTransient<IApiDescriptionProvider, IdempotencyDescriptions>();
-
-        static IdempotentRequest Create(IServiceProvider services)
-        {
-            var root = services.Deployment();
-            return new IdempotentRequest(
-                root.Store,
-                services.GetRequiredService<RequestIds>(),
-                services.GetService<EndpointDataSource>(),
-                services.GetRequiredService<IHostEnvironment>(),
-                root.Clock,
-                services.GetRequiredService<ILogger<IdempotentRequest>>());
-        }
     }
 
     public async Task<CommitResult<TResult>> CommitAsync<TResult>(
@@ -73,38 +59,12 @@ internal sealed class IdempotentRequest(
         return new CommitResult<TResult>(response);
     }
 
-    public async Task ForgetAsync(string requestId, CancellationToken cancellationToken = default)
-    {
-        ArgumentException.ThrowIfNullOrEmpty(requestId);
-        var all = endpoints?.Endpoints ?? throw new InvalidOperationException(
-            "Call ForgetAsync in the web application that has received the request.");
-        var places = all
-            .Select(endpoint => IdempotencyPolicy.OptionsOf(endpoint.Metadata))
-            .OfType<IdempotencyOptions>()
-            .GroupBy(options => KeysOf(options, requestId).OfRequest(requestId), options => options.RetentionPeriod);
-        var evenIfFull = new TransactionOptions { EvenIfFull = true };
-        foreach (var place in places)
-        {
-            await store.TransactAsync(work: null, tx => EraseAsync(tx, place.Key, place.Max()), evenIfFull, cancellationToken)
-                .ConfigureAwait(false);
-        }
-
-        static async Task<bool> EraseAsync(Transaction tx, string key, TimeSpan period)
-        {
-            var stored = await IdempotencyJson.ReadAsync<StoredRequest>(tx, key).ConfigureAwait(false);
-            var hasResponse = stored?.Response is not null;
-            if (hasResponse)
-            {
-                IdempotencyJson.Write(tx, key, new StoredRequest(Attempt: null, StoredResponse.Gone), period);
-            }
-
-            return hasResponse;
-        }
-    }
-
     public async Task RunAsync(HttpContext context, RequestDelegate endpoint, IdempotencyOptions options)
     {
         var result = await GetResponseAsync(context, endpoint, options).ConfigureAwait(false);
+
+        // The endpoint may have set the length of another response.
+        context.Response.ContentLength = null;
         await result.ExecuteAsync(context).ConfigureAwait(false);
     }
 
@@ -124,9 +84,6 @@ internal sealed class IdempotentRequest(
         return partitionKey;
     }
 
-    private RequestKeys KeysOf(IdempotencyOptions options, string partitionKey)
-        => new(options.ApplicationName ?? host.ApplicationName, options.PartitionOf(partitionKey));
-
     private async Task<IResult> GetResponseAsync(
         HttpContext context,
         RequestDelegate endpoint,
@@ -138,7 +95,7 @@ internal sealed class IdempotentRequest(
             var partitionKey = await FindPartitionKeyAsync(context, options).ConfigureAwait(false);
             var partition = options.PartitionOf(partitionKey ?? _id);
             _id = RequestIds.InPartition(RandomNumberGenerator.GetBytes(16), partition, options);
-            _attempt = new RequestAttempt(context, store, partition, claim: null, logger);
+            _attempt = new RequestAttempt(context, root.Store, partition, claim: null, logger);
             return await _attempt.RespondAsync(endpoint).ConfigureAwait(false);
         }
 
@@ -167,7 +124,7 @@ internal sealed class IdempotentRequest(
         string fingerprint;
         try
         {
-            fingerprint = await Fingerprint.OfAsync(context.Request, options.IgnoreHost).ConfigureAwait(false);
+            fingerprint = await Fingerprint.OfAsync(context.Request).ConfigureAwait(false);
         }
         catch (InvalidDataException e)
         {
@@ -183,11 +140,16 @@ internal sealed class IdempotentRequest(
 
         var partitionKey = await FindPartitionKeyAsync(context, options).ConfigureAwait(false);
         var hash = Fingerprint.Of(caller, partitionKey, key);
-        var keys = KeysOf(options, partitionKey ?? hash);
-        var signature = await ids.SignAsync(keys.Application, hash + fingerprint, context.RequestAborted).ConfigureAwait(false);
-        var id = RequestIds.InPartition(signature, keys.Partition, options);
+        var application = options.ApplicationName ?? host.ApplicationName;
+        var partition = options.PartitionOf(partitionKey ?? hash);
+        var hostName = context.Request.Host.Host.ToUpperInvariant();
+        var identity = Fingerprint.Of(hash, fingerprint, options.IgnoreHost ? null : hostName);
+        var signature = await ids.SignAsync(application, identity, context.RequestAborted).ConfigureAwait(false);
+        var id = RequestIds.InPartition(signature, partition, options);
 
-        var claim = new KeyClaim(store, keys, hash, new StoredKey(id, fingerprint), options, clock);
+        var prefix = StoredRequest.PrefixOf(application, partition);
+        var request = new StoredRequest(id, fingerprint, hostName);
+        var claim = new KeyClaim(root.Store, $"{prefix}:key:{hash}", request, options, root.Clock);
         await using var release = claim.ConfigureAwait(false);
         _claim = claim;
         if (await claim.TakeAsync(context.RequestAborted).ConfigureAwait(false) is { } earlier)
@@ -195,7 +157,7 @@ internal sealed class IdempotentRequest(
             return earlier;
         }
 
-        _attempt = new RequestAttempt(context, store, keys.Partition, claim, logger);
+        _attempt = new RequestAttempt(context, root.Store, partition, claim, logger);
         return await _attempt.RespondAsync(endpoint).ConfigureAwait(false);
     }
 }

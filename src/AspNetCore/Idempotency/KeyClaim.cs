@@ -6,20 +6,18 @@ namespace AspireRedis.AspNetCore.Idempotency;
 
 /// <summary>Claims an idempotency key for one attempt of a request, and stores the response in the final commit.</summary>
 /// <remarks>
-/// The claim only makes duplicates wait, so it waits for no replica. The final commit does not depend on it: that commit
-/// stores the response unless there is one already.
+/// An attempt commits only while the key belongs to its request and has no response. The claim merely makes duplicates
+/// wait. Claiming waits for no replica: if a failover loses the key, the client has to repeat its request.
 /// </remarks>
 /// <param name="store">The store.</param>
-/// <param name="keys">The Redis keys in the partition of the idempotency key.</param>
-/// <param name="hash">The hash of the idempotency key and its caller.</param>
-/// <param name="request">The id and the fingerprint of this request.</param>
+/// <param name="key">The Redis key of the <see cref="StoredRequest"/>.</param>
+/// <param name="request">This request.</param>
 /// <param name="options">The endpoint's options.</param>
 /// <param name="clock">The clock.</param>
 internal sealed class KeyClaim(
     RedisStore store,
-    RequestKeys keys,
-    string hash,
-    StoredKey request,
+    string key,
+    StoredRequest request,
     IdempotencyOptions options,
     TimeProvider clock) : IAsyncDisposable
 {
@@ -31,25 +29,21 @@ internal sealed class KeyClaim(
     private static readonly TimeSpan s_releaseTimeout = TimeSpan.FromSeconds(1);
     private static readonly TransactionOptions s_withoutReplicas = new() { Durability = Durability.Memory };
 
-    private readonly string _key = keys.OfKey(hash);
-    private readonly long _attempt = Random.Shared.NextInt64();
-    private readonly long _startedAt = clock.GetTimestamp();
-    private StoredKey _request = request;
+    private readonly string _claimKey = $"{key}:claim";
+    private readonly byte[] _attempt = Guid.NewGuid().ToByteArray();
+    private StoredRequest _request = request;
     private Change.Write[] _claimWrites = [];
     private Task _renewal = Task.CompletedTask;
     private ITimer? _timer;
     private bool _mayBeHeld;
     private bool _isFirstAttempt;
 
-    public string RequestId => _request.RequestId;
+    public string RequestId => _request.Id;
 
     /// <summary>Gets or sets a value indicating whether another system may know the id, so that the key must stay in use.</summary>
     public bool IsIdExposed { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether the endpoint has thrown, which middleware may answer with 400.</summary>
-    public bool HasThrown { get; set; }
-
-    private string RequestKey => keys.OfRequest(RequestId);
+    private bool MayFreeKey => _isFirstAttempt && !IsIdExposed;
 
     /// <summary>Returns true for a status that asks the client to try again.</summary>
     public static bool IsTransient(int status) => status is 408 or 429 or >= 500;
@@ -58,21 +52,22 @@ internal sealed class KeyClaim(
     /// <returns>null if the endpoint must run; otherwise, the response to send.</returns>
     public async Task<IResult?> TakeAsync(CancellationToken cancellationToken)
     {
-        var state = await TryTakeAsync(expectsNewKey: true).ConfigureAwait(false);
+        var startedAt = clock.GetTimestamp();
+        var stored = await TryTakeAsync(expectsNewKey: true).ConfigureAwait(false);
         for (var pause = 5; !_mayBeHeld; pause = Math.Min(2 * pause, MaxPauseMilliseconds))
         {
-            if (await FindResponseAsync(state, cancellationToken).ConfigureAwait(false) is { } response)
+            if (await FindResponseAsync(stored, cancellationToken).ConfigureAwait(false) is { } response)
             {
                 return response;
             }
 
-            if (clock.GetElapsedTime(_startedAt) >= options.WaitTimeout)
+            if (clock.GetElapsedTime(startedAt) >= options.WaitTimeout)
             {
                 return IdempotencyProblems.InUse;
             }
 
             await Task.Delay(pause, cancellationToken).ConfigureAwait(false);
-            state = await TryTakeAsync(expectsNewKey: false).ConfigureAwait(false);
+            stored = await TryTakeAsync(expectsNewKey: false).ConfigureAwait(false);
         }
 
         _timer = Background.Start(() => clock.CreateTimer(_ => Renew(), state: null, s_renewInterval, s_renewInterval));
@@ -89,17 +84,17 @@ internal sealed class KeyClaim(
         TransactionOptions? transaction,
         CancellationToken cancellationToken)
     {
-        StoredResponse? own = null;
-        var refusal = await store.TransactAsync(work, RunAsync, transaction, cancellationToken).ConfigureAwait(false);
-        _mayBeHeld = false;
-        if (refusal is null)
+        StoredRequest? stored = null;
+        var own = await store.TransactAsync(work, RunAsync, transaction, cancellationToken).ConfigureAwait(false);
+        if (own is not null)
         {
-            return own!;
+            _mayBeHeld = false;
+            return own;
         }
 
-        return await FindResponseAsync(refusal, cancellationToken).ConfigureAwait(false) ?? IdempotencyProblems.InUse;
+        return await FindResponseAsync(stored, cancellationToken).ConfigureAwait(false) ?? IdempotencyProblems.Interrupted;
 
-        async Task<KeyState?> RunAsync(Transaction tx)
+        async Task<StoredResponse?> RunAsync(Transaction tx)
         {
             foreach (var write in _claimWrites)
             {
@@ -108,33 +103,36 @@ internal sealed class KeyClaim(
 
             var responding = function(tx);
             var failure = await TransactionFunction.TryRunAsync(() => responding).ConfigureAwait(false);
-            var state = await ReadAsync(tx).ConfigureAwait(false);
-            if (!MayCommit(state))
+
+            // If the key is missing, a duplicate may have been refused in the meantime. That refusal must stay true.
+            stored = await ReadAsync(tx).ConfigureAwait(false);
+            if (stored?.Id != RequestId || stored.Response is not null)
             {
                 tx.DiscardChanges();
-                return state;
+                return null;
             }
 
             failure?.Throw();
-            own = await responding.ConfigureAwait(false);
-            Store(tx, own, isHeld: state.Request?.Attempt == _attempt);
-            return null;
+            var response = await responding.ConfigureAwait(false);
+            var isHeld = await IsHeldAsync(tx).ConfigureAwait(false);
+            Store(tx, response, isHeld);
+            return response;
         }
     }
 
-    /// <summary>Releases the claim, unless the final commit has replaced it. If this fails, the claim expires.</summary>
+    /// <summary>Releases the claim, unless the final commit has done so. If this fails, the claim expires.</summary>
     public async ValueTask DisposeAsync()
     {
         _timer?.Dispose();
         if (_mayBeHeld)
         {
-            Task releasing = ChangeIfHeldAsync(tx => Release(tx, freesKey: HasThrown && _isFirstAttempt && !IsIdExposed));
+            Task releasing = ChangeIfHeldAsync(Release);
             await releasing.WaitAsync(s_releaseTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
     // A client that disconnects must not interrupt this method, because its claim could then be written after the release.
-    private async Task<KeyState> TryTakeAsync(bool expectsNewKey)
+    private async Task<StoredRequest?> TryTakeAsync(bool expectsNewKey)
     {
         try
         {
@@ -146,52 +144,67 @@ internal sealed class KeyClaim(
             return await TryTakeAsync(expectsNewKey: false).ConfigureAwait(false);
         }
 
-        async Task<KeyState> RunAsync(Transaction tx)
+        async Task<StoredRequest?> RunAsync(Transaction tx)
         {
             if (expectsNewKey)
             {
-                tx.Assume(_key, StoredValue.Missing);
-                tx.Assume(RequestKey, StoredValue.Missing);
+                tx.Assume(key, StoredValue.Missing);
+                tx.Assume(_claimKey, StoredValue.Missing);
             }
 
-            var state = await ReadAsync(tx).ConfigureAwait(false);
-            _mayBeHeld = state.Request is null && !HasOtherContent(state);
+            var stored = await ReadAsync(tx).ConfigureAwait(false);
+            var claim = await tx.ReadAsync(_claimKey).ConfigureAwait(false);
+            _mayBeHeld = claim is null && stored?.Response is null && !IsOtherRequest(stored);
             if (_mayBeHeld)
             {
-                _isFirstAttempt = state.Key is null;
-                _request = state.Key ?? _request;
-                IdempotencyJson.Write(tx, _key, _request, options.RetentionPeriod);
-                IdempotencyJson.Write(tx, RequestKey, new StoredRequest(_attempt, Response: null), s_timeToLive);
+                _isFirstAttempt = stored is null;
+                _request = stored ?? _request;
+                tx.Write(key, _request.ToJson(), options.RetentionPeriod);
+                tx.Write(_claimKey, _attempt, s_timeToLive);
                 _claimWrites = [.. tx.Commit.Writes.Values];
             }
 
-            return state;
+            return stored;
         }
     }
 
-    private async Task<KeyState> ReadAsync(Transaction tx)
+    private Task<StoredRequest?> ReadAsync(Transaction tx)
     {
-        tx.Prefetch(RequestKey);
-        var key = await IdempotencyJson.ReadAsync<StoredKey>(tx, _key).ConfigureAwait(false);
-        var requestKey = keys.OfRequest(key?.RequestId ?? RequestId);
-        var stored = await IdempotencyJson.ReadAsync<StoredRequest>(tx, requestKey).ConfigureAwait(false);
-        return new KeyState(key, stored);
+        tx.Use(key);
+        tx.Prefetch(_claimKey);
+        return StoredRequest.ReadAsync(tx, key);
     }
 
-    private bool HasOtherContent(KeyState state) => state.Key is { } key && key.Fingerprint != _request.Fingerprint;
+    private async Task<bool> IsHeldAsync(Transaction tx)
+    {
+        tx.Use(key);
+        var claim = await tx.ReadAsync(_claimKey).ConfigureAwait(false);
+        return claim?.Span.SequenceEqual(_attempt) == true;
+    }
+
+    private bool IsOtherRequest(StoredRequest? stored)
+    {
+        if (stored is null)
+        {
+            return false;
+        }
+
+        var isOtherHost = !options.IgnoreHost && stored.Host != _request.Host;
+        return isOtherHost || stored.Fingerprint != _request.Fingerprint;
+    }
 
     /// <summary>
     /// Returns an earlier request's response once it is durable, or an error if the key was reused for other content;
     /// otherwise, null.
     /// </summary>
-    private async Task<IResult?> FindResponseAsync(KeyState state, CancellationToken cancellationToken)
+    private async Task<IResult?> FindResponseAsync(StoredRequest? stored, CancellationToken cancellationToken)
     {
-        if (HasOtherContent(state))
+        if (IsOtherRequest(stored))
         {
             return IdempotencyProblems.Reused;
         }
 
-        if (state.Request?.Response is not { } seen)
+        if (stored?.Response is not { } seen)
         {
             return null;
         }
@@ -199,7 +212,7 @@ internal sealed class KeyClaim(
         // The first commit may not be durable yet. This transaction only reads, but waits for the same servers.
         var transaction = new TransactionOptions { Durability = seen.Durability };
         var durable = await store.TransactAsync(work: null, ReadAsync, transaction, cancellationToken).ConfigureAwait(false);
-        if (HasOtherContent(durable) || durable.Request?.Response is not { } response)
+        if (IsOtherRequest(durable) || durable?.Response is not { } response)
         {
             return null;
         }
@@ -207,54 +220,38 @@ internal sealed class KeyClaim(
         return response with { IsReplayed = true };
     }
 
-    private bool MayCommit(KeyState state)
-    {
-        if (state is { Key: null, Request: null })
-        {
-            // Either a failover has lost the claim, or this attempt has stalled until another one's response expired.
-            return clock.GetElapsedTime(_startedAt) < (options.ErrorRetentionPeriod ?? options.RetentionPeriod);
-        }
-
-        var isSameRequest = state.Key is null || state.Key == _request;
-        return isSameRequest && state.Request?.Response is null;
-    }
-
     /// <summary>Stores a response for as long as docs/guides/requests.md promises.</summary>
     private void Store(Transaction tx, StoredResponse response, bool isHeld)
     {
         var isRefusal = response.Status >= 400 && !tx.HasChanges;
-        if (isRefusal && IsTransient(response.Status))
+        var isInvalid = response.Status is 400 or 401 or 403 or 413 or 415;
+        var mayRunAgain = IsTransient(response.Status) || (isInvalid && isHeld && MayFreeKey);
+        if (isRefusal && mayRunAgain)
         {
             if (isHeld)
             {
-                Release(tx, freesKey: false);
+                Release(tx);
             }
 
             return;
         }
 
-        // If another attempt has started, only the stored refusal keeps it from committing.
-        var mayForget = isRefusal && isHeld && _isFirstAttempt;
-        var isInvalid = response.Status is 400 or 401 or 403 or 413 or 415;
-        if (mayForget && isInvalid && !IsIdExposed)
-        {
-            Release(tx, freesKey: true);
-            return;
-        }
+        var isOnlyAttempt = isHeld && _isFirstAttempt;
+        var shortPeriod = isRefusal && isOnlyAttempt ? options.ErrorRetentionPeriod : null;
+        var ended = _request with { Response = response };
+        tx.Write(key, ended.ToJson(), shortPeriod ?? options.RetentionPeriod);
 
-        var shortPeriod = mayForget ? options.ErrorRetentionPeriod : null;
-        var period = shortPeriod ?? options.RetentionPeriod;
-        IdempotencyJson.Write(tx, _key, _request, period);
-        IdempotencyJson.Write(tx, RequestKey, new StoredRequest(Attempt: null, response), period);
+        // Also deletes the claim of another attempt, whose release could otherwise delete the response.
+        tx.Write(_claimKey, value: null, timeToLive: null);
     }
 
     /// <summary>Lets the next attempt start. If the key is freed too, the client may also correct its request.</summary>
-    private void Release(Transaction tx, bool freesKey)
+    private void Release(Transaction tx)
     {
-        tx.Write(RequestKey, value: null, timeToLive: null);
-        if (freesKey)
+        tx.Write(_claimKey, value: null, timeToLive: null);
+        if (MayFreeKey)
         {
-            tx.Write(_key, value: null, timeToLive: null);
+            tx.Write(key, value: null, timeToLive: null);
         }
     }
 
@@ -262,7 +259,7 @@ internal sealed class KeyClaim(
     {
         if (_mayBeHeld && _renewal.IsCompleted)
         {
-            _renewal = ChangeIfHeldAsync(tx => tx.Expire(RequestKey, s_timeToLive));
+            _renewal = ChangeIfHeldAsync(tx => tx.Expire(_claimKey, s_timeToLive));
         }
     }
 
@@ -272,8 +269,7 @@ internal sealed class KeyClaim(
 
         async Task<bool> RunAsync(Transaction tx)
         {
-            var stored = await IdempotencyJson.ReadAsync<StoredRequest>(tx, RequestKey).ConfigureAwait(false);
-            var isHeld = stored?.Attempt == _attempt;
+            var isHeld = await IsHeldAsync(tx).ConfigureAwait(false);
             if (isHeld)
             {
                 change(tx);
@@ -282,6 +278,4 @@ internal sealed class KeyClaim(
             return isHeld;
         }
     }
-
-    private sealed record KeyState(StoredKey? Key, StoredRequest? Request);
 }

@@ -32,11 +32,11 @@ internal sealed class RequestAttempt(
     // A client that gives up usually repeats its request, so the endpoint gets this time to finish.
     private static readonly TimeSpan s_gracePeriod = TimeSpan.FromSeconds(30);
 
+    // Middleware has set these headers, and sets them again for a repeated request.
     private readonly Dictionary<string, StringValues> _inheritedHeaders =
         context.Response.Headers.ToDictionary(StringComparer.OrdinalIgnoreCase);
 
     private volatile IResult? _final;
-    private volatile bool _isPassingThrough;
 
     /// <summary>Runs the endpoint, and returns the response that has yet to be sent.</summary>
     public async Task<IResult> RespondAsync(RequestDelegate endpoint)
@@ -54,26 +54,28 @@ internal sealed class RequestAttempt(
                 "The endpoint failed after its final commit. The client gets the response of that commit.");
             return _final;
         }
-        catch
-        {
-            claim?.HasThrown = true;
-            throw;
-        }
-
-        if (_isPassingThrough)
-        {
-            return Results.Empty;
-        }
 
         if (_final is not null)
         {
             return _final;
         }
 
-        ThrowIfSuccessHidesFailure(response.Status);
+        if (response.Status < 400)
+        {
+            // The endpoint may have caught the exception of its final commit.
+            CommitFailure?.Throw();
+        }
+
+        if (claim is null || KeyClaim.IsTransient(response.Status))
+        {
+            return response;
+        }
+
         try
         {
-            return await StoreAsync(response).ConfigureAwait(false);
+            return await claim
+                .CommitAsync(this, _ => Task.FromResult(response), transaction: null, CancellationToken.None)
+                .ConfigureAwait(false);
         }
         catch (Exception e) when (response.Status < 400 && e.IsRedisError())
         {
@@ -118,96 +120,19 @@ internal sealed class RequestAttempt(
         {
             tx.Use(partition, RemedyForPartition);
             var result = await function(tx).ConfigureAwait(false);
-            var response = await ResultRenderer
-                .RenderAsync(result, context, _inheritedHeaders, renderingEnded)
-                .ConfigureAwait(false);
-            return response with { Durability = transaction?.Durability };
+            var response = await ResultRenderer.RenderAsync(result, context, renderingEnded).ConfigureAwait(false);
+            return response.Without(_inheritedHeaders) with { Durability = transaction?.Durability };
         }
     }
 
     private async Task<StoredResponse> RecordAsync(RequestDelegate endpoint)
     {
-        var clientLeft = context.RequestAborted;
         var timeout = context.Features.Get<IHttpRequestTimeoutFeature>()?.RequestTimeoutToken ?? default;
         using var aborted = CancellationTokenSource.CreateLinkedTokenSource(timeout);
-        using var recorder = new ResponseRecorder(context, StartPassingThroughAsync);
-        using var registration = clientLeft.Register(AbortEndpoint);
-        context.RequestAborted = aborted.Token;
-        try
-        {
-            var body = await recorder.RecordAsync(RunEndpointAsync).ConfigureAwait(false);
-            if (!_isPassingThrough)
-            {
-                // After a cancellation, the body may be incomplete.
-                aborted.Token.ThrowIfCancellationRequested();
-                StoredResponse.ThrowIfInvalid(context.Response, body);
-            }
+        using var registration = context.RequestAborted.Register(() => aborted.CancelAfter(s_gracePeriod));
+        var response = await new ResponseRecorder(context).RecordAsync(RunEndpointAsync, aborted.Token).ConfigureAwait(false);
+        return response.Without(_inheritedHeaders);
 
-            return StoredResponse.Of(context.Response, _inheritedHeaders, body);
-        }
-        finally
-        {
-            context.RequestAborted = clientLeft;
-        }
-
-        Task RunEndpointAsync(HttpContext _) => RunAsync(() => endpoint(context));
-
-        void AbortEndpoint()
-        {
-            var delay = _isPassingThrough ? TimeSpan.Zero : s_gracePeriod;
-            aborted.CancelAfter(delay);
-        }
-
-        async Task StartPassingThroughAsync()
-        {
-            await EndWithoutResponseAsync().ConfigureAwait(false);
-            _isPassingThrough = true;
-            clientLeft.ThrowIfCancellationRequested();
-        }
-    }
-
-    /// <summary>
-    /// Ends the request before a response that cannot be stored begins, so that a repetition does not run the endpoint.
-    /// </summary>
-    private async Task EndWithoutResponseAsync()
-    {
-        await EndAsync().ConfigureAwait(false);
-        if (_final is null)
-        {
-            ThrowIfSuccessHidesFailure(context.Response.StatusCode);
-            var gone = StoredResponse.Gone with { Status = context.Response.StatusCode };
-            var ending = await StoreAsync(gone).ConfigureAwait(false);
-            if (ReferenceEquals(ending, gone))
-            {
-                return;
-            }
-
-            _final = ending;
-        }
-
-        throw new InvalidOperationException(
-            "The request has already ended with a final commit, so it cannot send another response.");
-    }
-
-    /// <summary>
-    /// Ends the request without changes. Returns the response of another attempt if that one has ended it first.
-    /// </summary>
-    private Task<IResult> StoreAsync(StoredResponse response)
-    {
-        if (claim is null || KeyClaim.IsTransient(response.Status))
-        {
-            return Task.FromResult<IResult>(response);
-        }
-
-        return claim.CommitAsync(this, _ => Task.FromResult(response), transaction: null, CancellationToken.None);
-    }
-
-    /// <summary>Throws the exception of a failed final commit if the endpoint has caught it and reports success.</summary>
-    private void ThrowIfSuccessHidesFailure(int status)
-    {
-        if (status < 400)
-        {
-            CommitFailure?.Throw();
-        }
+        Task RunEndpointAsync() => RunAsync(() => endpoint(context));
     }
 }

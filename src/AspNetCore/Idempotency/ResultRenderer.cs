@@ -6,7 +6,6 @@ using Microsoft.AspNetCore.Mvc.Infrastructure;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
-using Microsoft.Extensions.Primitives;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 
@@ -18,22 +17,14 @@ internal static class ResultRenderer
     /// fail.
     /// </summary>
     /// <exception cref="InvalidOperationException">The response cannot be stored.</exception>
-    public static async Task<StoredResponse> RenderAsync(
-        object? result,
-        HttpContext context,
-        Dictionary<string, StringValues> inherited,
-        CancellationToken cancellationToken)
+    public static Task<StoredResponse> RenderAsync(object? result, HttpContext context, CancellationToken cancellationToken)
     {
-        var copy = CopyContext(context, cancellationToken);
-        using var recorder = new ResponseRecorder(copy, RejectUnstorableResponseAsync);
-        var body = await recorder.RecordAsync(_ => ExecuteAsync(result, copy)).ConfigureAwait(false);
-
-        StoredResponse.ThrowIfInvalid(copy.Response, body);
-        return StoredResponse.Of(copy.Response, inherited, body);
+        var copy = CopyContext(context);
+        return new ResponseRecorder(copy).RecordAsync(() => ExecuteAsync(result, copy), cancellationToken);
     }
 
     /// <summary>Returns a context with the same request and a separate response.</summary>
-    private static DefaultHttpContext CopyContext(HttpContext context, CancellationToken cancellationToken)
+    private static DefaultHttpContext CopyContext(HttpContext context)
     {
         var headers = context.Response.Headers.ToDictionary(StringComparer.OrdinalIgnoreCase);
         var response = new HttpResponseFeature
@@ -41,20 +32,12 @@ internal static class ResultRenderer
             StatusCode = context.Response.StatusCode,
             Headers = new HeaderDictionary(headers),
         };
-        var lifetime = new HttpRequestLifetimeFeature { RequestAborted = cancellationToken };
 
         var features = new FeatureCollection(context.Features);
         features.Set<IHttpResponseFeature>(response);
         features.Set<IResponseCookiesFeature>(new ResponseCookiesFeature(features));
-        features.Set<IHttpRequestLifetimeFeature>(lifetime);
+        features.Set<IHttpRequestLifetimeFeature>(new HttpRequestLifetimeFeature());
         return new DefaultHttpContext(features) { RequestServices = context.RequestServices };
-    }
-
-    private static Task RejectUnstorableResponseAsync()
-    {
-        throw new InvalidOperationException(
-            "The response of a final commit must be stored, so it cannot be a stream of events or larger than 1 MB. "
-            + "Nothing was committed. Return a link to the content instead.");
     }
 
     private static Task ExecuteAsync(object? result, HttpContext context)

@@ -26,11 +26,17 @@ internal sealed class FieldMask(ISet<string> names)
     };
 
     /// <summary>
-    /// Returns whether an event contains a text, or has a field with a value if the search is <c>name=value</c>.
+    /// Returns whether an event contains a text, or has a field with a value if the search is <c>name=value</c>. If an
+    /// id is given, a field must also have this value.
     /// </summary>
     /// <remarks>Hidden values never match. Otherwise, a viewer could guess them character by character.</remarks>
-    public bool Matches(StoredEvent stored, string? search)
+    public bool Matches(StoredEvent stored, string? search, string? id = null)
     {
+        if (id is not null && !Apply(stored).Fields.Values.Contains(id))
+        {
+            return false;
+        }
+
         if (string.IsNullOrEmpty(search))
         {
             return true;

@@ -6,6 +6,7 @@ using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
@@ -40,14 +41,8 @@ public static class OperatorPageExtensions
         var services = routes.ServiceProvider;
         var options = CreateOptions(services, configure);
         var page = routes.MapGroup(path).ExcludeFromDescription();
-        var gate = ActivatorUtilities.CreateInstance<PageGate>(services, options);
-
-        // Mapping the page must not open the connection.
-        var deployment = new Lazy<DeploymentRoot>(() => services.Deployment(options.ConnectionName));
-        MapFiles(page, gate, options);
-        MapQueries(page, gate, new PageQueries(deployment, options), options.ViewPolicy);
-        MapActions(page, gate, new PageActions(deployment, options), options.ActionPolicy ?? options.ViewPolicy);
-        MapProcesses(page, gate, new ProcessPage(deployment, options), options);
+        var audit = services.GetRequiredService<ILoggerFactory>().CreateLogger("AspireRedis.Audit");
+        MapEndpoints(new PageRoutes(page, options, audit));
         return page;
     }
 
@@ -78,109 +73,42 @@ public static class OperatorPageExtensions
         return options;
     }
 
-    private static void MapFiles(RouteGroupBuilder page, PageGate gate, OperatorPageOptions options)
+    private static void MapEndpoints(PageRoutes routes)
     {
-        var policy = options.AsksForToken ? null : options.ViewPolicy;
-        page.MapGet("/", gate.ServeFileAsync).ApplyPolicy(policy);
-        page.MapGet("/assets/{file}", gate.ServeFileAsync).ApplyPolicy(policy);
-    }
+        routes.MapFiles("/");
+        routes.MapFiles("/assets/{file}");
 
-    private static void MapQueries(RouteGroupBuilder page, PageGate gate, PageQueries queries, string? policy)
-    {
-        Map("overview", GetOverviewAsync);
-        Map("events", queries.GetEventsAsync);
-        Map("dead-letters", queries.GetDeadLettersAsync);
-        Map("records", queries.GetRecordsAsync);
-        Map("jobs", queries.GetJobsAsync);
-        Map("locks", queries.GetLocksAsync);
-        Map("servers", queries.GetServersAsync);
+        routes.MapQuery("overview", PageQueries.GetOverviewAsync);
+        routes.MapQuery("events", PageQueries.GetEventsAsync);
+        routes.MapQuery("dead-letters", PageQueries.GetDeadLettersAsync);
+        routes.MapQuery("records", PageQueries.GetRecordsAsync);
+        routes.MapQuery("jobs", PageQueries.GetJobsAsync);
+        routes.MapQuery("locks", PageQueries.GetLocksAsync);
+        routes.MapQuery("servers", PageQueries.GetServersAsync);
+        routes.MapQuery("processes", ProcessPage.GetAsync);
 
-        void Map(string name, Func<HttpContext, Task<object>> readAsync)
-        {
-            var endpoint = page.MapGet($"/api/{name}", context => gate.QueryAsync(context, readAsync));
-            endpoint.ApplyPolicy(policy);
-        }
+        routes.MapAction<GroupRequest>("groups/pause", PageActions.PauseGroupAsync);
+        routes.MapAction<GroupRequest>("groups/resume", PageActions.ResumeGroupAsync);
+        routes.MapAction<KeyRequest>("keys/pause", PageActions.PauseKeyAsync);
+        routes.MapAction<KeyRequest>("keys/resume", PageActions.ResumeKeyAsync);
+        routes.MapAction<KeyRequest>("keys/delete", PageActions.DeleteBacklogAsync);
+        routes.MapAction<RequeueRequest>("dead-letters/requeue", PageActions.RequeueDeadLetterAsync);
+        routes.MapAction<DeadLetterRequest>("dead-letters/delete", PageActions.DeleteDeadLetterAsync);
+        routes.MapAction<DeadLetterBatchRequest>("dead-letters/requeue-all", PageActions.RequeueDeadLettersAsync);
+        routes.MapAction<DeadLetterBatchRequest>("dead-letters/delete-all", PageActions.DeleteDeadLettersAsync);
+        routes.MapAction<TimerRequest>("timers/run", PageActions.RunTimerAsync);
+        routes.MapAction<TimerRequest>("timers/cancel", PageActions.CancelTimerAsync);
+        routes.MapAction<JobRequest>("jobs/run", PageActions.RunJobAsync);
+        routes.MapAction<JobRequest>("jobs/cancel", PageActions.CancelJobAsync);
+        routes.MapAction<JobRequest>("jobs/pause", PageActions.PauseJobAsync);
+        routes.MapAction<JobRequest>("jobs/resume", PageActions.ResumeJobAsync);
+        routes.MapAction<RetryRequest>("events/retry", PageActions.RetryAsync);
+        routes.MapAction<ServiceRequest>("services/forget", PageActions.ForgetServiceAsync);
+        MapProcessCommand("processes/retry", ProcessCommand.Retry);
+        MapProcessCommand("processes/skip", ProcessCommand.Skip);
+        MapProcessCommand("processes/cancel", ProcessCommand.Cancel);
 
-        async Task<object> GetOverviewAsync(HttpContext context)
-        {
-            var mayAct = await gate.MayActAsync(context).ConfigureAwait(false);
-            return await queries.GetOverviewAsync(mayAct, context).ConfigureAwait(false);
-        }
-    }
-
-    private static void MapActions(RouteGroupBuilder page, PageGate gate, PageActions actions, string? policy)
-    {
-        Map("groups", new()
-        {
-            ["pause"] = Handle<GroupRequest>(actions.PauseGroupAsync),
-            ["resume"] = Handle<GroupRequest>(actions.ResumeGroupAsync),
-        });
-        Map("keys", new()
-        {
-            ["pause"] = Handle<KeyRequest>(actions.PauseKeyAsync),
-            ["resume"] = Handle<KeyRequest>(actions.ResumeKeyAsync),
-            ["delete"] = Handle<KeyRequest>(actions.DeleteBacklogAsync),
-        });
-        Map("dead-letters", new()
-        {
-            ["requeue"] = Handle<RequeueRequest>(actions.RequeueDeadLetterAsync),
-            ["delete"] = Handle<DeadLetterRequest>(actions.DeleteDeadLetterAsync),
-            ["requeue-all"] = gate.CreateHandler<DeadLetterBatchRequest, DeadLetterBatch>(actions.RequeueDeadLettersAsync),
-            ["delete-all"] = gate.CreateHandler<DeadLetterBatchRequest, DeadLetterBatch>(actions.DeleteDeadLettersAsync),
-        });
-        Map("timers", new()
-        {
-            ["run"] = Handle<TimerRequest>(actions.RunTimerAsync),
-            ["cancel"] = Handle<TimerRequest>(actions.CancelTimerAsync),
-        });
-        Map("jobs", new()
-        {
-            ["run"] = Handle<JobRequest>(actions.RunJobAsync),
-            ["cancel"] = Handle<JobRequest>(actions.CancelJobAsync),
-            ["pause"] = Handle<JobRequest>(actions.PauseJobAsync),
-            ["resume"] = Handle<JobRequest>(actions.ResumeJobAsync),
-        });
-        Map("events", new() { ["retry"] = Handle<RetryRequest>(actions.RetryAsync) });
-        Map("services", new() { ["forget"] = Handle<ServiceRequest>(actions.ForgetServiceAsync) });
-
-        RequestDelegate Handle<TRequest>(Func<TRequest, CancellationToken, Task<ChangeCount>> actAsync)
-            where TRequest : class
-            => gate.CreateHandler(actAsync);
-
-        void Map(string name, Dictionary<string, RequestDelegate> handlers)
-        {
-            var endpoint = page.MapPost($"/api/{name}/{{action}}", context => gate.DispatchAsync(context, handlers));
-            endpoint.ApplyPolicy(policy);
-        }
-    }
-
-    private static void MapProcesses(RouteGroupBuilder page, PageGate gate, ProcessPage processes, OperatorPageOptions options)
-    {
-        var handlers = new Dictionary<string, RequestDelegate>
-        {
-            ["retry"] = Send(ProcessCommand.Retry),
-            ["skip"] = Send(ProcessCommand.Skip),
-            ["cancel"] = Send(ProcessCommand.Cancel),
-        };
-        page.MapGet("/api/processes", context => gate.QueryAsync(context, processes.GetAsync))
-            .ApplyPolicy(options.ViewPolicy);
-        page.MapPost("/api/processes/{action}", context => gate.DispatchAsync(context, handlers))
-            .ApplyPolicy(options.ActionPolicy ?? options.ViewPolicy);
-
-        RequestDelegate Send(ProcessCommand command)
-            => gate.CreateHandler((ProcessRequest request, CancellationToken token) => processes.SendAsync(command, request, token));
-    }
-
-    // The middleware signs the user in and sends challenges. PageGate checks the policies again.
-    private static void ApplyPolicy(this IEndpointConventionBuilder endpoint, string? policy)
-    {
-        if (policy is null)
-        {
-            endpoint.AllowAnonymous();
-        }
-        else
-        {
-            endpoint.RequireAuthorization(policy);
-        }
+        void MapProcessCommand(string path, ProcessCommand command)
+            => routes.MapAction<ProcessRequest>(path, (scope, request) => ProcessPage.SendAsync(scope, request, command));
     }
 }

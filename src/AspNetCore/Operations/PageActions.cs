@@ -2,160 +2,105 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.AspNetCore.Operations;
 
-internal sealed record GroupRequest(string Stream, string Group);
-
-internal sealed record KeyRequest(string Stream, string Group, string Key);
-
-internal sealed record RetryRequest(string Stream, string Group, string Id);
-
-/// <summary>Selects a timer. The event id tells it apart from a later timer with the same key.</summary>
-internal sealed record TimerRequest(string Stream, string Id, string EventId);
-
-/// <summary>
-/// Selects a job. If an occurrence is given, <c>cancel</c> affects only the run for that scheduled time.
-/// </summary>
-internal sealed record JobRequest(string Name, string? Argument = null, DateTimeOffset? Occurrence = null);
-
-internal sealed record ServiceRequest(string Name);
-
-internal sealed record DeadLetterRequest(string Stream, string Id);
-
-/// <param name="Stream">The stream of the dead letter.</param>
-/// <param name="Id">The id of the dead letter.</param>
-/// <param name="Changes">New values for fields of the event.</param>
-internal sealed record RequeueRequest(
-    string Stream,
-    string Id,
-    IReadOnlyDictionary<string, string?>? Changes = null);
-
-/// <param name="Stream">The stream of the dead letters.</param>
-/// <param name="Group">The consumer group; null for all groups.</param>
-/// <param name="Search">The operator's search text; null for all dead letters.</param>
-/// <param name="Cursor">The cursor that the previous batch returned.</param>
-/// <param name="Until">
-/// The id of the newest dead letter in each partition when the operator counted them. Later ones are not selected.
-/// </param>
-internal sealed record DeadLetterBatchRequest(
-    string Stream,
-    string? Group = null,
-    string? Search = null,
-    string? Cursor = null,
-    string[]? Until = null);
-
-/// <summary>The response to an action: the number of items that it changed.</summary>
-internal sealed record ChangeCount(long Count);
-
 /// <summary>
 /// Makes the changes that operators request. Repeating a request is safe, except that it can run a job again.
 /// </summary>
-internal sealed class PageActions(Lazy<DeploymentRoot> root, OperatorPageOptions options)
+internal static class PageActions
 {
     private const int MaxBatch = 500;
 
-    private readonly FieldMask _mask = new(options.HiddenFields);
-
-    public async Task<ChangeCount> PauseGroupAsync(GroupRequest request, CancellationToken cancellationToken)
+    public static async Task<object> PauseGroupAsync(PageScope scope, GroupRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var stream = scope.RequireStream(request.Stream);
-        var exists = await scope.Groups.PauseAsync(stream, request.Group, cancellationToken).ConfigureAwait(false);
+        var exists = await scope.Groups.PauseAsync(stream, request.Group, scope.Aborted).ConfigureAwait(false);
         return RequireGroup(exists, stream, request.Group);
     }
 
-    public async Task<ChangeCount> ResumeGroupAsync(GroupRequest request, CancellationToken cancellationToken)
+    public static async Task<object> ResumeGroupAsync(PageScope scope, GroupRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var stream = scope.RequireStream(request.Stream);
-        var exists = await scope.Groups.ResumeAsync(stream, request.Group, cancellationToken).ConfigureAwait(false);
+        var exists = await scope.Groups.ResumeAsync(stream, request.Group, scope.Aborted).ConfigureAwait(false);
         return RequireGroup(exists, stream, request.Group);
     }
 
-    public async Task<ChangeCount> PauseKeyAsync(KeyRequest request, CancellationToken cancellationToken)
+    public static async Task<object> PauseKeyAsync(PageScope scope, KeyRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var stream = scope.RequireStream(request.Stream);
         var exists = await scope.Groups
-            .PauseKeyAsync(stream, request.Group, request.Key, cancellationToken)
+            .PauseKeyAsync(stream, request.Group, request.Key, scope.Aborted)
             .ConfigureAwait(false);
         return RequireGroup(exists, stream, request.Group);
     }
 
-    public async Task<ChangeCount> ResumeKeyAsync(KeyRequest request, CancellationToken cancellationToken)
+    public static async Task<object> ResumeKeyAsync(PageScope scope, KeyRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var stream = scope.RequireStream(request.Stream);
         var exists = await scope.Groups
-            .ResumeKeyAsync(stream, request.Group, request.Key, cancellationToken)
+            .ResumeKeyAsync(stream, request.Group, request.Key, scope.Aborted)
             .ConfigureAwait(false);
         return RequireGroup(exists, stream, request.Group);
     }
 
-    public async Task<ChangeCount> DeleteBacklogAsync(KeyRequest request, CancellationToken cancellationToken)
+    public static async Task<object> DeleteBacklogAsync(PageScope scope, KeyRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var stream = scope.RequireStream(request.Stream);
         var count = await scope.Groups
-            .DeleteBacklogAsync(stream, request.Group, request.Key, cancellationToken)
+            .DeleteBacklogAsync(stream, request.Group, request.Key, scope.Aborted)
             .ConfigureAwait(false);
         return new ChangeCount(count);
     }
 
-    public async Task<ChangeCount> RetryAsync(RetryRequest request, CancellationToken cancellationToken)
+    public static async Task<object> RetryAsync(PageScope scope, RetryRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var stream = scope.RequireStream(request.Stream);
         var notFound = $"The event is no longer pending in the group '{request.Group}'.";
 
-        var location = await scope.DeadLetters.LocateAsync(stream, request.Id, cancellationToken).ConfigureAwait(false);
+        var location = await scope.DeadLetters.LocateAsync(stream, request.Id, scope.Aborted).ConfigureAwait(false);
         if (location is not { } entry)
         {
             throw PageProblem.NotFound(notFound);
         }
 
         var isPending = await scope.Browser
-            .RetryAsync(entry.Part, request.Group, entry.EntryId, cancellationToken)
+            .RetryAsync(entry.Part, request.Group, entry.EntryId, scope.Aborted)
             .ConfigureAwait(false);
         return RequireFound(isPending, notFound);
     }
 
-    public Task<ChangeCount> RunTimerAsync(TimerRequest request, CancellationToken cancellationToken)
-        => ChangeTimerAsync(request, cancel: false, cancellationToken);
+    public static Task<object> RunTimerAsync(PageScope scope, TimerRequest request)
+        => ChangeTimerAsync(scope, request, cancel: false);
 
-    public Task<ChangeCount> CancelTimerAsync(TimerRequest request, CancellationToken cancellationToken)
-        => ChangeTimerAsync(request, cancel: true, cancellationToken);
+    public static Task<object> CancelTimerAsync(PageScope scope, TimerRequest request)
+        => ChangeTimerAsync(scope, request, cancel: true);
 
-    public async Task<ChangeCount> RunJobAsync(JobRequest request, CancellationToken cancellationToken)
+    public static async Task<object> RunJobAsync(PageScope scope, JobRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var exists = await scope.Jobs
-            .RunNowAsync(request.Name, request.Argument, cancellationToken)
+            .RunNowAsync(request.Name, request.Argument, scope.Aborted)
             .ConfigureAwait(false);
         return RequireJob(exists, request);
     }
 
-    public async Task<ChangeCount> PauseJobAsync(JobRequest request, CancellationToken cancellationToken)
+    public static async Task<object> PauseJobAsync(PageScope scope, JobRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var exists = await scope.Jobs
-            .PauseAsync(request.Name, request.Argument, cancellationToken)
+            .PauseAsync(request.Name, request.Argument, scope.Aborted)
             .ConfigureAwait(false);
         return RequireJob(exists, request);
     }
 
-    public async Task<ChangeCount> ResumeJobAsync(JobRequest request, CancellationToken cancellationToken)
+    public static async Task<object> ResumeJobAsync(PageScope scope, JobRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var exists = await scope.Jobs
-            .ResumeAsync(request.Name, request.Argument, cancellationToken)
+            .ResumeAsync(request.Name, request.Argument, scope.Aborted)
             .ConfigureAwait(false);
         return RequireJob(exists, request);
     }
 
-    public async Task<ChangeCount> CancelJobAsync(JobRequest request, CancellationToken cancellationToken)
+    public static async Task<object> CancelJobAsync(PageScope scope, JobRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var exists = await scope.Jobs
-            .ChangeAsync(request.Name, request.Argument, Cancel, cancellationToken)
+            .ChangeAsync(request.Name, request.Argument, Cancel, scope.Aborted)
             .ConfigureAwait(false);
         return RequireJob(exists, request);
 
@@ -170,47 +115,56 @@ internal sealed class PageActions(Lazy<DeploymentRoot> root, OperatorPageOptions
         }
     }
 
-    public async Task<ChangeCount> ForgetServiceAsync(ServiceRequest request, CancellationToken cancellationToken)
+    public static async Task<object> ForgetServiceAsync(PageScope scope, ServiceRequest request)
     {
-        var count = await root.Value.Redis.Instances.ForgetAsync(request.Name, cancellationToken).ConfigureAwait(false);
+        var count = await scope.Root.Redis.Instances.ForgetAsync(request.Name, scope.Aborted).ConfigureAwait(false);
         return RequireFound(count > 0, $"The service '{request.Name}' has no stopped instance.");
     }
 
-    public async Task<ChangeCount> RequeueDeadLetterAsync(RequeueRequest request, CancellationToken cancellationToken)
+    public static async Task<object> RequeueDeadLetterAsync(PageScope scope, RequeueRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var stream = scope.RequireStream(request.Stream);
-        var exists = await TryRequeueAsync(scope.DeadLetters, request, cancellationToken).ConfigureAwait(false);
+        if (request.Changes is not { } changes)
+        {
+            var unchanged = await scope.DeadLetters.RequeueAsync(stream, request.Id, scope.Aborted).ConfigureAwait(false);
+            return RequireDeadLetter(unchanged is not null, stream, request.Id);
+        }
+
+        var letter = await scope.DeadLetters.FindAsync(stream, request.Id, scope.Aborted).ConfigureAwait(false);
+        foreach (var (name, newValue) in changes)
+        {
+            var oldValue = letter?.Fields.GetValueOrDefault(name);
+            if (!scope.Mask.MayEdit(name, oldValue ?? "") || !scope.Mask.MayEdit(name, newValue ?? ""))
+            {
+                throw new ArgumentException(
+                    $"The field '{name}' cannot be edited, because it is hidden or identifies the event.");
+            }
+        }
+
+        var requeued = await scope.DeadLetters.RequeueAsync(stream, request.Id, changes, scope.Aborted).ConfigureAwait(false);
+        return RequireDeadLetter(requeued is not null, stream, request.Id);
+    }
+
+    public static async Task<object> DeleteDeadLetterAsync(PageScope scope, DeadLetterRequest request)
+    {
+        var stream = scope.RequireStream(request.Stream);
+        var exists = await scope.DeadLetters.DeleteAsync(stream, request.Id, scope.Aborted).ConfigureAwait(false);
         return RequireDeadLetter(exists, stream, request.Id);
     }
 
-    public async Task<ChangeCount> DeleteDeadLetterAsync(DeadLetterRequest request, CancellationToken cancellationToken)
+    public static async Task<object> RequeueDeadLettersAsync(PageScope scope, DeadLetterBatchRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
-        var stream = scope.RequireStream(request.Stream);
-        var exists = await scope.DeadLetters.DeleteAsync(stream, request.Id, cancellationToken).ConfigureAwait(false);
-        return RequireDeadLetter(exists, stream, request.Id);
-    }
-
-    public async Task<DeadLetterBatch> RequeueDeadLettersAsync(
-        DeadLetterBatchRequest request,
-        CancellationToken cancellationToken)
-    {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var stream = scope.RequireStream(request.Stream);
         return await scope.DeadLetters
-            .RequeueAllAsync(stream, CreateFilter(request), request.Cursor, MaxBatch, cancellationToken)
+            .RequeueAllAsync(stream, CreateFilter(scope, request), request.Cursor, MaxBatch, scope.Aborted)
             .ConfigureAwait(false);
     }
 
-    public async Task<DeadLetterBatch> DeleteDeadLettersAsync(
-        DeadLetterBatchRequest request,
-        CancellationToken cancellationToken)
+    public static async Task<object> DeleteDeadLettersAsync(PageScope scope, DeadLetterBatchRequest request)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var stream = scope.RequireStream(request.Stream);
         return await scope.DeadLetters
-            .DeleteAllAsync(stream, CreateFilter(request), request.Cursor, MaxBatch, cancellationToken)
+            .DeleteAllAsync(stream, CreateFilter(scope, request), request.Cursor, MaxBatch, scope.Aborted)
             .ConfigureAwait(false);
     }
 
@@ -230,59 +184,19 @@ internal sealed class PageActions(Lazy<DeploymentRoot> root, OperatorPageOptions
         return RequireFound(exists, $"No service has reported a recurring job '{id}'.");
     }
 
-    private async Task<ChangeCount> ChangeTimerAsync(
-        TimerRequest request,
-        bool cancel,
-        CancellationToken cancellationToken)
+    private static async Task<object> ChangeTimerAsync(PageScope scope, TimerRequest request, bool cancel)
     {
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
         var stream = scope.RequireStream(request.Stream);
         var exists = await scope.Groups
-            .ChangeTimerAsync(stream, request.Id, request.EventId, cancel, cancellationToken)
+            .ChangeTimerAsync(stream, request.Id, request.EventId, cancel, scope.Aborted)
             .ConfigureAwait(false);
         return RequireFound(exists, "The timer has already fired, or it was cancelled or replaced.");
     }
 
-    private Task<PageScope> ReadScopeAsync(CancellationToken cancellationToken)
-    {
-        return PageScope.ReadAsync(root.Value, cancellationToken);
-    }
-
-    private DeadLetterFilter CreateFilter(DeadLetterBatchRequest request) => new()
+    private static DeadLetterFilter CreateFilter(PageScope scope, DeadLetterBatchRequest request) => new()
     {
         Groups = request.Group is null ? [] : [request.Group],
-        Search = letter => _mask.Matches(StoredEvent.Of(letter), request.Search),
+        Search = letter => scope.Mask.Matches(StoredEvent.Of(letter), request.Search),
         Until = request.Until,
     };
-
-    private async Task<bool> TryRequeueAsync(
-        RedisDeadLetters letters,
-        RequeueRequest request,
-        CancellationToken cancellationToken)
-    {
-        var stream = request.Stream;
-        var id = request.Id;
-        if (request.Changes is not { } changes)
-        {
-            return await letters.RequeueAsync(stream, id, cancellationToken).ConfigureAwait(false) is not null;
-        }
-
-        var letter = await letters.FindAsync(stream, id, cancellationToken).ConfigureAwait(false);
-        if (letter is null)
-        {
-            return false;
-        }
-
-        foreach (var (name, newValue) in changes)
-        {
-            var oldValue = letter.Fields.GetValueOrDefault(name, "");
-            if (!_mask.MayEdit(name, oldValue) || !_mask.MayEdit(name, newValue ?? ""))
-            {
-                throw new ArgumentException(
-                    $"The field '{name}' cannot be edited, because it is hidden or identifies the event.");
-            }
-        }
-
-        return await letters.RequeueAsync(stream, id, changes, cancellationToken).ConfigureAwait(false) is not null;
-    }
 }

@@ -1,3 +1,5 @@
+using System.Text.Json;
+using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Operations;
@@ -12,4 +14,15 @@ internal sealed class PageProblem(int status, string message) : Exception(messag
     public static PageProblem NotFound(string message) => new(StatusCodes.Status404NotFound, message);
 
     public static PageProblem Conflict(string message) => new(StatusCodes.Status409Conflict, message);
+
+    /// <summary>Returns whether an exception is about the state of Redis, so that the operator should see its message.</summary>
+    public static bool IsAboutRedis(Exception e) => e.IsRedisError() || e is PartitionException;
+
+    /// <summary>Returns the status for an exception that the request itself has caused; otherwise, null.</summary>
+    public static int? RefusalStatusOf(Exception e) => e switch
+    {
+        PageProblem problem => problem.Status,
+        ArgumentException or JsonException => StatusCodes.Status400BadRequest,
+        _ => null,
+    };
 }

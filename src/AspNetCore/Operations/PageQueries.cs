@@ -1,6 +1,5 @@
 using System.Text.Json;
 using AspireRedis.Coordination;
-using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Operations;
 
@@ -11,7 +10,7 @@ namespace AspireRedis.AspNetCore.Operations;
 /// Stream, group and job names are passed as query parameters, because ASP.NET Core cannot tell <c>%2F</c> from
 /// <c>%252F</c> in a path.
 /// </remarks>
-internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions options)
+internal static class PageQueries
 {
     private const int MaxEvents = 50;
     private const int MaxKeys = 10;
@@ -20,48 +19,42 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
     private const int MaxFields = 500;
     private const int MaxValueLength = 10_000;
 
-    private readonly FieldMask _mask = new(options.HiddenFields);
-
-    private RedisDeployment Deployment => root.Value.Redis.Deployment;
-
-    public async Task<object> GetOverviewAsync(bool mayAct, HttpContext context)
+    public static async Task<object> GetOverviewAsync(PageScope scope)
     {
-        var scope = await ReadScopeAsync(context).ConfigureAwait(false);
         var queries = scope.Events.Streams
             .OrderBy(stream => stream.Name, StringComparer.Ordinal)
-            .Select(stream => DescribeStreamAsync(scope, stream.Name, context.RequestAborted));
+            .Select(stream => DescribeStreamAsync(scope, stream.Name));
         var streams = await Task.WhenAll(queries).ConfigureAwait(false);
 
         return new
         {
             Application = scope.Instances[0].Service,
-            User = PageGate.GetUserName(context.User),
-            MayAct = mayAct,
-            options.TraceUrl,
+            User = scope.Access.UserName,
+            MayAct = await scope.Access.MayActAsync().ConfigureAwait(false),
+            scope.Options.TraceUrl,
             scope.Instances,
             InstancesError = scope.Failure,
             Streams = streams,
         };
     }
 
-    public async Task<object> GetEventsAsync(HttpContext context)
+    public static async Task<object> GetEventsAsync(PageScope scope)
     {
-        var scope = await ReadScopeAsync(context).ConfigureAwait(false);
-        var query = ParseEventQuery(scope, context.Request.Query);
-        string? search = context.Request.Query["search"];
+        var query = ParseEventQuery(scope);
+        string? search = scope.Query["search"];
 
         List<object> items = [];
         var examined = 0;
         var examinedLength = 0L;
         string? next = null;
-        var events = scope.Browser.ReadAsync(query, context.RequestAborted);
+        var events = scope.Browser.ReadAsync(query, scope.Aborted);
         await foreach (var (stored, cursor) in events.ConfigureAwait(false))
         {
             examined++;
             examinedLength += stored?.Fields.Values.Sum(value => value.Length) ?? 0;
-            if (stored is not null && Matches(stored, search, query.Id))
+            if (stored is not null && scope.Mask.Matches(stored, search, query.Id))
             {
-                items.Add(CreateView(stored, cursor));
+                items.Add(CreateView(scope.Mask, stored, cursor));
             }
 
             if (examined == MaxExamined || examinedLength > MaxExaminedLength || items.Count == MaxEvents)
@@ -77,64 +70,63 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
     /// <summary>
     /// Returns the number of a stream's dead letters, and the <c>until</c> that limits an action to these dead letters.
     /// </summary>
-    public async Task<object> GetDeadLettersAsync(HttpContext context)
+    public static async Task<object> GetDeadLettersAsync(PageScope scope)
     {
-        var scope = await ReadScopeAsync(context).ConfigureAwait(false);
-        var stream = scope.RequireStream(context.Request.Query["stream"]);
+        var stream = scope.RequireStream(scope.Query["stream"]);
 
         // Reads 'until' before the count. In the reverse order, a dead letter that arrives in between would be requeued
         // or deleted, although it is not in the count that the operator confirms.
-        var until = await scope.DeadLetters.NewestAsync(stream, context.RequestAborted).ConfigureAwait(false);
-        var sizes = await scope.Browser.DescribeAsync(stream, context.RequestAborted).ConfigureAwait(false);
+        var until = await scope.DeadLetters.NewestAsync(stream, scope.Aborted).ConfigureAwait(false);
+        var sizes = await scope.Browser.DescribeAsync(stream, scope.Aborted).ConfigureAwait(false);
         return new { Count = sizes.Dead, until };
     }
 
     /// <summary>Returns the records with an id, of the types that the application has allowed.</summary>
-    public async Task<object> GetRecordsAsync(HttpContext context)
+    public static async Task<object> GetRecordsAsync(PageScope scope)
     {
-        string? id = context.Request.Query["id"];
+        string? id = scope.Query["id"];
         ArgumentException.ThrowIfNullOrEmpty(id);
 
-        var queries = options.Records.Select(name => FindRecordAsync(name, id, context.RequestAborted));
+        var queries = scope.Options.Records.Select(name => FindRecordAsync(scope, name, id));
         var records = await Task.WhenAll(queries).ConfigureAwait(false);
         return new { Items = records.OfType<object>() };
     }
 
-    public async Task<object> GetJobsAsync(HttpContext context)
+    public static async Task<object> GetJobsAsync(PageScope scope)
     {
-        var scope = await ReadScopeAsync(context).ConfigureAwait(false);
-        string name = context.Request.Query["name"]!;
-        string? cursor = context.Request.Query["cursor"];
+        string name = scope.Query["name"]!;
+        string? cursor = scope.Query["cursor"];
 
-        var jobs = await scope.Jobs.ListByNameAsync(name, cursor, context.RequestAborted).ConfigureAwait(false);
+        var jobs = await scope.Jobs.ListByNameAsync(name, cursor, scope.Aborted).ConfigureAwait(false);
         return jobs ?? throw PageProblem.NotFound($"No service has reported a recurring job '{name}'.");
     }
 
-    public async Task<object> GetLocksAsync(HttpContext context)
+    public static async Task<object> GetLocksAsync(PageScope scope)
     {
-        var finder = new LeaseFinder(Deployment);
-        return await finder.FindAsync(context.Request.Query["cursor"], context.RequestAborted).ConfigureAwait(false);
+        var finder = new LeaseFinder(scope.Root.Redis.Deployment);
+        return await finder.FindAsync(scope.Query["cursor"], scope.Aborted).ConfigureAwait(false);
     }
 
-    public async Task<object> GetServersAsync(HttpContext context)
+    public static async Task<object> GetServersAsync(PageScope scope)
     {
-        var inspector = root.Value.Backend.Inspector;
-        var shards = await inspector.DescribeShardsAsync(context.RequestAborted).ConfigureAwait(false);
-        var memory = root.Value.Redis.Readings.Values.Select(reading => new
+        var inspector = scope.Root.Backend.Inspector;
+        var shards = await inspector.DescribeShardsAsync(scope.Aborted).ConfigureAwait(false);
+        var memory = scope.Root.Redis.Readings.Values.Select(reading => new
         {
             reading.Node,
             Used = reading.Memory,
             Max = reading.MaxMemory,
         });
-        var failovers = Deployment.Primaries
+        var failovers = scope.Root.Redis.Deployment.Primaries
             .SelectMany(primary => primary.Route?.Observer.Recent ?? [])
             .OrderByDescending(report => report.At);
 
         return new { shards, memory, failovers };
     }
 
-    private static EventQuery ParseEventQuery(PageScope scope, IQueryCollection parameters)
+    private static EventQuery ParseEventQuery(PageScope scope)
     {
+        var parameters = scope.Query;
         var state = ParseState(parameters["state"]);
         var stream = scope.RequireStream(parameters["stream"]);
         var isSingle = parameters["single"] == "true";
@@ -163,23 +155,20 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
         throw new ArgumentException("The 'state' must be dead, pending, scheduled, waiting or done.");
     }
 
-    private static async Task<object> DescribeStreamAsync(
-        PageScope scope,
-        string name,
-        CancellationToken cancellationToken)
+    private static async Task<object> DescribeStreamAsync(PageScope scope, string name)
     {
         try
         {
             var consumers = scope.Groups;
             var (groupNames, length, dead) = await scope.Browser
-                .DescribeAsync(name, cancellationToken)
+                .DescribeAsync(name, scope.Aborted)
                 .ConfigureAwait(false);
-            var scheduled = await consumers.CountScheduledAsync(name, cancellationToken).ConfigureAwait(false);
+            var scheduled = await consumers.CountScheduledAsync(name, scope.Aborted).ConfigureAwait(false);
 
             // Another program may have created a group with a name that this library does not accept.
             var queries = groupNames
                 .Where(group => !string.IsNullOrWhiteSpace(group))
-                .Select(group => consumers.DescribeAsync(name, group, cancellationToken));
+                .Select(group => consumers.DescribeAsync(name, group, scope.Aborted));
             var statuses = await Task.WhenAll(queries).ConfigureAwait(false);
             var groups = statuses.OfType<ConsumerGroupStatus>().ToList();
 
@@ -187,14 +176,14 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
             foreach (var status in groups)
             {
                 var keys = await consumers
-                    .ListBacklogsAsync(name, status.Group, MaxKeys, cancellationToken)
+                    .ListBacklogsAsync(name, status.Group, MaxKeys, scope.Aborted)
                     .ConfigureAwait(false);
                 backlogs.AddRange(keys.Select(key => new { status.Group, key.Key, key.Count, key.IsPaused }));
             }
 
             return new { name, length, dead, scheduled, groups, backlogs };
         }
-        catch (Exception e) when (PageGate.IsRedisProblem(e))
+        catch (Exception e) when (PageProblem.IsAboutRedis(e))
         {
             // A failed shard or a missing permission must not hide the other streams.
             return new { name, Error = e.Message };
@@ -211,23 +200,11 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
         return $"{text[..MaxValueLength]}… (shortened)";
     }
 
-    private bool Matches(StoredEvent stored, string? search, string? id)
-    {
-        if (!_mask.Matches(stored, search))
-        {
-            return false;
-        }
-
-        // The value of a hidden field must not select an event. Otherwise, a viewer could confirm a guess.
-        return id is null || _mask.Apply(stored).Fields.Values.Contains(id);
-    }
-
-    private async Task<object?> FindRecordAsync(string name, string id, CancellationToken cancellationToken)
+    private static async Task<object?> FindRecordAsync(PageScope scope, string name, string id)
     {
         try
         {
-            var browser = new RecordBrowser(Deployment, root.Value.Backend.Storage);
-            if (await browser.FindAsync(name, id, cancellationToken).ConfigureAwait(false) is not { } found)
+            if (await scope.Records.FindAsync(name, id, scope.Aborted).ConfigureAwait(false) is not { } found)
             {
                 return null;
             }
@@ -236,27 +213,25 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
             {
                 Name = name,
                 found.Partitions,
-                Record = CreateView(found.Record),
-                History = found.History.Select(past => CreateView(past)),
+                Record = CreateView(scope.Mask, found.Record),
+                History = found.History.Select(past => CreateView(scope.Mask, past)),
             };
         }
-        catch (Exception e) when (e is InvalidDataException or JsonException || PageGate.IsRedisProblem(e))
+        catch (Exception e) when (e is InvalidDataException or JsonException || PageProblem.IsAboutRedis(e))
         {
             return new { name, Error = e.Message };
         }
     }
 
-    private Task<PageScope> ReadScopeAsync(HttpContext context) => PageScope.ReadAsync(root.Value, context.RequestAborted);
-
-    private object CreateView(StoredEvent stored, string? cursor = null)
+    private static object CreateView(FieldMask mask, StoredEvent stored, string? cursor = null)
     {
-        var shown = _mask.Apply(stored);
+        var shown = mask.Apply(stored);
         var fields = shown.Fields.Take(MaxFields).Select(field => new
         {
             Name = Shorten(field.Key),
             Value = Shorten(field.Value),
             IsMetadata = StreamFields.IsMetadata(field.Key),
-            MayEdit = field.Value.Length <= MaxValueLength && _mask.MayEdit(field.Key, stored.Fields[field.Key]),
+            MayEdit = field.Value.Length <= MaxValueLength && mask.MayEdit(field.Key, stored.Fields[field.Key]),
         });
 
         return new

@@ -1,61 +1,62 @@
 using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Operations;
 
 /// <summary>
-/// The streams and jobs that one request may use: those of this instance, and those that other instances have reported.
+/// One request of the page, and the streams and jobs that it may use: those that any instance has reported.
 /// </summary>
-internal sealed class PageScope
+internal sealed class PageScope(DeploymentRoot root, OperatorPageOptions options, HttpContext context)
 {
-    private readonly DeploymentRoot _root;
+    public DeploymentRoot Root => root;
 
-    private PageScope(DeploymentRoot root, List<InstanceReport> instances, string? failure)
-    {
-        _root = root;
-        Instances = instances;
-        Failure = failure;
+    public OperatorPageOptions Options => options;
 
-        var streams = instances
-            .SelectMany(instance => instance.Streams)
-            .Select(stream => new EventStream(stream.Name, stream.Partitions));
-        Events = root.Types.Events.With(streams);
-    }
+    public PageAccess Access => new(options, context);
+
+    public FieldMask Mask => new(options.HiddenFields);
+
+    public IQueryCollection Query => context.Request.Query;
+
+    public CancellationToken Aborted => context.RequestAborted;
 
     /// <summary>Gets the running instances, and the last instance of each service that has no running one.</summary>
-    public List<InstanceReport> Instances { get; }
+    public List<InstanceReport> Instances { get; private set; } = [root.Reporter.Describe()];
 
     /// <summary>
     /// Gets the reason why <see cref="Instances"/> may be incomplete or out of date; null if there is none.
     /// </summary>
-    public string? Failure { get; }
+    public string? Failure { get; private set; } = root.Reporter.Failure;
 
-    public EventTypes Events { get; }
+    public EventTypes Events { get; private set; } = root.Types.Events;
 
-    public EventBrowser Browser => new(_root.Redis.Deployment, Events);
+    public RecordBrowser Records => new(root.Redis.Deployment, root.Backend.Storage);
 
-    public RedisConsumerGroups Groups => _root.Redis.CreateConsumerGroups(Events);
+    public EventBrowser Browser => new(root.Redis.Deployment, Events);
 
-    public RedisDeadLetters DeadLetters => _root.Redis.CreateDeadLetters(Events);
+    public RedisConsumerGroups Groups => root.Redis.CreateConsumerGroups(Events);
+
+    public RedisDeadLetters DeadLetters => root.Redis.CreateDeadLetters(Events);
 
     public RecurringJobs Jobs
     {
         get
         {
             var reported = Instances.SelectMany(instance => instance.Jobs);
-            return new RecurringJobs(_root.JobService, _root.JobStore)
+            return new RecurringJobs(root.JobService, root.JobStore)
             {
                 OfOtherServices = reported.Select(GetJobDefinition),
             };
         }
     }
 
-    public static async Task<PageScope> ReadAsync(DeploymentRoot root, CancellationToken cancellationToken)
+    /// <summary>Adds the reports of the other instances to the scope.</summary>
+    public async Task ReadReportsAsync()
     {
-        var reporter = root.Reporter;
-        var own = reporter.Describe();
+        var own = Instances[0];
         try
         {
-            var stored = await root.Redis.Instances.ReadAllAsync(cancellationToken).ConfigureAwait(false);
+            var stored = await root.Redis.Instances.ReadAllAsync(Aborted).ConfigureAwait(false);
             var all = stored
                 .Where(report => report.Id != own.Id)
                 .OrderByDescending(report => report.At)
@@ -63,13 +64,18 @@ internal sealed class PageScope
                 .ToList();
             var running = all.FindAll(report => report.IsRunning);
             var stopped = all.ExceptBy(running.Select(report => report.Service), report => report.Service);
-            return new PageScope(root, [.. running, .. stopped], reporter.Failure);
+            Instances = [.. running, .. stopped];
         }
-        catch (Exception e) when (PageGate.IsRedisProblem(e))
+        catch (Exception e) when (PageProblem.IsAboutRedis(e))
         {
             // The page can still show this instance's health checks, which describe the outage.
-            return new PageScope(root, [own], e.Message);
+            Failure = e.Message;
         }
+
+        var streams = Instances
+            .SelectMany(instance => instance.Streams)
+            .Select(stream => new EventStream(stream.Name, stream.Partitions));
+        Events = Events.With(streams);
     }
 
     /// <summary>

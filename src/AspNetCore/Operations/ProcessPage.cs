@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Operations;
 
@@ -7,42 +6,39 @@ namespace AspireRedis.AspNetCore.Operations;
 internal sealed record ProcessRequest(string Name, string Id, int Visit);
 
 /// <summary>Shows and repairs the processes of all services.</summary>
-internal sealed class ProcessPage(Lazy<DeploymentRoot> root, OperatorPageOptions options)
+internal static class ProcessPage
 {
-    private readonly FieldMask _mask = new(options.HiddenFields);
-
     /// <summary>
     /// Returns one process if the query has an id. Otherwise, returns the process counts and a page of the processes with the
     /// requested status.
     /// </summary>
-    public async Task<object> GetAsync(HttpContext context)
+    public static async Task<object> GetAsync(PageScope scope)
     {
-        var query = context.Request.Query;
-        var token = context.RequestAborted;
-        var store = await OpenAsync(query["name"], token).ConfigureAwait(false);
+        var query = scope.Query;
+        var store = Open(scope, query["name"]);
         if (query["id"] is [{ } id])
         {
-            return await DescribeAsync(store, id, token).ConfigureAwait(false);
+            return await DescribeAsync(scope, store, id).ConfigureAwait(false);
         }
 
         var status = Enum.Parse<ProcessStatus>(query["status"].ToString(), ignoreCase: true);
         var byStatus = Enum.GetValues<ProcessStatus>().Select(other => CountAsync(other, step: null));
         var byStep = store.Type.Steps.Select(step => CountAsync(status, step));
         var counts = await Task.WhenAll(byStatus.Concat(byStep)).ConfigureAwait(false);
-        var page = await store.ListAsync(status, query["step"], query["cursor"], token).ConfigureAwait(false);
+        var page = await store.ListAsync(status, query["step"], query["cursor"], scope.Aborted).ConfigureAwait(false);
         return new { counts, Items = page.Items.Select(Summarize), page.Next };
 
         async Task<object> CountAsync(ProcessStatus counted, string? step)
         {
-            var count = await store.CountAsync(counted, step, dueBefore: null, token).ConfigureAwait(false);
+            var count = await store.CountAsync(counted, step, dueBefore: null, scope.Aborted).ConfigureAwait(false);
             return new { Status = counted, step, count };
         }
     }
 
-    public async Task<ChangeCount> SendAsync(ProcessCommand command, ProcessRequest request, CancellationToken token)
+    public static async Task<object> SendAsync(PageScope scope, ProcessRequest request, ProcessCommand command)
     {
-        var store = await OpenAsync(request.Name, token).ConfigureAwait(false);
-        var process = await store.GetAsync(request.Id, token).ConfigureAwait(false);
+        var store = Open(scope, request.Name);
+        var process = await store.GetAsync(request.Id, scope.Aborted).ConfigureAwait(false);
         var isCancel = command == ProcessCommand.Cancel;
         if (process is not { HasEnded: false } || (!isCancel && process.Record.Visit != request.Visit))
         {
@@ -54,7 +50,7 @@ internal sealed class ProcessPage(Lazy<DeploymentRoot> root, OperatorPageOptions
             Visit = request.Visit,
             Reason = isCancel ? "An operator has cancelled the process." : null,
         };
-        await store.SendAsync(message, token).ConfigureAwait(false);
+        await store.SendAsync(message, scope.Aborted).ConfigureAwait(false);
         return new ChangeCount(1);
     }
 
@@ -74,16 +70,15 @@ internal sealed class ProcessPage(Lazy<DeploymentRoot> root, OperatorPageOptions
         process.Record.IsUndoing,
     };
 
-    private async Task<object> DescribeAsync(ProcessStore store, string id, CancellationToken token)
+    private static async Task<object> DescribeAsync(PageScope scope, ProcessStore store, string id)
     {
         var name = store.Type.Name;
-        if (await store.GetAsync(id, token).ConfigureAwait(false) is not { } process)
+        if (await store.GetAsync(id, scope.Aborted).ConfigureAwait(false) is not { } process)
         {
             return new { };
         }
 
-        var browser = new RecordBrowser(root.Value.Redis.Deployment, root.Value.Backend.Storage);
-        var found = await browser.FindAsync(name, id, token).ConfigureAwait(false);
+        var found = await scope.Records.FindAsync(name, id, scope.Aborted).ConfigureAwait(false);
         var state = found?.Record ?? new StoredEvent(id, default, StreamFields.NoHeaders);
         return new
         {
@@ -92,19 +87,18 @@ internal sealed class ProcessPage(Lazy<DeploymentRoot> root, OperatorPageOptions
             Error = Redact(process.Error),
             UndoReason = Redact(process.UndoReason),
             Timeline = process.Timeline.Select(entry => entry with { Text = Redact(entry.Text)! }),
-            State = options.Records.Contains(name) ? _mask.Apply(state).Fields : null,
+            State = scope.Options.Records.Contains(name) ? scope.Mask.Apply(state).Fields : null,
         };
 
         // Errors often quote a value of the state.
-        string? Redact(string? text) => _mask.Apply(state with { Error = text }).Error;
+        string? Redact(string? text) => scope.Mask.Apply(state with { Error = text }).Error;
     }
 
-    private async Task<ProcessStore> OpenAsync(string? name, CancellationToken token)
+    private static ProcessStore Open(PageScope scope, string? name)
     {
-        var scope = await PageScope.ReadAsync(root.Value, token).ConfigureAwait(false);
         var reported = scope.Instances.SelectMany(instance => instance.Processes).Where(type => type.Name == name);
         var fullest = reported.MaxBy(type => type.Steps.Count)
             ?? throw PageProblem.NotFound($"No service has reported a process named '{name}'.");
-        return new ProcessStore(root.Value.Store, fullest);
+        return new ProcessStore(scope.Root.Store, fullest);
     }
 }

@@ -1,0 +1,84 @@
+using System.Diagnostics;
+using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Options;
+using StackExchange.Redis;
+
+namespace AspireRedis.AspNetCore;
+
+/// <summary>
+/// Runs one of the library's health checks. Each is healthy in a standby region, and fails if Redis does not respond
+/// within two seconds.
+/// </summary>
+internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvider services, string name) : IHealthCheck
+{
+    private const int MaxJobProblems = 10;
+
+    private static readonly string[] s_names = ["redis", "redis-server", "consumers", "processes", "jobs", "records"];
+
+    /// <summary>Adds the checks of a deployment. The key is null for the first deployment of a host.</summary>
+    public static void AddTo(IHealthChecksBuilder health, string? key)
+    {
+        foreach (var name in s_names)
+        {
+            // If one of these checks fails, a restart of the service does not help.
+            health.Add(new HealthCheckRegistration(
+                key is null ? name : $"{name}:{key}",
+                services => new DeploymentHealthCheck(services.Deployment(key), services, name),
+                name == "redis" ? HealthStatus.Unhealthy : HealthStatus.Degraded,
+                tags: ["ready"]));
+        }
+    }
+
+    /// <summary>Returns Healthy if there is no problem; otherwise, Degraded.</summary>
+    public static HealthCheckResult ResultOf(IEnumerable<string> problems)
+    {
+        var description = string.Join(' ', problems);
+        return description.Length == 0 ? HealthCheckResult.Healthy() : HealthCheckResult.Degraded(description);
+    }
+
+    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken)
+    {
+        if (root.Backend.Region.IsStandby)
+        {
+            // A standby has no primary and does no work. The health check 'region' reports its state.
+            return HealthCheckResult.Healthy("This region is a standby.");
+        }
+
+        using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(2), root.Clock);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
+        try
+        {
+            return await CheckAsync(deadline.Token).ConfigureAwait(false);
+        }
+        catch (Exception e) when (e.IsRedisError() || timeout.IsCancellationRequested)
+        {
+            var reason = e switch
+            {
+                RedisConnectionException => "No primary is connected.",
+
+                // The first word is the error code. The rest of the message may contain confidential details.
+                RedisServerException => $"Redis replied with {e.Message.Split(' ', 2)[0]}.",
+                _ => "Redis is unavailable, or did not respond within 2 s.",
+            };
+            return new HealthCheckResult(context.Registration.FailureStatus, reason);
+        }
+    }
+
+    private async Task<HealthCheckResult> CheckAsync(CancellationToken deadline) => name switch
+    {
+        "redis" when root.Redis.Deployment.IsCluster => await ClusterHealthCheck.CheckAsync(root, deadline).ConfigureAwait(false),
+        "redis" => await RedisHealthCheck.CheckAsync(root.Redis.Deployment.Primaries[0], deadline).ConfigureAwait(false),
+        "redis-server" => new ServerHealthCheck(root, Get<ServerHealthOptions>()).Check(),
+        "consumers" => await new ConsumerHealthCheck(root, Get<ConsumerHealthOptions>()).CheckAsync(deadline).ConfigureAwait(false),
+        "processes" => await new ProcessHealthCheck(root.Processes, root.Clock).CheckAsync(deadline).ConfigureAwait(false),
+        "jobs" => ResultOf(root.JobService.Problems.Take(MaxJobProblems)),
+        "records" => ResultOf(root.Migrations.Unfinished.Select(migration => migration.Description)),
+        _ => throw new UnreachableException(),
+    };
+
+    private TOptions Get<TOptions>()
+        where TOptions : class
+        => services.GetRequiredService<IOptions<TOptions>>().Value;
+}

@@ -1,0 +1,44 @@
+namespace AspireRedis.AspNetCore.Operations;
+
+internal sealed record GroupRequest(string Stream, string Group);
+
+internal sealed record KeyRequest(string Stream, string Group, string Key);
+
+internal sealed record RetryRequest(string Stream, string Group, string Id);
+
+/// <summary>Selects a timer. The event id tells it apart from a later timer with the same key.</summary>
+internal sealed record TimerRequest(string Stream, string Id, string EventId);
+
+/// <summary>
+/// Selects a job. If an occurrence is given, <c>cancel</c> affects only the run for that scheduled time.
+/// </summary>
+internal sealed record JobRequest(string Name, string? Argument = null, DateTimeOffset? Occurrence = null);
+
+internal sealed record ServiceRequest(string Name);
+
+internal sealed record DeadLetterRequest(string Stream, string Id);
+
+/// <param name="Stream">The stream of the dead letter.</param>
+/// <param name="Id">The id of the dead letter.</param>
+/// <param name="Changes">New values for fields of the event.</param>
+internal sealed record RequeueRequest(
+    string Stream,
+    string Id,
+    Dictionary<string, string?>? Changes = null);
+
+/// <param name="Stream">The stream of the dead letters.</param>
+/// <param name="Group">The consumer group; null for all groups.</param>
+/// <param name="Search">The operator's search text; null for all dead letters.</param>
+/// <param name="Cursor">The cursor that the previous batch returned.</param>
+/// <param name="Until">
+/// The id of the newest dead letter in each partition when the operator counted them. Later ones are not selected.
+/// </param>
+internal sealed record DeadLetterBatchRequest(
+    string Stream,
+    string? Group = null,
+    string? Search = null,
+    string? Cursor = null,
+    string[]? Until = null);
+
+/// <summary>The response to an action: the number of items that it changed.</summary>
+internal sealed record ChangeCount(long Count);

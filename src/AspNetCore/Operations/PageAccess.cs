@@ -1,0 +1,118 @@
+using System.Net;
+using System.Security.Claims;
+using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Authorization;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace AspireRedis.AspNetCore.Operations;
+
+/// <summary>Decides whether a request may view the page, and whether it may make changes.</summary>
+internal sealed class PageAccess(OperatorPageOptions options, HttpContext context)
+{
+    private const string CrossSiteError = "Pages from other sites may not make changes here.";
+
+    public string? UserName => context.User.Identity?.Name
+        ?? context.User.FindFirstValue(ClaimTypes.NameIdentifier)
+        ?? context.User.FindFirstValue("sub");
+
+    public Task<bool> MayActAsync() => IsAuthorizedAsync(options.ActionPolicy);
+
+    public async Task EnsureMayViewAsync()
+    {
+        if (await IsAuthorizedAsync(options.ViewPolicy).ConfigureAwait(false))
+        {
+            return;
+        }
+
+        if (options.ViewPolicy is null)
+        {
+            throw PageProblem.Forbidden("Without an authorization policy, this page is available only at localhost.");
+        }
+
+        throw PageProblem.Forbidden("You may not view this page.");
+    }
+
+    public async Task EnsureMayActAsync()
+    {
+        await EnsureMayViewAsync().ConfigureAwait(false);
+        if (!await MayActAsync().ConfigureAwait(false))
+        {
+            throw PageProblem.Forbidden("You may view this page, but not make changes.");
+        }
+
+        EnsureSameOrigin(context.Request);
+
+        // A form on another site cannot send this content type.
+        if (!context.Request.HasJsonContentType())
+        {
+            throw new PageProblem(
+                StatusCodes.Status415UnsupportedMediaType,
+                "Send the request body as application/json.");
+        }
+    }
+
+    private static void EnsureSameOrigin(HttpRequest request)
+    {
+        // Browsers send one of these headers with every POST request. Other clients send neither.
+        var site = request.Headers["Sec-Fetch-Site"];
+        var origin = request.Headers.Origin;
+        if (site.Count > 0 && site != "same-origin")
+        {
+            throw PageProblem.Forbidden(CrossSiteError);
+        }
+
+        if (site.Count > 0 || origin.Count == 0)
+        {
+            return;
+        }
+
+        // Compares only the host, because a proxy may have terminated TLS.
+        if (!Uri.TryCreate(origin, UriKind.Absolute, out var originUri) || originUri.Authority != request.Host.Value)
+        {
+            throw PageProblem.Forbidden(
+                $"{CrossSiteError} The Origin header is '{origin}', but the Host header is '{request.Host}'. "
+                + "Behind a proxy, pass on the Host header with its port, or apply X-Forwarded-Host.");
+        }
+    }
+
+    /// <summary>Returns whether a request comes from this machine and is addressed to it.</summary>
+    private bool IsLocal()
+    {
+        var remoteAddress = context.Connection.RemoteIpAddress;
+        if (remoteAddress is not null && !IPAddress.IsLoopback(remoteAddress))
+        {
+            return false;
+        }
+
+        // Without this check, any site could reach the page by pointing its own host name at this machine (DNS
+        // rebinding).
+        var host = context.Request.Host.Host;
+        if (host == "localhost" || host.EndsWith(".localhost", StringComparison.Ordinal))
+        {
+            return true;
+        }
+
+        return IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address);
+    }
+
+    /// <summary>
+    /// Repeats the check of the middleware, which <c>AllowAnonymous</c> on a surrounding route group would turn off.
+    /// </summary>
+    private async Task<bool> IsAuthorizedAsync(string? policy)
+    {
+        if (options.ViewPolicy is null)
+        {
+            return IsLocal();
+        }
+
+        if (policy is null)
+        {
+            return false;
+        }
+
+        var authorization = context.RequestServices.GetRequiredService<IAuthorizationService>();
+        var result = await authorization.AuthorizeAsync(context.User, context, policy).ConfigureAwait(false);
+        return result.Succeeded;
+    }
+}

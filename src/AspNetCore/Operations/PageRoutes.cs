@@ -1,0 +1,193 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.AspNetCore.Operations;
+
+/// <summary>
+/// Maps the endpoints of the page. Each checks its access, logs its action, and turns errors into problem details.
+/// </summary>
+internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions options, ILogger audit)
+{
+    // With Trusted Types, the browser refuses to turn any text into markup, even if the page has a bug.
+    private const string ContentSecurityPolicy =
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
+        + "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+
+    // The page does not use the JSON options of the application. It rejects unknown properties, because a misspelt
+    // search would select all dead letters.
+    private static readonly JsonSerializerOptions s_json = new(JsonSerializerDefaults.Web)
+    {
+        UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow,
+        AllowDuplicateProperties = false,
+        RespectNullableAnnotations = true,
+        RespectRequiredConstructorParameters = true,
+    };
+
+    private static readonly Dictionary<string, string> s_contentTypes = new()
+    {
+        [".html"] = "text/html; charset=utf-8",
+        [".css"] = "text/css; charset=utf-8",
+        [".js"] = "text/javascript; charset=utf-8",
+        [".svg"] = "image/svg+xml",
+    };
+
+    public void MapFiles(string pattern)
+    {
+        var endpoint = page.MapGet(pattern, context => RespondAsync(context, ServeAsync));
+        ApplyPolicy(endpoint, options.AsksForToken ? null : options.ViewPolicy);
+
+        async Task<IResult> ServeAsync(HttpContext context, PageAccess access)
+        {
+            if (!options.AsksForToken)
+            {
+                await access.EnsureMayViewAsync().ConfigureAwait(false);
+            }
+
+            return FindFile(context.Request);
+        }
+    }
+
+    public void MapQuery(string path, Func<PageScope, Task<object>> readAsync)
+    {
+        var endpoint = page.MapGet($"/api/{path}", context => RespondAsync(context, QueryAsync));
+        ApplyPolicy(endpoint, options.ViewPolicy);
+
+        async Task<IResult> QueryAsync(HttpContext context, PageAccess access)
+        {
+            await access.EnsureMayViewAsync().ConfigureAwait(false);
+            var scope = await ReadScopeAsync(context).ConfigureAwait(false);
+            var result = await readAsync(scope).ConfigureAwait(false);
+            return Results.Json(result, s_json);
+        }
+    }
+
+    public void MapAction<TRequest>(string path, Func<PageScope, TRequest, Task<object>> actAsync)
+        where TRequest : class
+    {
+        var endpoint = page.MapPost($"/api/{path}", context => RespondAsync(context, ActAsync));
+        ApplyPolicy(endpoint, options.ActionPolicy ?? options.ViewPolicy);
+
+        async Task<IResult> ActAsync(HttpContext context, PageAccess access)
+        {
+            var outcome = "unknown";
+            TRequest? request = null;
+            try
+            {
+                await access.EnsureMayActAsync().ConfigureAwait(false);
+                request = await JsonSerializer
+                    .DeserializeAsync<TRequest>(context.Request.Body, s_json, context.RequestAborted)
+                    .ConfigureAwait(false);
+                if (request is null)
+                {
+                    throw new ArgumentException("The request body must be a JSON object.");
+                }
+
+                var scope = await ReadScopeAsync(context).ConfigureAwait(false);
+                var result = await actAsync(scope, request).ConfigureAwait(false);
+                outcome = JsonSerializer.Serialize(result, s_json);
+                return Results.Json(result, s_json);
+            }
+            catch (Exception e) when (PageProblem.RefusalStatusOf(e) is { } status)
+            {
+                outcome = $"refused with status {status}";
+                throw;
+            }
+            finally
+            {
+                LogAction(context, access.UserName, request, outcome);
+            }
+        }
+    }
+
+    // The middleware signs the user in and sends challenges. PageAccess checks the policies again.
+    private static void ApplyPolicy(IEndpointConventionBuilder endpoint, string? policy)
+    {
+        if (policy is null)
+        {
+            endpoint.AllowAnonymous();
+        }
+        else
+        {
+            endpoint.RequireAuthorization(policy);
+        }
+    }
+
+    private static IResult FindFile(HttpRequest request)
+    {
+        var file = request.RouteValues["file"] as string;
+        var path = (request.PathBase + request.Path).ToString();
+        if (file is null && path.Length > 0 && !path.EndsWith('/'))
+        {
+            // All URLs are relative, so that the page also works behind a proxy that removes a prefix.
+            var lastSegment = path[path.LastIndexOf('/')..];
+            return Results.Redirect($".{lastSegment}/");
+        }
+
+        file ??= "index.html";
+        var content = typeof(PageRoutes).Assembly.GetManifestResourceStream($"OperatorPage/{file}");
+        if (content is null)
+        {
+            throw PageProblem.NotFound("The page has no such file.");
+        }
+
+        return Results.Stream(content, s_contentTypes[Path.GetExtension(file)]);
+    }
+
+    private async Task RespondAsync(HttpContext context, Func<HttpContext, PageAccess, Task<IResult>> getResultAsync)
+    {
+        var headers = context.Response.Headers;
+        headers.ContentSecurityPolicy = ContentSecurityPolicy;
+        headers.XContentTypeOptions = "nosniff";
+        headers.CacheControl = "no-store";
+
+        IResult result;
+        try
+        {
+            result = await getResultAsync(context, new PageAccess(options, context)).ConfigureAwait(false);
+        }
+        catch (Exception e) when (PageProblem.RefusalStatusOf(e) is { } status)
+        {
+            result = Results.Problem(e.Message, statusCode: status);
+        }
+        catch (Exception e) when (PageProblem.IsAboutRedis(e))
+        {
+            result = Results.Problem(e.Message, statusCode: StatusCodes.Status503ServiceUnavailable);
+        }
+
+        await result.ExecuteAsync(context).ConfigureAwait(false);
+    }
+
+    private async Task<PageScope> ReadScopeAsync(HttpContext context)
+    {
+        var root = context.RequestServices.Deployment(options.ConnectionName);
+        var scope = new PageScope(root, options, context);
+        await scope.ReadReportsAsync().ConfigureAwait(false);
+        return scope;
+    }
+
+    private void LogAction(HttpContext context, string? userName, object? request, string outcome)
+    {
+        // New values of fields may be secrets.
+        if (request is RequeueRequest { Changes: { } changes } edit)
+        {
+            var redacted = changes.ToDictionary(change => change.Key, string? (_) => FieldMask.Hidden);
+            request = edit with { Changes = redacted };
+        }
+
+        // Logs no line breaks, so that a crafted user name cannot forge a log entry.
+        var user = userName?.ReplaceLineEndings(" ") ?? "A user without a name";
+        audit.LogInformation(
+            "{User} from {Address} requested {Action} with {Request}. Outcome: {Outcome}.",
+            user,
+            context.Connection.RemoteIpAddress,
+            context.Request.Path.ToUriComponent(),
+            JsonSerializer.Serialize(request, s_json),
+            outcome);
+    }
+}
