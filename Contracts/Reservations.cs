@@ -1,4 +1,3 @@
-using System.Collections;
 using System.ComponentModel.DataAnnotations;
 
 namespace AspireRedis.Contracts;
@@ -11,15 +10,15 @@ namespace AspireRedis.Contracts;
 public sealed record ReservationRequest(
     [property: Required(ErrorMessage = "lines is required.")]
     [property: Length(1, 50, ErrorMessage = "lines must have 1 to 50 items.")]
-    [property: NoNullItems]
+    [property: DistinctLines]
     IReadOnlyList<ReservationLine> Lines,
     [property: Required(ErrorMessage = "holder is required.")]
     [property: RegularExpression(Sku.Pattern, ErrorMessage = "holder is not valid.")]
     string Holder);
 
-/// <summary>A line of a reservation.</summary>
+/// <summary>A line that a customer wants to order.</summary>
 /// <param name="Sku">The product's SKU.</param>
-/// <param name="Quantity">The number of items.</param>
+/// <param name="Quantity">The number of items, from 1 to 1000.</param>
 /// <param name="ExpectedPrice">The price of one item that the customer was shown, or null to accept any price.</param>
 public sealed record ReservationLine(
     [property: Required(ErrorMessage = "sku is required.")]
@@ -29,18 +28,19 @@ public sealed record ReservationLine(
     int Quantity,
     decimal? ExpectedPrice = null);
 
-/// <summary>Rejects lists that contain null. The built-in validation ignores null items, which would later cause status 500.</summary>
+/// <summary>Rejects lines with the same SKU, and null lines, which the built-in validation ignores.</summary>
 [AttributeUsage(AttributeTargets.Property)]
-public sealed class NoNullItemsAttribute() : ValidationAttribute("The list must not contain null.")
+public sealed class DistinctLinesAttribute() : ValidationAttribute("lines must not contain null, or the same sku twice.")
 {
     /// <inheritdoc/>
     public override bool IsValid(object? value)
     {
-        if (value is not IEnumerable items)
+        if (value is not IReadOnlyList<ReservationLine?> lines)
         {
             return true;
         }
-        return !items.Cast<object?>().Contains(null);
+        var distinct = lines.OfType<ReservationLine>().DistinctBy(line => line.Sku);
+        return distinct.Count() == lines.Count;
     }
 }
 

@@ -77,7 +77,6 @@ app.MapOperatorPage("/operations", page =>
         page.ActionPolicy = Policies.Operators;
     }
     page.AsksForToken = true;
-    page.TraceUrl = app.Configuration.GetValue<Uri>("Operations:TraceUrl");
     page.Records.UnionWith(["order", "recipient"]);
     page.HiddenFields.UnionWith(["userId", "email"]);
 });

@@ -4,21 +4,14 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
 using AspireRedis.Regions;
-using Microsoft.AspNetCore.Http.HttpResults;
 using Polly;
 
 namespace AspireRedis.ServiceDefaults;
 
 /// <summary>Adds problem details (RFC 9457) to every error response, to explain to the caller what to do.</summary>
-public static class ProblemDetailsDefaults
+internal static class ProblemDetailsDefaults
 {
     internal const int MaxRequestBodySize = 64 * 1024;
-
-    /// <summary>Returns status 400 for an input error that only the endpoint itself can detect.</summary>
-    /// <param name="name">The parameter, header or JSON property.</param>
-    /// <param name="message">The description of the error.</param>
-    public static ValidationProblem InvalidInput(string name, string message)
-        => TypedResults.ValidationProblem(new Dictionary<string, string[]> { [name] = [message] });
 
     internal static void AddProblemDetailsDefaults(this IHostApplicationBuilder builder)
     {
@@ -90,7 +83,8 @@ public static class ProblemDetailsDefaults
         {
             if (values.Count > 1)
             {
-                return InvalidInput(name, "This parameter may appear only once.").ExecuteAsync(context);
+                var errors = new Dictionary<string, string[]> { [name] = ["This parameter may appear only once."] };
+                return TypedResults.ValidationProblem(errors).ExecuteAsync(context);
             }
         }
         return next(context);

@@ -13,8 +13,6 @@ namespace AspireRedis.ServiceDefaults;
 /// <summary>Adds the defaults that all of the shop's services share.</summary>
 public static class ServiceDefaultsExtensions
 {
-    private const string Live = "live";
-
     /// <summary>
     /// Adds telemetry, HTTP clients with retries, access control, limits for requests, and problem details for all errors. Also reads
     /// settings from the files in <c>/run/secrets</c>, such as <c>ConnectionStrings__redis</c>.
@@ -31,7 +29,7 @@ public static class ServiceDefaultsExtensions
         builder.AddRedisRegion();
         builder.Services.AddSingleton<Draining>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<Draining>());
-        builder.Services.AddHealthChecks().AddCheck("self", () => HealthCheckResult.Healthy(), [Live]);
+        builder.Services.AddHealthChecks();
     }
 
     /// <summary>
@@ -39,10 +37,12 @@ public static class ServiceDefaultsExtensions
     /// </summary>
     public static void UseServiceDefaults(this WebApplication app)
     {
+        app.UseAuditLog();
         app.UseProblemDetailsDefaults();
         app.Use(AcceptHead);
         app.UseRouting();
         app.Use(SetSecurityHeaders);
+        app.Use(RefuseEndlessHead);
         app.UseRequestTimeouts();
         if (app.Services.GetService<RegionMonitor>() is { } region)
         {
@@ -112,7 +112,7 @@ public static class ServiceDefaultsExtensions
     private static void MapProbes(this WebApplication app)
     {
         var draining = app.Services.GetRequiredService<Draining>();
-        app.UseWhen(context => IsProbe(context), probes => probes.Use(async (context, next) =>
+        app.UseWhen(IsProbe, probes => probes.Use(async (context, next) =>
         {
             using var _ = SuppressInstrumentationScope.Begin();
             if (draining.IsStopping && context.Request.Path == "/health")
@@ -123,7 +123,7 @@ public static class ServiceDefaultsExtensions
             await next(context);
         }));
         app.MapHealthChecks("/health", new HealthCheckOptions { ResponseWriter = WriteReportAsync }).AllowAnonymous().DisableHttpMetrics();
-        app.MapHealthChecks("/alive", new HealthCheckOptions { Predicate = check => check.Tags.Contains(Live) })
+        app.MapHealthChecks("/alive", new HealthCheckOptions { Predicate = _ => false })
             .AllowAnonymous().DisableHttpMetrics();
     }
 
@@ -141,16 +141,24 @@ public static class ServiceDefaultsExtensions
         }),
     });
 
-    /// <summary>
-    /// Handles HEAD as GET, because <c>MapGet</c> does not accept it. Kestrel omits the body. Live streams still get 405: their response
-    /// would never end, so it would block the connection.
-    /// </summary>
+    /// <summary>Handles HEAD as GET, because <c>MapGet</c> does not accept it. Kestrel omits the body.</summary>
     private static Task AcceptHead(HttpContext context, RequestDelegate next)
     {
-        if (HttpMethods.IsHead(context.Request.Method)
-            && !context.Request.Path.Value!.EndsWith("stream", StringComparison.OrdinalIgnoreCase))
+        if (HttpMethods.IsHead(context.Request.Method))
         {
             context.Request.Method = HttpMethods.Get;
+            context.Items[HttpMethods.Head] = true;
+        }
+        return next(context);
+    }
+
+    /// <summary>Refuses HEAD for a live stream, whose endless response would block the next request on the connection.</summary>
+    private static Task RefuseEndlessHead(HttpContext context, RequestDelegate next)
+    {
+        var isEndless = context.GetEndpoint()?.Metadata.GetMetadata<DisableRequestTimeoutAttribute>() is not null;
+        if (isEndless && context.Items.ContainsKey(HttpMethods.Head))
+        {
+            return TypedResults.StatusCode(StatusCodes.Status405MethodNotAllowed).ExecuteAsync(context);
         }
         return next(context);
     }

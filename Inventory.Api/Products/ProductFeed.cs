@@ -22,6 +22,7 @@ internal sealed class ProductFeed(IRedisStore store, IChannels channels)
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         Dictionary<string, ProductView> sent = [];
+        var isFirstList = true;
         await foreach (var current in WatchAsync(Key, cancellationToken))
         {
             foreach (var product in current.Values.Except(sent.Values))
@@ -32,6 +33,12 @@ internal sealed class ProductFeed(IRedisStore store, IChannels channels)
             {
                 yield return new SseItem<ProductView>(sent[sku], "removed");
             }
+            if (isFirstList)
+            {
+                // After a reconnect, the browser now removes the products that were withdrawn in the meantime.
+                yield return new SseItem<ProductView>(null!, "listed");
+            }
+            isFirstList = false;
             sent = current;
         }
     }

@@ -24,11 +24,6 @@ internal static class ReservationEndpoints
         Stock stock,
         CancellationToken cancellationToken)
     {
-        var products = request.Lines.DistinctBy(line => line.Sku);
-        if (products.Count() < request.Lines.Count)
-        {
-            return ProblemDetailsDefaults.InvalidInput("lines", "lines must not contain the same sku twice.");
-        }
         var unordered = await stock.ReserveAsync(orderId, request, cancellationToken);
         var offers = request.Lines
             .SelectMany(line => unordered.Where(offer => offer.Line == line))

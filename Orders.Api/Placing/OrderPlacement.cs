@@ -3,6 +3,7 @@ using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.ServiceDefaults;
+using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.Mvc;
 
 namespace AspireRedis.Orders.Placing;
@@ -22,12 +23,13 @@ internal static class OrderPlacement
                 key.Partitions = partitions.Orders;
                 // Refusals are kept only briefly. Otherwise, anyone could fill Redis with them.
                 key.ErrorRetentionPeriod = TimeSpan.FromMinutes(2);
-                key.Caller = UserIdOfAsync;
+                key.Caller = IdentifyAsync;
                 // After a failover, a client repeats its request in the other region.
                 key.IgnoreHost = true;
             })
             .Produces<PlacedOrder>(StatusCodes.Status201Created)
             .Produces<PlacedOrder>(StatusCodes.Status200OK)
+            .ProducesProblem(StatusCodes.Status410Gone)
             .WithTags("Orders")
             .WithSummary("Places an order.")
             .WithDescription("After a 503, repeat the request with the same Idempotency-Key. All requests with this key create one order. "
@@ -47,6 +49,12 @@ internal static class OrderPlacement
         IRedisStore store,
         TimeProvider clock)
     {
+        // If a token expires between two attempts, the second must not place the order again as a guest.
+        var authentication = await http.AuthenticateAsync();
+        if (authentication.Failure is not null)
+        {
+            return TypedResults.Challenge();
+        }
         var customer = http.User.CustomerId();
         if (customer is not null && customer != body.UserId)
         {
@@ -72,10 +80,7 @@ internal static class OrderPlacement
         }
 
         // 3. Inventory.Api reserves all items or none. If this request fails afterwards, a timer returns them to stock.
-        var lines = body.Lines
-            .Select(line => new ReservationLine(line.Sku, line.Quantity!.Value, line.ExpectedPrice))
-            .ToList();
-        var reservation = new ReservationRequest(lines, Holder: http.CallerId());
+        var reservation = new ReservationRequest(body.Lines, Holder: http.CallerId());
         var answer = await inventory.ReserveAsync(orderId, reservation);
         if (answer.Reservation is null)
         {
@@ -133,14 +138,18 @@ internal static class OrderPlacement
         return new PlacedOrder(order.OrderId, order.Status, order.Total, durability);
     }
 
-    /// <summary>Gives each customer separate idempotency keys. Guests have no token, so their id comes from the body.</summary>
-    private static async ValueTask<string?> UserIdOfAsync(HttpContext http)
+    /// <summary>Gives each customer separate idempotency keys. A guest can send any userId, so guests have other keys.</summary>
+    private static async ValueTask<string?> IdentifyAsync(HttpContext http)
     {
+        if (http.User.CustomerId() is { } customer)
+        {
+            return $"customer {customer}";
+        }
         try
         {
             var json = http.Request.Body;
             var body = await JsonSerializer.DeserializeAsync<PlaceOrderRequest>(json, JsonSerializerOptions.Web);
-            return body?.UserId;
+            return $"guest {body?.UserId}";
         }
         catch (JsonException)
         {

@@ -1,6 +1,5 @@
 using System.ComponentModel.DataAnnotations;
 using AspireRedis.Contracts;
-using AspireRedis.Coordination;
 using AspireRedis.ServiceDefaults;
 using Microsoft.AspNetCore.Http.HttpResults;
 using Microsoft.AspNetCore.Mvc;
@@ -63,7 +62,7 @@ internal static class OrderEndpoints
 
     private static async Task<IResult> StreamAsync(
         string orderId,
-        [FromHeader(Name = "Last-Event-ID")] int? lastEventId,
+        [FromHeader(Name = "Last-Event-ID")] string? lastEventId,
         OrderFeed feed,
         LiveStreams streams,
         HttpResponse response)
@@ -73,13 +72,12 @@ internal static class OrderEndpoints
         {
             return Unknown(orderId);
         }
-        var sent = Math.Max(0, lastEventId ?? 0);
-        if (feed.IsOver(steps) && sent >= steps.Count)
+        if (feed.IsOver(steps) && lastEventId == steps[^1].Status)
         {
             // Browsers reconnect after the end of a stream, until they receive this status.
             return TypedResults.NoContent();
         }
-        return streams.Answer(response, token => feed.StreamAsync(orderId, sent, token));
+        return streams.Answer(response, token => feed.StreamAsync(orderId, lastEventId, token));
     }
 
     private static async Task<Results<Ok<OrderView>, ProblemHttpResult>> CancelAsync(
@@ -104,7 +102,6 @@ internal static class OrderEndpoints
     private static async Task<Results<NoContent, ProblemHttpResult>> DeleteAsync(
         string orderId,
         OrderStore orders,
-        IIdempotentRequest request,
         CancellationToken cancellationToken)
     {
         var order = await orders.FindAsync(orderId, cancellationToken);
@@ -120,7 +117,6 @@ internal static class OrderEndpoints
                 title: "Order is placed",
                 type: ProblemTypes.OrderPlaced);
         }
-        await request.ForgetAsync(orderId, cancellationToken);
         await orders.EraseAsync(orderId, cancellationToken);
         return TypedResults.NoContent();
     }

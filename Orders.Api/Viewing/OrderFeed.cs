@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net.ServerSentEvents;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
@@ -59,18 +58,19 @@ internal sealed class OrderFeed(OrderStore orders, IRedisStore store, IChannels 
 
     public async IAsyncEnumerable<SseItem<OrderUpdate>> StreamAsync(
         string orderId,
-        int sent,
+        string? lastStatus,
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         ending.CancelAfter(s_maxDelay);
         await foreach (var steps in WatchAsync(orderId, ending.Token))
         {
+            // If a failover has undone the step that the browser received last, the browser gets all steps again.
+            var sent = steps.FindIndex(step => step.Status == lastStatus) + 1;
             foreach (var step in steps.Skip(sent))
             {
-                sent++;
-                var eventId = sent.ToString(CultureInfo.InvariantCulture);
-                yield return new SseItem<OrderUpdate>(step, "order") { EventId = eventId };
+                lastStatus = step.Status;
+                yield return new SseItem<OrderUpdate>(step, "order") { EventId = step.Status };
             }
             if (IsOver(steps))
             {

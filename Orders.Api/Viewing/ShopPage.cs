@@ -1,3 +1,4 @@
+using AspireRedis.Orders.Placing;
 using Microsoft.Extensions.FileProviders;
 using Yarp.ReverseProxy.Forwarder;
 using Yarp.ReverseProxy.Transforms.Builder;
@@ -17,7 +18,7 @@ internal static class ShopPage
     {
         UseFiles(app);
         app.UseWhen(
-            context => context.Request.Path == "/product-stream",
+            context => context.Request.Path.StartsWithSegments("/product-stream"),
             branch => branch.Use(AbortAtShutdownAsync));
         MapProducts(app);
 
@@ -55,13 +56,9 @@ internal static class ShopPage
         var client = new HttpMessageInvoker(handler, disposeHandler: false);
         var transformer = app.Services.GetRequiredService<ITransformBuilder>().Create(_ => { });
 
-        string[] routes = ["/products", "/products/{sku}", "/product-stream"];
-        foreach (var route in routes)
-        {
-            Forward(HttpMethods.Get, route)
-                .AllowAnonymous()
-                .DisableRequestTimeout();
-        }
+        Forward(HttpMethods.Get, "/products").AllowAnonymous();
+        Forward(HttpMethods.Get, "/products/{sku}").AllowAnonymous();
+        Forward(HttpMethods.Get, "/product-stream").AllowAnonymous().DisableRequestTimeout();
         var stocktake = Forward(HttpMethods.Post, "/products/{sku}/stocktake");
         if (SystemView.IsPublic(app))
         {

@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
+using AspireRedis.Orders.Placing;
 using AspireRedis.Regions;
 using AspireRedis.ServiceDefaults;
 
@@ -12,7 +13,13 @@ namespace AspireRedis.Orders.Viewing;
 /// Describes the current state of Redis for the shop's web page: leases, consumer groups and servers. Reads the state five times a second,
 /// and shares it among all clients of this instance.
 /// </summary>
-internal sealed class SystemView
+internal sealed class SystemView(
+    ILeaseInspector leases,
+    IDeploymentInspector deployment,
+    IConsumerGroups consumers,
+    ShopPartitions partitions,
+    InventoryClient inventory,
+    RegionMonitor? region = null)
 {
     private const int MaxLeases = 20;
 
@@ -20,31 +27,9 @@ internal sealed class SystemView
     // Short, so that the page quickly shows that Redis does not respond.
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(1);
 
-    private readonly ILeaseInspector _leases;
-    private readonly IDeploymentInspector _deployment;
-    private readonly IConsumerGroups _groups;
-    private readonly ShopPartitions _partitions;
-    private readonly RegionMonitor? _region;
-    private readonly SharedRead<IReadOnlyList<string>> _skus;
-    private readonly SharedRead<SystemSnapshot> _snapshots;
+    private readonly SharedRead<IReadOnlyList<string>> _skus = new(TimeSpan.FromSeconds(5));
+    private readonly SharedRead<SystemSnapshot> _snapshots = new(s_interval);
     private SystemSnapshot _latest = new(false, [], [], [], null, null, null);
-
-    public SystemView(
-        ILeaseInspector leases,
-        IDeploymentInspector deployment,
-        IConsumerGroups groups,
-        ShopPartitions partitions,
-        InventoryClient inventory,
-        RegionMonitor? region = null)
-    {
-        _leases = leases;
-        _deployment = deployment;
-        _groups = groups;
-        _partitions = partitions;
-        _region = region;
-        _skus = new(TimeSpan.FromSeconds(5), () => inventory.FindSkusAsync(MaxLeases));
-        _snapshots = new(s_interval, ReadAsync);
-    }
 
     /// <summary>Returns whether anyone may use the operators' endpoints. The web page needs this, because it has no API key.</summary>
     public static bool IsPublic(WebApplication app)
@@ -59,7 +44,7 @@ internal sealed class SystemView
         {
             system.AllowAnonymous();
         }
-        system.MapGet("/system", (SystemView view, CancellationToken token) => view._snapshots.GetAsync(token))
+        system.MapGet("/system", (SystemView view) => view._snapshots.GetAsync(view.ReadAsync))
             .WithSummary("Returns the leases of the first 20 products, the consumer groups, and the servers.");
         system.MapGet("/system/stream", (SystemView view, LiveStreams streams, HttpResponse response)
                 => streams.Answer(response, view.StreamAsync))
@@ -74,7 +59,7 @@ internal sealed class SystemView
         var sent = "";
         while (true)
         {
-            var snapshot = await _snapshots.GetAsync(cancellationToken);
+            var snapshot = await _snapshots.GetAsync(ReadAsync);
             var json = JsonSerializer.Serialize(snapshot);
             if (json != sent)
             {
@@ -90,8 +75,8 @@ internal sealed class SystemView
     {
         try
         {
-            var servers = _deployment.DescribeShardsAsync();
-            var groups = _groups.ListAsync();
+            var servers = deployment.DescribeShardsAsync();
+            var groups = consumers.ListAsync();
             var allShards = await servers.WaitAsync(s_timeout);
             var shards = allShards.Where(shard => shard.Status is not null).ToList();
             _latest = new SystemSnapshot(
@@ -100,8 +85,8 @@ internal sealed class SystemView
                 Groups: await groups.WaitAsync(s_timeout),
                 Servers: [.. shards.SelectMany(ServersOf)],
                 Sentinels: shards.FirstOrDefault()?.Status!.Sentinels,
-                Failover: DescribeFailover(),
-                Region: DescribeRegion());
+                Failover: deployment.LastFailover,
+                Region: region?.Current);
         }
         catch (Exception)
         {
@@ -110,54 +95,22 @@ internal sealed class SystemView
         return _latest;
     }
 
-    private FailoverView? DescribeFailover()
-    {
-        var failover = _deployment.LastFailover;
-        if (failover is null)
-        {
-            return null;
-        }
-        return new FailoverView(
-            Kind: failover.IsPlanned ? "switchover" : "failover",
-            failover.From,
-            failover.To,
-            failover.At,
-            failover.IsOver,
-            failover.Blackout?.TotalMilliseconds);
-    }
-
-    private RegionView? DescribeRegion()
-    {
-        var role = _region?.Current;
-        if (role is null)
-        {
-            return null;
-        }
-        return new RegionView(role.Region, role.IsActive, role.ActiveRegion, role.Epoch);
-    }
-
-    private async Task<IReadOnlyList<LeaseView>> DescribeLeasesAsync()
+    private async Task<IReadOnlyList<LeaseStatus>> DescribeLeasesAsync()
     {
         IReadOnlyList<string> skus;
         try
         {
-            skus = await _skus.GetAsync(CancellationToken.None).WaitAsync(s_timeout);
+            skus = await _skus.GetAsync(() => inventory.FindSkusAsync(MaxLeases)).WaitAsync(s_timeout);
         }
         catch (Exception)
         {
             // Inventory.Api is unavailable.
             return _latest.Leases;
         }
-        var names = skus.Select(_partitions.StockLockOf);
-        var leases = await _leases.DescribeAsync(names).WaitAsync(s_timeout);
-        var views = leases.Zip(skus, (lease, sku) => new LeaseView(
-            sku,
-            lease.Resource,
-            Shorten(lease.Holder),
-            lease.FencingToken,
-            lease.Waiting,
-            lease.LastFencingToken));
-        return views.ToList();
+        var names = skus.Select(partitions.StockLockOf);
+        var statuses = await leases.DescribeAsync(names).WaitAsync(s_timeout);
+        // The expiry would make each snapshot differ from the previous one.
+        return [.. statuses.Select(lease => lease with { Holder = Shorten(lease.Holder), ExpiresIn = null })];
     }
 
     private static string? Shorten(string? holder)
@@ -181,31 +134,11 @@ internal sealed class SystemView
 /// <summary>The response for <c>GET /system</c>. If Redis is unreachable, the other properties may be outdated.</summary>
 internal sealed record SystemSnapshot(
     bool IsRedisReached,
-    IReadOnlyList<LeaseView> Leases,
+    IReadOnlyList<LeaseStatus> Leases,
     IReadOnlyList<ConsumerGroupStatus> Groups,
     IReadOnlyList<ServerView> Servers,
     int? Sentinels,
-    FailoverView? Failover,
-    RegionView? Region);
-
-/// <summary>A product's lease. The holder is the beginning of the ID of the process that holds the lease.</summary>
-internal sealed record LeaseView(
-    string Sku,
-    string Lease,
-    string? Holder,
-    long? FencingToken,
-    long Waiting,
-    long LastFencingToken);
+    FailoverReport? Failover,
+    RegionState? Region);
 
 internal sealed record ServerView(string Address, string Role, string State, long? LagBytes, int? Shard, string? Slots);
-
-/// <summary>The last change of the primary, and how long it delayed this instance.</summary>
-internal sealed record FailoverView(
-    string Kind,
-    string From,
-    string To,
-    DateTimeOffset At,
-    bool IsOver,
-    double? BlackoutMilliseconds);
-
-internal sealed record RegionView(string Name, bool IsActive, string? ActiveRegion, long Epoch);

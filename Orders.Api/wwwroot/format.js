@@ -14,6 +14,9 @@ export function asDuration(milliseconds) {
   return `${seconds.toFixed(seconds < 10 ? 2 : 1)} s`;
 }
 
+/** Formats a .NET time span such as 00:00:03.2. */
+export const asTimeSpan = text => asDuration(Date.parse(`1970-01-01T${text}Z`));
+
 export function asBytes(bytes) {
   if (bytes < 1024) return `${bytes} B`;
   const kibibytes = bytes / 1024;

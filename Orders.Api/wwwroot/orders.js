@@ -129,7 +129,11 @@ export class Orders {
       setText(order.refs[`${steps[step]}-time`], step === 0 ? asTime(at)
         : order.placedAt !== null ? `after ${asDuration(Math.max(0, at - order.placedAt))}` : "");
     }
-    if (ranks.indexOf(status) <= ranks.indexOf(order.status)) return;
+    // A failover can undo a step. A later step then replaces it, whatever its rank.
+    const isLater = at > order.changedAt;
+    if (status === order.status) order.changedAt = at;
+    if (!isLater && ranks.indexOf(status) <= ranks.indexOf(order.status)) return;
+    order.changedAt = at;
     order.status = status;
     this.#draw(order);
     if (status !== "placed") announce(order.orderId, `${order.what}: ${(step === 2 ? status : payment).toLowerCase()}.`);

@@ -5,6 +5,7 @@ import { asCount, asMoney } from "./format.js";
 import { follow } from "./stream.js";
 
 const pageSize = 20;
+const maxStreamed = 1000;
 const retryMilliseconds = 5000;
 
 /** Shows the products with their current stock. */
@@ -42,21 +43,34 @@ export class Products {
   }
 
   follow(onState) {
+    let streamed = new Set();
     return follow("/product-stream", {
-      onState,
+      onState: state => {
+        streamed = new Set();
+        onState(state);
+      },
       on: {
         product: product => {
+          streamed.add(product.sku);
           this.#put(product);
           this.#arrange();
         },
-        removed: product => {
-          this.#bySku.get(product.sku)?.node.remove();
-          this.#bySku.delete(product.sku);
-          this.#arrange();
-          this.#onChange();
+        removed: product => this.#remove(product.sku),
+        // A product that the new connection has not sent was withdrawn, unless it is beyond the end of a full list.
+        listed: () => {
+          const last = [...streamed].at(-1);
+          for (const sku of this.#bySku.keys()) {
+            if (!streamed.has(sku) && (streamed.size < maxStreamed || sku < last)) this.#remove(sku);
+          }
         },
       },
     });
+  }
+
+  #remove(sku) {
+    this.#bySku.get(sku)?.node.remove();
+    this.#bySku.delete(sku);
+    this.#arrange();
   }
 
   /** Adds a product from the list, unless the stream has already sent newer data about it. */

@@ -1,6 +1,6 @@
 import { announce } from "./announce.js";
 import { byId, element, mark, setText } from "./dom.js";
-import { asBytes, asCount, asDuration, asTime } from "./format.js";
+import { asBytes, asCount, asTime, asTimeSpan } from "./format.js";
 import { follow } from "./stream.js";
 
 // Longer than the interval between heartbeats, which is 15 seconds.
@@ -45,10 +45,10 @@ export class System {
   }
 
   /** Returns the maximum number of buyers that have waited for a lease in the last few seconds. */
-  #peakOf({ sku, waiting }) {
-    const peak = this.#peaks.get(sku);
+  #peakOf({ resource, waiting }) {
+    const peak = this.#peaks.get(resource);
     if (peak && peak.waiting > waiting && Date.now() - peak.at < peakMilliseconds) return peak.waiting;
-    this.#peaks.set(sku, { waiting, at: Date.now() });
+    this.#peaks.set(resource, { waiting, at: Date.now() });
     return waiting;
   }
 
@@ -61,15 +61,15 @@ export class System {
   }
 
   #drawLeases(leases) {
-    table("leases", leases, lease => lease.sku, "No product is sold under a lease.", (row, lease) => {
+    table("leases", leases, lease => lease.resource, "No product is sold under a lease.", (row, lease) => {
       const isHeld = lease.holder !== null;
       row.dataset.state = isHeld || lease.waiting > 0 ? "busy" : "";
-      cell(row, 0, lease.lease);
+      cell(row, 0, lease.resource);
       cell(row, 1, isHeld ? lease.holder : "free", isHeld && lease.fencingToken !== null ? `token ${lease.fencingToken}` : "");
       cell(row, 2, asCount(lease.waiting), this.#peakOf(lease) > lease.waiting ? `peak ${asCount(this.#peakOf(lease))}` : "");
-      const last = this.#tokens.get(lease.sku);
+      const last = this.#tokens.get(lease.resource);
       if (last !== undefined && last !== lease.lastFencingToken) mark(row);
-      this.#tokens.set(lease.sku, lease.lastFencingToken);
+      this.#tokens.set(lease.resource, lease.lastFencingToken);
     });
   }
 
@@ -102,9 +102,9 @@ export class System {
   #drawFailover(failover) {
     let text = "None since this instance was started.";
     if (failover !== null) {
-      const cost = !failover.isOver ? "Being measured…" : failover.blackoutMilliseconds === null ? "It held nothing up."
-        : `It held this instance up for ${asDuration(failover.blackoutMilliseconds)}.`;
-      text = `${failover.kind === "switchover" ? "Planned switchover" : "Failover"} at ${asTime(failover.at)}, `
+      const cost = !failover.isOver ? "Being measured…" : failover.blackout === null ? "It held nothing up."
+        : `It held this instance up for ${asTimeSpan(failover.blackout)}.`;
+      text = `${failover.isPlanned ? "Planned switchover" : "Failover"} at ${asTime(failover.at)}, `
         + `from ${failover.from} to ${failover.to}. ${cost}`;
     }
     setText(byId("failover"), text);
@@ -113,8 +113,8 @@ export class System {
   #drawRegion(region) {
     byId("region").hidden = region === null;
     if (region === null) return;
-    const text = region.isActive ? `${region.name} is the active region (epoch ${region.epoch}): orders are accepted here.`
-      : `${region.name} is a standby and refuses orders. Active: ${region.activeRegion ?? "not known"} (epoch ${region.epoch}).`;
+    const text = region.isActive ? `${region.region} is the active region (epoch ${region.epoch}): orders are accepted here.`
+      : `${region.region} is a standby and refuses orders. Active: ${region.activeRegion ?? "not known"} (epoch ${region.epoch}).`;
     if (setText(byId("region-text"), text) && this.#said.region !== undefined) announce("region", text);
     this.#said.region = text;
   }

@@ -27,9 +27,7 @@ public sealed class RegionsTests
         var path = Path.Combine(directory.Path, "endpoints.env");
         await Eventually.TrueAsync(() => File.Exists(path), "the endpoints file is written", TimeSpan.FromMinutes(8));
         var endpoints = (await File.ReadAllLinesAsync(path, bound.Token)).Select(l => l.Split('=', 2)).ToDictionary(p => p[0], p => p[1]);
-        Assert.Equal(3, endpoints["LOCK_NODES"].Split(',').Length);
-        Assert.Equal(3, endpoints["SENTINELS_STANDBY"].Split(',').Length);
-        Assert.Equal("shop-eu", endpoints["REDIS_SERVICE_STANDBY"]);
+        Assert.Equal(3, endpoints["SENTINELS"].Split(',').Length);
         Assert.True(OperatingSystem.IsWindows() || File.GetUnixFileMode(Path.Combine(directory.Path, "regions.json"))
             == (UnixFileMode.UserRead | UnixFileMode.UserWrite));
 

@@ -203,7 +203,7 @@ public sealed class EventTests
             ("dead-letters/delete-all", """{"stream":"mails","cursor":"x"}""", 400),
             ("dead-letters/delete", """{"stream":"mails"}""", 400), ("dead-letters/delete", """{"stream":"mails","id":"x"}""", 404),
             ("dead-letters/delete", "null", 400), ("dead-letters/delete", "{", 400), ("groups/pause", """{"stream":"mails"}""", 400),
-            ("groups/delete", """{"stream":"mails","group":"mailers"}""", 404), ("jobs/run", """{"name":"other"}""", 404),
+            ("jobs/run", """{"name":"other"}""", 404),
         })
         {
             using var content = new StringContent(body ?? "", null, "application/json");

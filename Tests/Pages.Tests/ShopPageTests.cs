@@ -126,6 +126,21 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Page_removes_a_product_that_was_withdrawn_while_it_was_disconnected()
+    {
+        await host.PutAsync("page-kept", 1);
+        await host.PutAsync("page-gone", 1);
+        await using var opened = await OpenAsync(prepareAsync: page => page.RouteAsync("**/product-stream", route => route.AbortAsync()));
+        await Expect(Product(opened.Page, "page-gone")).ToHaveCountAsync(1);
+
+        using var withdrawn = await host.Inventory.DeleteAsync("/products/page-gone");
+        await opened.Page.UnrouteAllAsync();
+
+        await Expect(Product(opened.Page, "page-gone")).ToHaveCountAsync(0);
+        await Expect(Product(opened.Page, "page-kept")).ToHaveCountAsync(1);
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
     public async Task Shop_page_reports_errors_escapes_HTML_and_recovers_from_a_lost_connection()
     {
         const string Hostile = "<img src=x onerror=alert(1)>";
@@ -144,9 +159,9 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
                     groups = Array.Empty<object>(),
                     servers = new[] { new { address = Hostile, role = "primary", state = "up", lagBytes = (long?)null } },
                     sentinels = (int?)null,
-                    failover = new { kind = "failover", from = "a:1", to = "b:2", at = DateTimeOffset.UtcNow, isOver = true,
-                        blackoutMilliseconds = 3211 },
-                    region = new { name = "eu", isActive = false, activeRegion = "us", epoch = 3 },
+                    failover = new { isPlanned = false, from = "a:1", to = "b:2", at = DateTimeOffset.UtcNow, isOver = true,
+                        blackout = TimeSpan.FromMilliseconds(3211) },
+                    region = new { region = "eu", isActive = false, activeRegion = "us", epoch = 3 },
                 }) + "\n\n",
             }));
         });

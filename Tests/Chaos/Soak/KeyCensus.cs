@@ -25,7 +25,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
     [
         new("order or its recipient", false, $"(order|recipient):{Tag}:{Id}"),
         new("mark of an event or job", false, $"handled:{Tag}:.+"),
-        new("idempotency key", false, $"idempotency:orders:{Tag}:((key|request):{Id}|secret)"),
+        new("idempotency key", false, $"idempotency:orders:{Tag}:(key:{Id}(:claim)?|secret)"),
         new("receipt of a commit", false, $"commit:[a-z]+:{Tag}:{Id}"),
         new("sold items", false, $"reserved-items:{Tag}:[^/]+/{Id}"),
         new("customer's orders", false, $"index:order:{Tag}:of-customer/.+"),

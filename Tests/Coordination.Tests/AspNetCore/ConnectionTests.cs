@@ -67,7 +67,7 @@ public sealed class ConnectionTests(RedisFixture redis) : IClassFixture<RedisFix
         var entry = await CheckAsync(host);
 
         Assert.Equal(HealthStatus.Healthy, entry.Status);
-        Assert.Equal("master", entry.Data["role"]);
+        Assert.Contains("is the primary", entry.Description, StringComparison.Ordinal);
         Assert.Contains("ready", entry.Tags);
         await host.StopAsync();
     }

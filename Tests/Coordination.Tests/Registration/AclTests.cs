@@ -306,8 +306,6 @@ public sealed class AclTests
             async _ => await (await http.PostAsync("/", null)).EnsureSuccessStatusCode().Content.ReadAsStringAsync()));
 
         Assert.StartsWith("1 ", Assert.Single(answers.Distinct()), StringComparison.Ordinal);
-        using var scope = app.Services.CreateScope();
-        await scope.ServiceProvider.GetRequiredService<IIdempotentRequest>().ForgetAsync(answers[0][2..]);
         await NothingWasRefusedAsync(own);
     }
 

@@ -90,6 +90,18 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     }
 
     [Fact]
+    public async Task Audit_log_records_a_change_whose_outcome_is_unknown()
+    {
+        var sku = Guid.NewGuid().ToString("N");
+
+        // This request throws, because Inventory.Api is unreachable.
+        using var response = await SendAsync("Orders.Api", "POST", $"/products/{sku}/flash-sale?buyers=2", ShopKeys.Operator);
+
+        var entry = $"{sku}/flash-sale was answered with 503.";
+        await Eventually.TrueAsync(() => shop.Audit.Any(line => line.EndsWith(entry, StringComparison.Ordinal)), "the change is logged");
+    }
+
+    [Fact]
     public async Task Unknown_path_or_method_gets_404_or_405_without_authentication()
     {
         using var nothing = await SendAsync("Orders.Api", "GET", "/no/such/place", null);

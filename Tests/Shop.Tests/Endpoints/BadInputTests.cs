@@ -286,7 +286,9 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
     [Theory]
     [InlineData("products", HttpStatusCode.OK)]
     [InlineData("products/SKU", HttpStatusCode.OK)]
+    [InlineData("products/upstream", HttpStatusCode.NotFound)]
     [InlineData("product-stream", HttpStatusCode.MethodNotAllowed)]
+    [InlineData("product-stream/", HttpStatusCode.MethodNotAllowed)]
     public async Task HEAD_is_accepted_except_by_live_streams(string path, HttpStatusCode status)
     {
         foreach (var api in new[] { _shop.Inventory, _shop.Orders })

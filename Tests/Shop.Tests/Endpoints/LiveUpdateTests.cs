@@ -42,15 +42,33 @@ public sealed class LiveUpdateTests(MemoryShopFixture fixture)
         {
             await stream.WaitForAsync(s => s.Reading.IsCompleted, "the server ends the stream");
             Assert.Equal(["placed", "confirmed", "mailed"], stream.Statuses());
-            Assert.Equal("3", stream.LastEventId);
+            Assert.Equal("mailed", stream.LastEventId);
         }
-        await using (var resumed = await EventStream.OpenAsync(_shop.Orders, path, "1"))
+        await using (var resumed = await EventStream.OpenAsync(_shop.Orders, path, "placed"))
         {
             await resumed.WaitForAsync(s => s.Reading.IsCompleted, "the server ends the stream");
             Assert.Equal(["confirmed", "mailed"], resumed.Statuses());
         }
-        using var nothing = await EventStream.SendAsync(_shop.Orders, path, "3");
+        using var nothing = await EventStream.SendAsync(_shop.Orders, path, "mailed");
         Assert.Equal(HttpStatusCode.NoContent, nothing.StatusCode);
+    }
+
+    [Fact]
+    public async Task Browser_gets_all_steps_again_if_a_failover_has_undone_its_last_one()
+    {
+        var now = _shop.Memory.Clock.GetUtcNow();
+        var store = _shop.OrdersInstance.Get<IRedisStore>();
+        var order = new Order(ShopSystem.NewOrderId(), "88", [], [new(OrderStatus.Placed, now), new(OrderStatus.Refunded, now)]);
+        var path = $"/orders/{order.OrderId}/stream";
+        await store.WriteAsync(tx => tx.Set(order.OrderId, order));
+        await using var first = await EventStream.OpenAsync(_shop.Orders, path);
+        await first.Reading.WaitAsync(ShopSystem.LongBound);
+
+        await store.WriteAsync(tx => tx.Set(order.OrderId, order with { Steps = [order.Steps[0], new(OrderStatus.Rejected, now)] }));
+        await using var resumed = await EventStream.OpenAsync(_shop.Orders, path, first.LastEventId);
+        await resumed.Reading.WaitAsync(ShopSystem.LongBound);
+
+        Assert.Equal(["placed", "rejected"], resumed.Statuses());
     }
 
     [Fact]
@@ -60,7 +78,7 @@ public sealed class LiveUpdateTests(MemoryShopFixture fixture)
         var order = new Order(ShopSystem.NewOrderId(), "88", [], [new(OrderStatus.Placed, then), new(OrderStatus.Confirmed, then)]);
         await _shop.OrdersInstance.Get<IRedisStore>().WriteAsync(tx => tx.Set(order.OrderId, order));
 
-        using var ended = await EventStream.SendAsync(_shop.Orders, $"/orders/{order.OrderId}/stream", "2");
+        using var ended = await EventStream.SendAsync(_shop.Orders, $"/orders/{order.OrderId}/stream", "confirmed");
         Assert.Equal(HttpStatusCode.NoContent, ended.StatusCode);
     }
 

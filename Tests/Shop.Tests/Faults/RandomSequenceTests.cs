@@ -119,7 +119,7 @@ public sealed class RandomSequenceTests(ITestOutputHelper output)
         {
             var order = PickOrder("repeat");
             using var response = await shop.PostOrderAsync(order.Request, order.Key);
-            Assert.Equal(order.IsDeleted ? (HttpStatusCode.Gone, null) : (HttpStatusCode.Created, order.OrderId),
+            Assert.Equal((HttpStatusCode.Created, order.OrderId),
                 (response.StatusCode, (await OrderAnswer.ReadAsync(response))?.OrderId));
         }
 

@@ -88,7 +88,7 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
             // To the repetition, it looks as if another customer had the last item and the first attempt had not reserved yet.
             var reservation = Assert.Single(await _shop.KeysAsync($"reserved-items:*:{sku}/*"));
             await _shop.Database.KeyDeleteAsync(reservation);
-            await _shop.Database.KeyDeleteAsync(Assert.Single(await _shop.KeysAsync($"idempotency:*:request:{reservation[^32..]}")));
+            await _shop.Database.KeyDeleteAsync(await FindIdempotencyKeyAsync(reservation[^32..]) + ":claim");
             using var response = await _shop.PostOrderAsync(request, key);
             repeated = response.StatusCode;
         };
@@ -107,6 +107,8 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
         var orderId = (await _shop.PlaceOrderAsync(request, key)).OrderId;
         await _shop.AssertConfirmedAndMailedOnceAsync(orderId);
         await _shop.DeleteOrderAsync(orderId);
+        Assert.Equal(orderId, (await _shop.PlaceOrderAsync(request, key)).OrderId);
+        await _shop.Database.KeyDeleteAsync(await FindIdempotencyKeyAsync(orderId));
 
         using var repeated = await _shop.PostOrderAsync(request, key);
 
@@ -114,6 +116,53 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
         Assert.Empty((await _shop.ListOrdersAsync(sku)).Orders);
         Assert.Empty(await _shop.KeysAsync($"recipient:*{orderId}"));
         await _shop.AssertItemsAsync(sku, available: 1, sold: 1);
+    }
+
+    [Fact]
+    public async Task Guest_or_expired_token_cannot_use_the_idempotency_key_of_a_customer()
+    {
+        await using var issuer = await TokenIssuer.StartAsync();
+        await using var orders = await _shop.StartAnotherAsync(
+            ShopSystem.OrdersApi,
+            new("Authentication__Schemes__Bearer__Authority", issuer.Url),
+            new("Authentication__Schemes__Bearer__ValidAudience", TokenIssuer.Audience),
+            new("Authentication__Schemes__Bearer__RequireHttpsMetadata", "false"));
+        using var customer = new HttpClient { BaseAddress = orders.Address };
+        var sku = await _shop.NewProductAsync(stock: 5);
+        var order = OrderRequest.For(sku, userId: sku);
+        customer.DefaultRequestHeaders.Authorization = new("Bearer", issuer.Issue(sku));
+        var placed = await _shop.PlaceOrderAsync(order, "cart-1", customer);
+
+        customer.DefaultRequestHeaders.Authorization = new("Bearer", issuer.Issue(sku, expiresInMinutes: -60));
+        using var expired = await _shop.PostOrderAsync(order, "cart-1", customer);
+        var ofGuest = await _shop.PlaceOrderAsync(order, "cart-1");
+
+        await expired.AssertProblemAsync(HttpStatusCode.Unauthorized);
+        Assert.NotEqual(placed.OrderId, ofGuest.OrderId);
+    }
+
+    [Fact]
+    public async Task Token_is_refused_if_no_issuer_is_configured()
+    {
+        await using var issuer = await TokenIssuer.StartAsync();
+        using var http = new HttpClient { BaseAddress = _shop.OrdersInstance.Address };
+        http.DefaultRequestHeaders.Authorization = new("Bearer", issuer.Issue("eve", "shop.operator"));
+
+        using var response = await http.GetAsync("/orders?userId=88");
+
+        await response.AssertProblemAsync(HttpStatusCode.Unauthorized);
+    }
+
+    [Fact]
+    public async Task Health_names_the_problem_if_orders_fail_because_of_a_wrong_service_key()
+    {
+        KeyValuePair<string, string?> wrongKey = new("Authentication__ServiceKey", new string('z', 40));
+        await using var orders = await _shop.StartAnotherAsync(ShopSystem.OrdersApi, wrongKey);
+
+        using var response = await _shop.PostOrderAsync(OrderRequest.For("chair"), orders: orders.Http);
+
+        await response.AssertProblemAsync(HttpStatusCode.ServiceUnavailable);
+        Assert.Contains("Inventory.Api answered with status 401", await orders.Http.GetStringAsync("/health"), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -128,5 +177,11 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
         var problem = await response.AssertProblemAsync(HttpStatusCode.UnprocessableEntity);
         Assert.Contains("standby region", problem.Messages(), StringComparison.Ordinal);
         Assert.Equal(5, await _shop.StockAsync(sku));
+    }
+
+    private async Task<string> FindIdempotencyKeyAsync(string orderId)
+    {
+        var keys = await _shop.KeysAsync("idempotency:*:key:*");
+        return keys.Single(key => _shop.Database.StringGet(key).ToString().Contains(orderId, StringComparison.Ordinal));
     }
 }

@@ -28,7 +28,6 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
             Assert.Equal(HealthStatus.Degraded, entry.Status);
             Assert.Contains(complaint, entry.Description, StringComparison.Ordinal);
         }, "the health check reports Degraded");
-        Assert.StartsWith("lag 5, pending 3, oldest pending", (string)(await CheckAsync(app)).Data.Values.Single(), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -63,16 +62,15 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
 
         Assert.Equal(HealthStatus.Degraded, entry.Status);
         Assert.Contains("Group g of parts is 10 entries behind.", entry.Description, StringComparison.Ordinal);
-        Assert.StartsWith("lag 10, pending 6, oldest pending", (string)entry.Data.Values.Single(), StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task Group_within_default_limits_is_healthy_and_unknown_lag_is_reported_as_unknown()
+    public async Task Group_is_healthy_if_it_does_not_exist_yet_or_its_lag_is_unknown()
     {
-        await using var app = await ConnectAsync("sound");
+        await using var app = await ConnectAsync("sound", ("Consumer:Health:MaxLag", "1"));
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var database = client.Database;
-        Assert.Equal("the group does not exist yet", (await CheckAsync(app)).Data.Values.Single());
+        Assert.Equal(HealthStatus.Healthy, (await CheckAsync(app)).Status);
         await FillAsync(database, "sound:{default}");
         // Needs many entries, because a small lag would be counted exactly.
         await Task.WhenAll(Enumerable.Range(0, 100).Select(i => database.StreamAddAsync("sound:{default}", "number", i)));
@@ -81,7 +79,6 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
         var entry = await CheckAsync(app);
 
         Assert.Equal(HealthStatus.Healthy, entry.Status);
-        Assert.StartsWith("lag unknown", (string)entry.Data.Values.Single(), StringComparison.Ordinal);
     }
 
     /// <summary>Builds a service with the group g, but does not start it, so that the events stay unhandled.</summary>
@@ -99,7 +96,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
         builder.AddRedisCoordination().ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g");
         var app = builder.Build();
         // A check waits only two seconds, which can be too short for the first connection.
-        await Eventually.TrueAsync(async () => (await CheckAsync(app)).Data.Count > 0, "the service has connected");
+        await Eventually.TrueAsync(async () => (await CheckAsync(app)).Status == HealthStatus.Healthy, "the service has connected");
         return app;
     }
 

@@ -23,7 +23,6 @@ public sealed class ServerHealthTests
         await monitor.RefreshAsync(default);
         var healthy = await CheckAsync(host);
         Assert.Equal((HealthStatus.Healthy, null), (healthy.Status, healthy.Description));
-        Assert.Matches("^memory .* of 1024.0 MB, replicas 1, disk .* MB free$", (string)healthy.Data[own.Server.Node.Address.ToString()]);
 
         await database.StringSetAsync("large", new string('a', 5_000_000));
         await FoundAsync("of memory", LimitAsync);

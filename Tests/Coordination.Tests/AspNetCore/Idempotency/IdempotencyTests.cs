@@ -97,16 +97,6 @@ public sealed class IdempotencyTests(RedisFixture redis) : IAsyncLifetime, IClas
 
     [Fact]
     [Trait("Speed", "Fast")]
-    public async Task Repeated_request_gets_410_after_its_stored_response_was_deleted()
-    {
-        using var http = new HttpClient { BaseAddress = new Uri(_app.Urls.First()) };
-        (await http.DeleteAsync((await PostAsync("/untyped")).Location)).EnsureSuccessStatusCode();
-
-        Assert.Equal((HttpStatusCode.Gone, 1), ((await PostAsync("/untyped")).Status, _runs));
-    }
-
-    [Fact]
-    [Trait("Speed", "Fast")]
     public async Task Invalid_request_does_not_consume_its_idempotency_key()
     {
         using var http = new HttpClient { BaseAddress = new Uri(_app.Urls.First()), DefaultRequestHeaders = { { "Idempotency-Key", _key } } };
@@ -148,8 +138,6 @@ public sealed class IdempotencyTests(RedisFixture redis) : IAsyncLifetime, IClas
         group.MapPost("/impatient", (IIdempotentRequest request) => RunAsync(request, tx => tx.CreditAsync("a")))
             .RequireIdempotencyKey(o => o.WaitTimeout = TimeSpan.Zero);
         group.MapPost("/refuse", () => Results.Conflict(++_runs)).RequireIdempotencyKey(o => o.ErrorRetentionPeriod = TimeSpan.FromSeconds(1));
-        group.MapDelete("/credits/{id}", (string id, IIdempotentRequest request) => request.ForgetAsync(id))
-            .RequireIdempotencyKey(o => o.IsOptional = true);
         await _app.StartAsync();
     }
 

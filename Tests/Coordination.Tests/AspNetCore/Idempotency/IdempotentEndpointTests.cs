@@ -224,7 +224,8 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [Fact]
     public async Task Retried_request_restarts_the_retention_period_of_its_idempotency_key()
     {
-        await StartAsync(app => app.MapPost("/", () => Results.StatusCode(++_runs == 1 ? 503 : 200)).RequireIdempotencyKey());
+        await StartAsync(app => app.MapPost("/", (IIdempotentRequest request) => Results.Text(request.Id, statusCode: ++_runs == 1 ? 503 : 200))
+            .RequireIdempotencyKey());
         await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
         var before = await KeysAsync();
         await PostAsync();
@@ -401,20 +402,6 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Writing_to_Redis_throws_after_the_response_has_started_streaming()
-    {
-        await StartAsync(app => app.MapPost("/", async (IIdempotentRequest request, HttpResponse response) =>
-        {
-            response.ContentType = "text/event-stream";
-            await response.Body.FlushAsync();
-            var failure = await Record.ExceptionAsync(() => request.CommitAsync(tx => tx.CreditAsync("a")));
-            await response.WriteAsync($"{failure?.GetType().Name}");
-        }).RequireIdempotencyKey());
-
-        Assert.Equal(nameof(InvalidOperationException), (await PostAsync()).Body);
-    }
-
-    [Fact]
     public async Task Each_application_has_its_own_idempotency_keys()
     {
         var billing = await StartAsync(app => app.MapPost("/", () => "charged").RequireIdempotencyKey(), "Billing");
@@ -427,38 +414,38 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         Assert.Equal("charged", (await PostAsync(renamed)).Body);
     }
 
-    [Fact]
-    public async Task Endless_response_streams_to_the_client_until_it_disconnects()
+    [Theory]
+    [InlineData("text/event-stream")]
+    [InlineData("text/plain")]
+    public async Task Endless_response_is_refused_even_if_the_endpoint_catches_the_exception(string type)
     {
-        var ended = new TaskCompletionSource();
-        await StartAsync(app => app.MapPost("/", async (HttpResponse response, CancellationToken left) =>
+        await StartAsync(app => app.MapPost("/", async (HttpResponse response) =>
         {
-            response.ContentType = "text/event-stream";
-            await response.WriteAsync("data: 1\n\n", left);
-            await Task.Delay(Timeout.Infinite, left).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            ended.SetResult();
+            response.ContentType = type;
+            await Record.ExceptionAsync(async () =>
+            {
+                while (true)
+                {
+                    await response.Body.WriteAsync(new byte[1000]);
+                }
+            });
         }).RequireIdempotencyKey());
 
-        using (var http = new HttpClient(new SocketsHttpHandler { MaxResponseDrainSize = 0 }) { BaseAddress = _http.BaseAddress })
-        {
-            using var request = new HttpRequestMessage(HttpMethod.Post, "/") { Headers = { { "Idempotency-Key", $"key{_name}" } } };
-            using var response = await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
-            using var events = new StreamReader(await response.Content.ReadAsStreamAsync());
-            Assert.Equal("data: 1", await events.ReadLineAsync());
-        }
+        var reply = await PostAsync();
 
-        // An ordinary endpoint would have 30 s to finish.
-        await ended.Task.WaitAsync(TimeSpan.FromSeconds(25));
-        Assert.Equal(410, (await PostAsync()).Status);
+        Assert.Equal(500, reply.Status);
+        Assert.Contains("must be stored", reply.Body, StringComparison.Ordinal);
     }
 
-    [Fact]
-    public async Task Large_response_is_passed_through_and_its_endpoint_does_not_run_again()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Response_is_replayed_after_IgnoreHost_has_changed(bool ignoredHost)
     {
-        await StartAsync(app => app.MapPost("/", () => $"{++_runs}{new string('x', TooLarge)}").RequireIdempotencyKey());
+        var before = await StartAsync(app => app.MapPost("/", () => ++_runs).RequireIdempotencyKey(key => key.IgnoreHost = ignoredHost));
+        var after = await StartAsync(app => app.MapPost("/", () => ++_runs).RequireIdempotencyKey(key => key.IgnoreHost = !ignoredHost));
 
-        Assert.Equal($"1{new string('x', TooLarge)}", (await PostAsync()).Body);
-        Assert.Equal((410, 1), ((await PostAsync()).Status, _runs));
+        Assert.Equal(["1", "1"], [(await PostAsync(before)).Body, (await PostAsync(after)).Body]);
     }
 
     [Theory]
@@ -474,7 +461,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
 
         var reply = await PostAsync();
 
-        Assert.Contains("Nothing was committed", reply.Body, StringComparison.Ordinal);
+        Assert.Contains("must be stored", reply.Body, StringComparison.Ordinal);
         Assert.Equal((500, 0), (reply.Status, await Store.BalanceAsync("a")));
     }
 
@@ -579,9 +566,9 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         Assert.Equal(
             [
                 "GET accounts/{id}, required: , 200",
-                "POST accounts/{id}, required: True, 200 400 409 410 422",
-                "POST numbers, required: False, 200 400 409 410 422",
-                "POST typed, required: True, 202 400 409 410 422",
+                "POST accounts/{id}, required: True, 200 400 409 422",
+                "POST numbers, required: False, 200 400 409 422",
+                "POST typed, required: True, 202 400 409 422",
             ],
             descriptions.Order(StringComparer.Ordinal));
     }

@@ -84,15 +84,11 @@ public sealed class KeyClaimTests(RedisFixture redis) : IClassFixture<RedisFixtu
     [Trait("Speed", "Fast")]
     public async Task Claim_is_renewed_while_the_endpoint_runs()
     {
-        string? claim = null;
-        await using var app = await StartAsync((IIdempotentRequest request) =>
-        {
-            claim = $"idempotency:{_key}:{{default}}:request:{request.Id}";
-            return WaitForOthersAsync();
-        });
+        await using var app = await StartAsync(WaitForOthersAsync);
         var database = app.Services.GetRequiredService<RedisDeployment>().Connection.GetDatabase();
         var reply = app.PostAsync("/", _key);
         await _started.WaitAsync(1);
+        var claim = await database.Multiplexer.GetServers()[0].KeysAsync(pattern: $"idempotency:{_key}:*:claim").SingleAsync();
         Assert.True(await database.KeyPersistAsync(claim));
 
         _clock.Advance(TimeSpan.FromSeconds(2));
@@ -102,20 +98,49 @@ public sealed class KeyClaimTests(RedisFixture redis) : IClassFixture<RedisFixtu
         Assert.Equal("200 ", await reply);
     }
 
+    [Theory]
+    [InlineData(400)]
+    [InlineData(403)]
+    [InlineData(409)]
+    [Trait("Speed", "Fast")]
+    public async Task Request_whose_claim_is_lost_commits_nothing_after_a_duplicate_was_refused(int status)
+    {
+        await using var app = await StartAsync(async Task<IResult> (IIdempotentRequest request) =>
+        {
+            if (_runs > 0)
+            {
+                return Results.StatusCode(status);
+            }
+            await WaitForOthersAsync();
+            return await request.CommitAsync(tx => tx.CreditAsync("a"));
+        });
+        var original = app.PostAsync("/", _key);
+        await _started.WaitAsync(1);
+        await LoseClaimsAsync(app);
+
+        Assert.Equal($"{status} ", await app.PostAsync("/", _key));
+        _mayCommit.SetResult();
+
+        Assert.Equal((status == 409 ? "409" : "503", 0), ((await original)[..3], await app.Store.BalanceAsync("a")));
+    }
+
     [Fact]
     [Trait("Speed", "Fast")]
-    public async Task Request_that_stalls_until_its_key_has_expired_commits_nothing()
+    public async Task Request_whose_key_is_lost_or_has_expired_commits_only_when_it_is_repeated()
     {
         await using var app = await StartAsync(async (IIdempotentRequest request) =>
         {
             await WaitForOthersAsync();
-            _clock.Advance(TimeSpan.FromSeconds(2));
             return await request.CommitAsync(tx => tx.CreditAsync("a"));
-        }, key => key.ErrorRetentionPeriod = TimeSpan.FromSeconds(2));
+        });
+        var original = app.PostAsync("/", _key);
+        await _started.WaitAsync(1);
 
-        var replies = await OverlapAsync(app, "/");
+        await LoseClaimsAsync(app);
+        _mayCommit.SetResult();
 
-        Assert.Equal(("409", 0), (replies[0][..3], await app.Store.BalanceAsync("a")));
+        Assert.Equal(("503", 0), ((await original)[..3], await app.Store.BalanceAsync("a")));
+        Assert.Equal("200 1", await app.PostAsync("/", _key));
     }
 
     [Fact]
@@ -176,9 +201,6 @@ public sealed class KeyClaimTests(RedisFixture redis) : IClassFixture<RedisFixtu
 
         Assert.All(replies, reply => Assert.StartsWith("200 1 ", reply, StringComparison.Ordinal));
         Assert.NotEqual(1, replies.Select(reply => partitions.NumberOf(reply[6..])).Distinct().Count());
-        using var scope = app.Services.CreateScope();
-        await scope.ServiceProvider.GetRequiredService<IIdempotentRequest>().ForgetAsync(replies[0][6..]);
-        Assert.Equal(("410", replies[1]), ((await app.PostAsync("/", _key + 0))[..3], await app.PostAsync("/", _key + 1)));
     }
 
     [Fact]
@@ -277,15 +299,18 @@ public sealed class KeyClaimTests(RedisFixture redis) : IClassFixture<RedisFixtu
 
     private Task LoseClaimsAsync(TestApp app) => app.LoseKeysAsync($"idempotency:{_key}:{{default}}:*:*");
 
-    /// <summary>Starts requests with one key, deletes the claim of each, and then lets them all continue.</summary>
+    /// <summary>Starts requests with one key, deletes the claims of all but the last, and then lets them all continue.</summary>
     private async Task<string[]> OverlapAsync(TestApp app, params string[] urls)
     {
         List<Task<string>> replies = [];
         foreach (var url in urls)
         {
+            if (replies.Count > 0)
+            {
+                await LoseClaimsAsync(app);
+            }
             replies.Add(app.PostAsync(url, _key));
             await _started.WaitAsync(replies.Count);
-            await LoseClaimsAsync(app);
         }
         _mayCommit.SetResult();
         return await Task.WhenAll(replies);

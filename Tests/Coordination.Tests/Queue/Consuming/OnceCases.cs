@@ -202,7 +202,7 @@ public abstract partial class OnceCases : IAsyncLifetime
             {
                 var raw = (Transaction)tx;
                 raw.Use(key);
-                if (await raw.ReadAsync(key) is { } value && FaultyStorage.IsClaim(value))
+                if (await raw.ReadAsync(key) is not null)
                 {
                     raw.Write(key, value: null, timeToLive: null);
                 }

@@ -30,15 +30,13 @@ internal class FaultyStorage : DispatchProxy
         });
     }
 
-    public static bool IsClaim(ReadOnlyMemory<byte> value) => value.Span.StartsWith("{\"Attempt\""u8);
-
     protected override object? Invoke(MethodInfo? targetMethod, object?[]? args)
         => args is [Commit { HasChanges: true } commit] ? CommitAsync(commit)
             : targetMethod!.Invoke(_storage, BindingFlags.DoNotWrapExceptions, null, args, null);
 
     private async Task<CommitOutcome> CommitAsync(Commit commit)
     {
-        foreach (var write in commit.Writes.Values.Where(write => write.Stored.Value is { } value && IsClaim(value)))
+        foreach (var write in commit.Writes.Values.Where(write => write.Stored.Value is not null && write.Key.EndsWith(":claim", StringComparison.Ordinal)))
         {
             _onClaim?.Invoke(write.Key);
         }

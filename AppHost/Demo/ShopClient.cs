@@ -45,7 +45,7 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
     {
         await StoreAsync(s_sofa, token);
         var url = $"{shop.UrlOf(ShopService.Orders)}/products/sofa/flash-sale?buyers=50";
-        var purchases = await SendAsync(HttpMethod.Post, url, content: null, token);
+        var purchases = await SendAsync(HttpMethod.Post, url, body: null, token);
         var winners = purchases!.AsArray().Count(purchase => purchase!["orderId"] is not null);
         return $"{winners} of 50 buyers got one of the 3 sofas.";
     }
@@ -54,47 +54,34 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
     public async Task<string> SendTrafficAsync(int seconds, CancellationToken token)
     {
         var buyers = 5 * seconds;
-        await StoreAsync(s_lamp, token);
-        await PutAsync($"lamp/deliveries/{Guid.NewGuid():N}", new { quantity = buyers }, token);
-        var results = await OrderAsync(s_lamp, buyers, TimeSpan.FromMilliseconds(200), token);
+        await StoreAsync(s_lamp with { Stock = s_lamp.Stock + buyers }, token);
+        var results = await Task.WhenAll(Enumerable.Range(0, buyers).Select(buyer => OrderLampAsync(buyer, token)));
         return $"{results.Count(isPlaced => isPlaced)} of {buyers} orders were placed.";
     }
 
     private async Task StoreAsync(Product product, CancellationToken token)
     {
-        await PutAsync(product.Sku, new { product.Name, product.Price }, token);
-        await PutAsync($"{product.Sku}/counts/{Guid.NewGuid():N}", new { quantity = product.Stock }, token);
+        await SendAsync(HttpMethod.Put, $"{Products}/{product.Sku}", new { product.Name, product.Price }, token);
+        await SendAsync(HttpMethod.Put, $"{Products}/{product.Sku}/counts/{Guid.NewGuid():N}", new { quantity = product.Stock }, token);
     }
 
-    /// <summary>Lets each buyer order one item. Returns for each buyer whether the order was placed.</summary>
-    private Task<bool[]> OrderAsync(Product product, int buyers, TimeSpan interval, CancellationToken token)
+    private async Task<bool> OrderLampAsync(int buyer, CancellationToken token)
     {
-        var url = $"{shop.UrlOf(ShopService.Orders)}/orders";
-        return Task.WhenAll(Enumerable.Range(0, buyers).Select(BuyAsync));
-
-        async Task<bool> BuyAsync(int buyer)
+        await Task.Delay(TimeSpan.FromMilliseconds(200 * buyer), token);
+        var order = new
         {
-            await Task.Delay(interval * buyer, token);
-            var order = new
-            {
-                userId = $"buyer-{buyer}",
-                email = $"buyer-{buyer}@example.org",
-                lines = new[] { new { product.Sku, quantity = 1 } },
-            };
-            using var response = await s_http.PostAsJsonAsync(url, order, token);
-            return response.IsSuccessStatusCode;
-        }
+            userId = $"buyer-{buyer}",
+            email = $"buyer-{buyer}@example.org",
+            lines = new[] { new ReservationLine(s_lamp.Sku, Quantity: 1) },
+        };
+        using var response = await s_http.PostAsJsonAsync($"{shop.UrlOf(ShopService.Orders)}/orders", order, token);
+        return response.IsSuccessStatusCode;
     }
 
-    private async Task PutAsync(string path, object body, CancellationToken token)
-    {
-        await SendAsync(HttpMethod.Put, $"{Products}/{path}", JsonContent.Create(body), token);
-    }
-
-    private async Task<JsonNode?> SendAsync(HttpMethod method, string url, HttpContent? content, CancellationToken token)
+    private async Task<JsonNode?> SendAsync(HttpMethod method, string url, object? body, CancellationToken token)
     {
         using var request = new HttpRequestMessage(method, url);
-        request.Content = content;
+        request.Content = JsonContent.Create(body);
         request.Headers.Authorization = new("Bearer", await keys.Operator.Resource.GetValueAsync(token));
         using var response = await s_http.SendAsync(request, token);
         response.EnsureSuccessStatusCode();

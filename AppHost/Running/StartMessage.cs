@@ -3,11 +3,11 @@ namespace AspireRedis.AppHost;
 /// <summary>The text that both <c>./run</c> and <c>dotnet run --project AppHost</c> print once the shop is healthy.</summary>
 internal static class StartMessage
 {
-    public static string Create(IReadOnlyDictionary<string, string> endpoints)
+    public static string Create(IReadOnlyDictionary<string, string?> endpoints)
     {
         var orders = endpoints["ORDERS_URL"];
         var inventory = endpoints["INVENTORY_URL"];
-        var dashboard = endpoints["DASHBOARD_URL"] is { Length: > 0 } url ? url : "off";
+        var dashboard = endpoints["DASHBOARD_URL"] ?? "off";
         var standby = !endpoints.TryGetValue("ORDERS_URL_STANDBY", out var standbyOrders) ? "" : $"""
 
               The standby region replicates the data. It rejects orders until you promote it:

@@ -12,7 +12,9 @@ internal sealed class ServicesStopFirst(ResourceCommandService commands, Distrib
     public Task StoppingAsync(CancellationToken cancellationToken)
     {
         var services = model.Resources.OfType<DotnetProjectResource>();
-        return Task.WhenAll(services.Select(service => StopAsync(service, cancellationToken)));
+        var stops = services.Select(service => commands.ExecuteCommandAsync(service, KnownResourceCommands.StopCommand, cancellationToken));
+        // Ignores the results, because Aspire stops all remaining processes anyway.
+        return Task.WhenAll(stops);
     }
 
     public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
@@ -24,10 +26,4 @@ internal sealed class ServicesStopFirst(ResourceCommandService commands, Distrib
     public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
-
-    // Ignores the result, because Aspire stops all remaining processes anyway.
-    private async Task StopAsync(DotnetProjectResource service, CancellationToken cancellationToken)
-    {
-        await commands.ExecuteCommandAsync(service, KnownResourceCommands.StopCommand, cancellationToken);
-    }
 }

@@ -1,10 +1,8 @@
 using System.ComponentModel.DataAnnotations;
-using System.Diagnostics;
 using System.Net.ServerSentEvents;
 using System.Runtime.CompilerServices;
 using Microsoft.AspNetCore.Http.HttpResults;
 using Microsoft.Extensions.Options;
-using OpenTelemetry;
 
 namespace AspireRedis.ServiceDefaults;
 
@@ -106,37 +104,6 @@ public sealed class LiveStreams(IOptions<LiveOptions> options, IHostApplicationL
         {
             logger.LogWarning("A live stream has ended because of an error: {Reason}", e.Message);
             return false;
-        }
-    }
-}
-
-/// <summary>
-/// Shares the result of a read operation among all callers until the result is too old. Does not read anything while there are no callers.
-/// Safe for concurrent use.
-/// </summary>
-/// <typeparam name="T">The type of the result.</typeparam>
-/// <param name="maxAge">The maximum age of a shared result.</param>
-/// <param name="readAsync">Reads a new result.</param>
-public sealed class SharedRead<T>(TimeSpan maxAge, Func<Task<T>> readAsync)
-{
-    private readonly Lock _lock = new();
-    private Task<T>? _latest;
-    private long _startedAt;
-
-    /// <summary>Returns the latest result, or reads a new one.</summary>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests. Other callers still receive the result.</param>
-    public Task<T> GetAsync(CancellationToken cancellationToken)
-    {
-        lock (_lock)
-        {
-            if (_latest is null || (_latest.IsCompleted && Stopwatch.GetElapsedTime(_startedAt) >= maxAge))
-            {
-                // Starts outside the current trace, because the result is for all callers, not only for the first one.
-                using var suppressed = SuppressInstrumentationScope.Begin();
-                _latest = readAsync();
-                _startedAt = Stopwatch.GetTimestamp();
-            }
-            return _latest.WaitAsync(cancellationToken);
         }
     }
 }

@@ -1,5 +1,6 @@
 using System.Net.NetworkInformation;
 using System.Reflection;
+using Aspire.Hosting.Dotnet;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -50,7 +51,16 @@ internal static class LocalRun
             new Shop(builder).SeedIfEmpty(keys);
         }
         using var runLock = isAlone ? Lock(builder.Configuration["Run:Directory"]!) : null;
-        builder.WriteEndpointsFile(redis, keys, printsMessage: isAlone);
+        if (builder.Configuration["Run:Directory"] is { Length: > 0 } directory)
+        {
+            var mail = Directory.CreateDirectory(Path.Combine(directory, "mail"));
+            foreach (var project in builder.Resources.OfType<DotnetProjectResource>())
+            {
+                builder.CreateResourceBuilder(project).WithEnvironment("Mail__PickupFolder", mail.FullName);
+            }
+            builder.Services.AddHostedService(
+                services => ActivatorUtilities.CreateInstance<EndpointsFile>(services, directory, redis, keys, isAlone));
+        }
         builder.Services.AddHostedService<ServicesStopFirst>();
         builder.Build().Run();
     }
@@ -119,22 +129,6 @@ internal static class LocalRun
                 endpoint.Port = null;
             }
         }
-    }
-
-    /// <summary>Writes a file that only its owner may read. Scripts wait for such files, so it appears only when it is complete.</summary>
-    public static void WritePrivateFile(string path, string text)
-    {
-        var create = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
-        if (!OperatingSystem.IsWindows())
-        {
-            create.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        }
-        File.Delete($"{path}.new");
-        using (var file = new StreamWriter($"{path}.new", create))
-        {
-            file.Write(text);
-        }
-        File.Move($"{path}.new", path, overwrite: true);
     }
 
     private static int FreePortFrom(int port)

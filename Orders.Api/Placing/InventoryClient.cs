@@ -1,11 +1,10 @@
-using System.Globalization;
 using System.Net;
 using System.Text.Json;
 using AspireRedis.Contracts;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
-namespace AspireRedis.Orders;
+namespace AspireRedis.Orders.Placing;
 
 /// <summary>Either a reservation, or the reason why Inventory.Api has refused it.</summary>
 internal sealed record ReservationAnswer(Reservation? Reservation, ProblemDetails? Refusal);
@@ -20,7 +19,7 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
     private volatile Outage? _outage;
 
     /// <summary>
-    /// Reports degraded after a reservation request got no answer, until the next one gets an answer or five minutes
+    /// Reports degraded after a reservation request has failed, until the next one succeeds or five minutes
     /// have passed.
     /// </summary>
     public Task<HealthCheckResult> CheckHealthAsync(
@@ -30,7 +29,7 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
         var outage = _outage;
         if (outage is not null && clock.GetUtcNow() < outage.At.AddMinutes(5))
         {
-            var problem = $"The last order failed, because Inventory.Api did not answer: {outage.Reason}";
+            var problem = $"The last order failed, because Inventory.Api {outage.Reason}";
             return Task.FromResult(HealthCheckResult.Degraded(problem));
         }
         return Task.FromResult(HealthCheckResult.Healthy());
@@ -64,8 +63,7 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
     /// <summary>Returns the first SKUs in the catalogue.</summary>
     public async Task<IReadOnlyList<string>> FindSkusAsync(int limit)
     {
-        var path = string.Create(CultureInfo.InvariantCulture, $"/products?limit={limit}");
-        var page = await _http.GetFromJsonAsync<ProductPage>(new Uri(path, UriKind.Relative));
+        var page = await _http.GetFromJsonAsync<ProductPage>($"/products?limit={limit}");
         return [.. page!.Products.Select(product => product.Sku)];
     }
 
@@ -74,12 +72,15 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
         try
         {
             var response = await _http.PutAsync(url, body);
-            _outage = null;
+            // A wrong key or version makes all orders fail. After a 503, the health of Inventory.Api has the reason.
+            var status = (int)response.StatusCode;
+            var isExpected = status is 200 or 404 or 409 or 503;
+            _outage = isExpected ? null : new Outage($"answered with status {status}.", clock.GetUtcNow());
             return response;
         }
         catch (Exception e)
         {
-            _outage = new Outage(e.Message, clock.GetUtcNow());
+            _outage = new Outage($"did not answer: {e.Message}", clock.GetUtcNow());
             throw;
         }
     }

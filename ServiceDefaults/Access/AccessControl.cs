@@ -1,0 +1,165 @@
+using System.Net;
+using System.Security.Claims;
+using System.Security.Cryptography;
+using System.Text;
+using Microsoft.AspNetCore.Authentication.JwtBearer;
+using Microsoft.AspNetCore.Authorization;
+using Microsoft.Extensions.Options;
+
+namespace AspireRedis.ServiceDefaults;
+
+/// <summary>Adds authentication with API keys or tokens, and protection against cross-site requests.</summary>
+public static class AccessControlExtensions
+{
+    private const string Customer = "sub";
+
+    /// <summary>Returns the customer ID from the caller's token. Returns null for guests, operators and services.</summary>
+    public static string? CustomerId(this ClaimsPrincipal user)
+        => user.Has(Permissions.Operator) || user.Has(Permissions.Service) ? null : user.FindFirstValue(Customer);
+
+    /// <summary>Returns an id for the signed-in customer or, for any other caller, for the network address. It reveals neither.</summary>
+    public static string CallerId(this HttpContext context)
+    {
+        var customer = context.User.CustomerId();
+        var address = context.Connection.RemoteIpAddress ?? IPAddress.None;
+        var caller = customer is null ? $"address {AddressShares.NetworkOf(address)}" : $"customer {customer}";
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(caller));
+        return Convert.ToHexStringLower(hash, 0, 12);
+    }
+
+    internal static void AddAccessControl(this IHostApplicationBuilder builder)
+    {
+        var services = builder.Services;
+        services.AddSingleton<IAuthorizationMiddlewareResultHandler, EndpointAuthorization>();
+        services.AddOptions<AccessOptions>()
+            .BindConfiguration("Authentication")
+            .ValidateDataAnnotations()
+            .ValidateOnStart();
+        // ASP.NET Core reads the token issuer from Authentication:Schemes:Bearer. Without an issuer, it accepts no token.
+        services.AddAuthentication().AddJwtBearer(options =>
+        {
+            options.Events = new JwtBearerEvents { OnMessageReceived = AcceptApiKey };
+            // Keeps the claim names that the issuer uses.
+            options.MapInboundClaims = false;
+            options.TokenValidationParameters.NameClaimType = Customer;
+            // Without this, ASP.NET Core would accept tokens for other services if no audience is configured.
+            options.TokenValidationParameters.ValidateAudience = true;
+            options.TokenValidationParameters.ValidateIssuer = true;
+        });
+        var operators = RequireAny(Permissions.Operator);
+        services.AddAuthorizationBuilder()
+            .AddPolicy(Policies.Operators, operators)
+            .AddPolicy(Policies.Viewers, RequireAny(Permissions.Operator, Permissions.Viewer))
+            .AddPolicy(Policies.Monitors, RequireAny(Permissions.Operator, Permissions.Metrics))
+            .AddPolicy(Policies.Services, RequireAny(Permissions.Service))
+            .AddPolicy(Policies.Owners, policy => policy.RequireAssertion(IsOperatorOrOwner))
+            .SetDefaultPolicy(operators)
+            .SetFallbackPolicy(operators);
+    }
+
+    internal static void UseAccessControl(this WebApplication app)
+    {
+        app.Use(RefuseChangesFromOtherSites);
+        app.UseAuthentication();
+        app.Use(ActForVisitor);
+        app.UseAuthorization();
+    }
+
+    /// <summary>Logs the changes of operators. Add it before the exception handler: a failed request can change data.</summary>
+    internal static void UseAuditLog(this WebApplication app)
+    {
+        var audit = app.Services.GetRequiredService<ILoggerFactory>().CreateLogger("AspireRedis.Audit");
+        app.Use(async (context, next) =>
+        {
+            await next(context);
+            if (context.User.Has(Permissions.Operator) && !context.Request.IsRead())
+            {
+                audit.LogInformation("{Operator} from {Address}: {Method} {Path} was answered with {Status}.",
+                    context.User.Identity?.Name ?? "Operator", context.Connection.RemoteIpAddress, context.Request.Method,
+                    context.Request.Path.ToUriComponent(), context.Response.StatusCode);
+            }
+        });
+    }
+
+    private static Task AcceptApiKey(MessageReceivedContext context)
+    {
+        var keys = context.HttpContext.RequestServices.GetRequiredService<IOptionsMonitor<AccessOptions>>();
+        if (keys.CurrentValue.PermissionOf(context.Request) is { } permission)
+        {
+            var identity = new ClaimsIdentity([new Claim("scope", permission)], "Key");
+            context.Principal = new ClaimsPrincipal(identity);
+            context.Success();
+        }
+        return Task.CompletedTask;
+    }
+
+    private static AuthorizationPolicy RequireAny(params string[] permissions)
+    {
+        return new AuthorizationPolicyBuilder()
+            .RequireAssertion(context => permissions.Any(context.User.Has))
+            .Build();
+    }
+
+    private static bool IsOperatorOrOwner(AuthorizationHandlerContext context)
+    {
+        if (context.User.Has(Permissions.Operator))
+        {
+            return true;
+        }
+        var customer = context.User.CustomerId();
+        return customer is not null && context.Resource is HttpContext http && http.Request.Query["userId"] == customer;
+    }
+
+    private static Task RefuseChangesFromOtherSites(HttpContext context, RequestDelegate next)
+    {
+        if (context.Request.IsRead() || IsFromThisSite(context.Request))
+        {
+            return next(context);
+        }
+        var problem = TypedResults.Problem(
+            "Pages from other sites may not make changes here.",
+            statusCode: StatusCodes.Status403Forbidden);
+        return problem.ExecuteAsync(context);
+    }
+
+    /// <summary>
+    /// If one of the shop's other services forwards a request, applies address limits to the visitor instead of the service. Ignores the
+    /// header from other callers, because anyone can send it.
+    /// </summary>
+    private static Task ActForVisitor(HttpContext context, RequestDelegate next)
+    {
+        if (context.User.Has(Permissions.Service))
+        {
+            context.Features.Get<AddressShares.Place>()?.Dispose();
+            if (IPAddress.TryParse(context.Request.Headers["X-Forwarded-For"], out var visitor))
+            {
+                context.Connection.RemoteIpAddress = visitor;
+            }
+        }
+        return next(context);
+    }
+
+    /// <summary>Returns whether the request only reads data.</summary>
+    internal static bool IsRead(this HttpRequest request)
+        => HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method) || HttpMethods.IsOptions(request.Method);
+
+    /// <summary>
+    /// Returns whether the request comes from this site, or from a client that is not a browser. Browsers send one of these headers with
+    /// every change, but other clients do not.
+    /// </summary>
+    private static bool IsFromThisSite(HttpRequest request)
+    {
+        var site = request.Headers["Sec-Fetch-Site"];
+        if (site.Count > 0)
+        {
+            return site == "same-origin" || site == "none";
+        }
+        var origin = request.Headers.Origin;
+        if (origin.Count == 0)
+        {
+            return true;
+        }
+        // Compares only the host, because a proxy may have terminated TLS.
+        return Uri.TryCreate(origin, UriKind.Absolute, out var from) && from.Authority == request.Host.Value;
+    }
+}

@@ -1,0 +1,15 @@
+using System.Security.Claims;
+
+namespace AspireRedis.ServiceDefaults;
+
+/// <summary>Defines values for the claim <c>scope</c>. API keys also have one of these values.</summary>
+internal static class Permissions
+{
+    public const string Operator = "shop.operator";
+    public const string Viewer = "shop.viewer";
+    public const string Metrics = "shop.metrics";
+    public const string Service = "shop.service";
+
+    public static bool Has(this ClaimsPrincipal user, string permission)
+        => user.FindAll("scope").Any(claim => claim.Value.Split(' ').Contains(permission));
+}
