@@ -18,7 +18,7 @@ internal sealed class ComposeShop : IAsyncDisposable
     public static readonly string Source = Path.Combine(Repository.Root, "deploy", "compose");
     public static readonly TimeSpan Bound = TimeSpan.FromMinutes(3);
 
-    private static readonly string s_functions = Path.Combine(Repository.Root, "Tests", "Shop.Tests", "Support", "Deployment", "hosts.sh");
+    private static readonly string s_functions = Path.Combine(Repository.Root, "Tests", "Shop.Tests", "Deployment", "Support", "hosts.sh");
     private static readonly Lock s_lock = new();
     private static Task? s_images;
 
