@@ -29,12 +29,9 @@ internal sealed class MemoryChannels(MemoryState state, ChannelTypes types, ILog
 
         IAsyncDisposable Subscribe()
         {
-            var subscription = new MemorySubscription(
-                state,
-                types.Of(typeof(T)),
-                (message, token) => handler.HandleAsync((T)message, token),
-                handler.HandleGapAsync,
-                logger);
+            var type = types.Of(typeof(T));
+            var dispatcher = new ChannelDispatcher<T>(type, handler, state.Clock, logger);
+            var subscription = new MemorySubscription(state, type, dispatcher.HandleNextAsync);
             state.Subscriptions.Add(subscription);
             return subscription;
         }
@@ -46,9 +43,7 @@ internal sealed class MemoryChannels(MemoryState state, ChannelTypes types, ILog
 internal sealed class MemorySubscription(
     MemoryState state,
     ChannelType type,
-    Func<object, CancellationToken, Task> handleAsync,
-    Func<ChannelGap, CancellationToken, Task> handleGapAsync,
-    ILogger logger)
+    Func<ChannelBuffer, CancellationToken, Task> handleNextAsync)
     : IAsyncDisposable
 {
     private readonly CancellationTokenSource _ended = new();
@@ -89,29 +84,8 @@ internal sealed class MemorySubscription(
         RunningWork.Current = _work;
         while (state.Change(HasMoreWork))
         {
-            try
-            {
-                await HandleNextAsync().ConfigureAwait(false);
-            }
-            catch (Exception e)
-            {
-                var level = _ended.IsCancellationRequested ? LogLevel.Debug : LogLevel.Error;
-                logger.Log(level, e, "A handler of {Channel} failed.", type.Name);
-            }
+            await handleNextAsync(_buffer, _ended.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
-    }
-
-    private async Task HandleNextAsync()
-    {
-        var (payload, gap) = await _buffer.TakeAsync(_ended.Token).ConfigureAwait(false);
-        if (gap is not null)
-        {
-            await handleGapAsync(gap, _ended.Token).ConfigureAwait(false);
-            return;
-        }
-
-        var envelope = ChannelEnvelope.Read(type, payload);
-        await handleAsync(envelope.Message, _ended.Token).ConfigureAwait(false);
     }
 
     /// <summary>Returns true if another message or gap is waiting; otherwise, ends the work.</summary>

@@ -22,22 +22,7 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
         limit.Validate();
 
         var key = RedisRateLimiters.KeyOf(limit.Policy, partition);
-        return new Limiter(limit with { LocalShare = 1 }, key, _locals);
-    }
-
-    public RateLimitPartition<string> Partition(RedisRateLimit limit, string partition)
-    {
-        return RateLimitPartition.Get(partition, key => Create(limit, key));
-    }
-
-    public PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(
-        RedisRateLimit limit,
-        Func<TResource, string> partition)
-    {
-        limit.Validate();
-        return PartitionedRateLimiter.Create<TResource, string>(
-            resource => Partition(limit, partition(resource)),
-            StringComparer.Ordinal);
+        return new Limiter(new LimitPartition(limit with { LocalShare = 1 }, key, () => s_available, _locals, TimeProvider.System));
     }
 
     public ValueTask DisposeAsync()
@@ -47,26 +32,15 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
         return wasDisposed ? ValueTask.CompletedTask : state.Limits.LeaveAsync();
     }
 
-    private sealed class Limiter(RedisRateLimit limit, string key, LocalLimits locals)
-        : RedisRateLimiter(limit, key, () => s_available, locals, new(limit.Policy), TimeProvider.System)
+    private sealed class Limiter(LimitPartition partition) : RedisRateLimiter(partition)
     {
-        private readonly Func<int, RateLimitDecision> _decide = permits => locals.Decide(key, limit, permits);
+        private readonly LocalLimits _locals = partition.Locals;
 
-        protected override ValueTask<RateLimitDecision> AskAsync(
-            int permits,
-            bool reserve,
-            CancellationToken cancellationToken)
-        {
-            return new(_decide(permits));
-        }
+        protected override Task<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken)
+            => Task.FromResult(_locals.Decide(Key, Limit, permits));
 
-        protected override Task<RateLimitDecision> WaitAsync(
-            PermitWaiter waiter,
-            RateLimitDecision refusal,
-            CancellationToken cancellationToken)
-        {
-            return Task.FromResult(refusal);
-        }
+        protected override Task<RateLimitDecision> WaitAsync(int permits, Task isOldest, CancellationToken cancellationToken)
+            => AskAsync(permits, reserve: false, cancellationToken);
     }
 }
 

@@ -44,7 +44,9 @@ public sealed class RateLimitMiddlewareTests(RedisFixture redis) : IClassFixture
                 _ => new FixedWindowRateLimiterOptions { PermitLimit = 10, Window = s_hour }));
             options.GlobalLimiter = !isChained ? local : PartitionedRateLimiter.CreateChained(
                 local, limiters.CreatePartitioned<HttpContext>(limit, _ => "chained").WithResponseFields());
-            options.AddPolicy("hello", _ => isChained ? RateLimitPartition.GetNoLimiter("") : limiters.Partition(limit, "policy"));
+            options.AddPolicy("hello", _ => isChained
+                ? RateLimitPartition.GetNoLimiter("")
+                : RateLimitPartition.Get("policy", key => limiters.Create(limit, key)));
         });
         using var http = new HttpClient { BaseAddress = new Uri(app.Urls.Single()) };
         var permitted = 0;

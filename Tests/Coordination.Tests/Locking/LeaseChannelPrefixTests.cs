@@ -56,7 +56,7 @@ public sealed class LeaseChannelPrefixTests(LeaseChannelPrefixTests.Servers redi
         var held = await other.Leases.AcquireAsync("prefix", s_long);
         var waiting = one.Leases.AcquireAsync("prefix", s_long);
         await Eventually.TrueAsync(async () => (await Task.WhenAll(one.Nodes.Select(async n =>
-            (await n.ExecuteAsync("PUBSUB", "CHANNELS", "*redlock-free:prefix")).Length))).Sum() == 3, "the waiter is subscribed on every node");
+            (await n.ExecuteAsync("PUBSUB", "CHANNELS", "*redlock-free:leases")).Length))).Sum() == 3, "the waiter is subscribed on every node");
 
         await held.DisposeAsync();
         await (await waiting.WaitAsync(s_bound)).DisposeAsync();

@@ -18,17 +18,17 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
         // This lease would use the same keys as the shared lease job:{7}.
         { "job:{7}:shared", new(), "':shared'" },
         { "{job}:semaphore", new(), "':semaphore'" },
-        { "x", new() { Ttl = TimeSpan.Zero }, "LeaseOptions.Ttl" },
-        { "x", new() { Ttl = TimeSpan.FromMilliseconds(99) }, "LeaseOptions.Ttl" },
-        { "x", new() { Ttl = TimeSpan.FromSeconds(-1) }, "LeaseOptions.Ttl" },
-        { "x", new() { Ttl = TimeSpan.FromMinutes(61) }, "LeaseOptions.Ttl" },
-        { "x", new() { Ttl = TimeSpan.MaxValue }, "LeaseOptions.Ttl" },
-        { "x", new() { Ttl = Timeout.InfiniteTimeSpan }, "LeaseOptions.Ttl" },
-        { "x", new() { HandoffTimeout = TimeSpan.Zero }, "LeaseOptions.HandoffTimeout" },
-        { "x", new() { HandoffTimeout = TimeSpan.FromMinutes(2) }, "LeaseOptions.HandoffTimeout" },
-        { "x", new() { Durability = (Durability)7 }, "LeaseOptions.Durability" },
-        { "x", new() { WaitTimeout = TimeSpan.FromTicks(-1) }, "LeaseOptions.WaitTimeout" },
-        { "x", new() { WaitTimeout = TimeSpan.FromDays(31) }, "LeaseOptions.WaitTimeout" },
+        { "x", new() { Ttl = TimeSpan.Zero }, "Ttl" },
+        { "x", new() { Ttl = TimeSpan.FromMilliseconds(99) }, "Ttl" },
+        { "x", new() { Ttl = TimeSpan.FromSeconds(-1) }, "Ttl" },
+        { "x", new() { Ttl = TimeSpan.FromMinutes(61) }, "Ttl" },
+        { "x", new() { Ttl = TimeSpan.MaxValue }, "Ttl" },
+        { "x", new() { Ttl = Timeout.InfiniteTimeSpan }, "Ttl" },
+        { "x", new() { HandoffTimeout = TimeSpan.Zero }, "HandoffTimeout" },
+        { "x", new() { HandoffTimeout = TimeSpan.FromMinutes(2) }, "HandoffTimeout" },
+        { "x", new() { Durability = (Durability)7 }, "Durability" },
+        { "x", new() { WaitTimeout = TimeSpan.FromTicks(-1) }, "WaitTimeout" },
+        { "x", new() { WaitTimeout = TimeSpan.FromDays(31) }, "WaitTimeout" },
     };
 
     [Theory]

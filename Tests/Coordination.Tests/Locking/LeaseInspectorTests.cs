@@ -65,13 +65,13 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         // Creates the state after a hand-off. The next holder is first in the queue, marked with an asterisk, followed by another waiter.
         var claimant = $"{new string('a', 32)}.1";
-        await client.Database.StringSetAsync("claim:{default}", $"{claimant}:1700000000000001", TimeSpan.FromSeconds(60));
+        await client.Database.StringSetAsync("claim:{default}", claimant, TimeSpan.FromSeconds(60));
         await client.Database.SortedSetAddAsync("claim:{default}:queue",
             [new($"*{claimant}", 1700000000000001), new($"{new string('b', 32)}.1", 1700000000000002)]);
 
         var status = await new LeaseInspector(client.Deployment).DescribeAsync("claim");
 
-        Assert.Equal((claimant, 1700000000000001L, 1L), (status.Holder, status.FencingToken!.Value, status.Waiting));
+        Assert.Equal((claimant, (long?)null, 1L), (status.Holder, status.FencingToken, status.Waiting));
     }
 
     [Fact]

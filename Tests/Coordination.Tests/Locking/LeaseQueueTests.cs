@@ -18,7 +18,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var script = new LeaseScript(client.Deployment);
-        var giver = new LeaseWaiter("deserted", script.KeysOf("deserted", s_long), "giver", s_long);
+        var giver = new LeaseWaiter("deserted", script.KeysOf("deserted", s_long), "giver", s_long, default);
 
         Assert.Equal(0, (long)await script.RunAsync("reassign", giver));
 
@@ -29,7 +29,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
     [Trait("Speed", "Fast")]
     public void Waiter_does_not_miss_a_notification_that_arrives_before_it_starts_waiting()
     {
-        var waiter = new LeaseWaiter("woken", [], "owner", s_long);
+        var waiter = new LeaseWaiter("woken", [], "owner", s_long, new Deadline(TimeProvider.System, s_bound));
 
         waiter.Wake();
 
@@ -132,7 +132,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
 
     [Fact]
     [Trait("Speed", "Fast")]
-    public async Task Waiter_that_retries_keeps_its_queue_position_and_its_token()
+    public async Task Waiter_that_retries_keeps_its_queue_position()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StringSetAsync("again:{default}", "somebody", TimeSpan.FromMinutes(1));
@@ -141,7 +141,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
 
         var again = await JoinAsync(client, "again", "first", s_bound);
 
-        Assert.Equal((0, first.QueueToken), (again.QueuePosition, again.QueueToken));
+        Assert.Equal((0, 0), (first.QueuePosition, again.QueuePosition));
     }
 
     [Fact]

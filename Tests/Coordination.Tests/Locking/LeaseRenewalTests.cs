@@ -83,9 +83,6 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
         await lease.DisposeAsync();
         await using var next = await client.Leases.AcquireAsync("long");
         Assert.True(next.FencingToken > lease.FencingToken);
-        // The first client to acquire the lease after the waiters has removed the waiter mark from the token, which leaves only its 16
-        // digits.
-        Assert.Equal(16, ((string?)await client.Database.StringGetAsync("long:{default}:fence"))!.Length);
     }
 
     [Fact]
@@ -97,13 +94,13 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
         await using var lease = await client.Leases.AcquireAsync("behind", new LeaseOptions { Ttl = TimeSpan.FromMinutes(3) });
         var minted = lease.FencingToken + 5;
         // Simulates that half a day has passed, with a waiter in the queue.
-        await client.Database.StringSetAsync("behind:{default}:fence", $"{minted}q", TimeSpan.FromHours(12));
+        await client.Database.StringSetAsync("behind:{default}:fence", $"{minted}", TimeSpan.FromHours(12));
 
         clock.Advance(TimeSpan.FromMinutes(1));
         await Eventually.TrueAsync(
             async () => await client.Database.KeyTimeToLiveAsync("behind:{default}:fence") > TimeSpan.FromHours(25), "the expiry of the last fencing token is extended");
 
-        Assert.Equal($"{minted}q", await client.Database.StringGetAsync("behind:{default}:fence"));
+        Assert.Equal($"{minted}", await client.Database.StringGetAsync("behind:{default}:fence"));
     }
 
     [Fact]
@@ -171,8 +168,9 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
     private static Task IsLostAsync(ILease lease)
         => Eventually.TrueAsync(() => lease.LostToken.IsCancellationRequested, "the holder is notified that the lease is lost");
 
-    private sealed class StubbornLease(StoppedClock clock) : Lease("stubborn", "owner", 1, 3 * TimeSpan.TicksPerSecond,
-        new LeaseOptions { Ttl = TimeSpan.FromSeconds(3) }, clock, new LeaseTelemetry("test", NullLogger.Instance))
+    private sealed class StubbornLease(StoppedClock clock) : Lease(
+        new LeaseWaiter("stubborn", [], "owner", new LeaseOptions { Ttl = TimeSpan.FromSeconds(3) }, default),
+        sentAt: 0, clock, new LeaseTelemetry("test", NullLogger.Instance))
     {
         public int Renewals { get; private set; }
 
@@ -185,7 +183,7 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
             throw new InvalidOperationException("Redis is unavailable.");
         }
 
-        protected override Task ReleaseAsync() => Task.CompletedTask;
+        protected override Task<bool> ReleaseAsync() => Task.FromResult(true);
     }
 
     /// <summary>A clock that advances, and fires its only timer, only when the test tells it to.</summary>

@@ -261,7 +261,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     private static Task<RedisResult> CallAsync(TestClient client, string name, string operation, string owner, string wanted)
         => client.Deployment.EvaluateAsync(s_permits,
             [$"{{{name}}}:shared:holders", $"{{{name}}}:shared:permits", $"{{{name}}}:shared:queue", $"{{{name}}}:shared:fence"],
-            [operation, owner, 60_000, 60_000, wanted, 0, name]);
+            [operation, owner, 60_000, 60_000, wanted, 0]);
 
     /// <summary>Moves the expiry of the only holder into the past.</summary>
     private static async Task ExpireAsync(TestClient client, string name)

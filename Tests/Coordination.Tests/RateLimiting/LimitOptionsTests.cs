@@ -53,7 +53,7 @@ public sealed class LimitOptionsTests(RedisFixture redis) : IClassFixture<RedisF
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var e = Assert.ThrowsAny<ArgumentException>(() => client.Limiters.Create(limit, "x"));
         Assert.Equal(option, e.ParamName);
-        Assert.Contains($"{limit.GetType().Name}.{option}", e.Message, StringComparison.Ordinal);
+        Assert.Contains(option, e.Message, StringComparison.Ordinal);
         Assert.ThrowsAny<ArgumentException>(() => client.Limiters.CreatePartitioned<string>(limit, p => p));
     }
 

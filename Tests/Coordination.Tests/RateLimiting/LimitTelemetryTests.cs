@@ -31,8 +31,6 @@ public sealed class LimitTelemetryTests(RedisFixture redis) : IClassFixture<Redi
             Of("redis.ratelimit.decisions").Select(t => $"{t["redis.ratelimit.outcome"]} {t["redis.ratelimit.source"]}"));
         Assert.Equal(["permitted", "rejected", "permitted", "permitted"],
             Of("redis.ratelimit.decision.duration").Select(t => $"{t["redis.ratelimit.outcome"]}"));
-        Assert.Single(Of("redis.ratelimit.fallbacks"));
-        Assert.Equal([1, -1], telemetry.With("counted").Where(v => v.Name == "redis.ratelimit.queued").Select(v => v.Value));
         Assert.DoesNotContain(telemetry.With("counted").SelectMany(m => m.Tags),
             t => $"{t.Value}".Contains("somebody", StringComparison.Ordinal));
 

@@ -58,6 +58,8 @@ public sealed class QueueingTests(RedisFixture redis) : IClassFixture<RedisFixtu
         await QueuedAsync(limiter, 2);
         using var refused = await limiter.AcquireAsync();
         Assert.False(refused.IsAcquired);
+        Assert.True(refused.TryGetMetadata(MetadataName.RetryAfter, out var retryAfter));
+        Assert.Equal(TimeSpan.FromMinutes(5), retryAfter);
         Assert.False(waiting.IsCompleted);
     }
 
@@ -127,6 +129,19 @@ public sealed class QueueingTests(RedisFixture redis) : IClassFixture<RedisFixtu
         Assert.True(clock.Elapsed > TimeSpan.FromMilliseconds(100 * 19 * 0.98), $"{clock.Elapsed}");
         // Neither process may receive all permits while the other one also has waiters.
         Assert.InRange(order.Take(10).Count(process => process == 0), 1, 9);
+    }
+
+    [Fact]
+    public async Task Callers_that_want_no_permits_count_towards_the_queue_limit()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var limiter = client.Limiters.Create(Slow("none") with { QueueLimit = 1 }, "x");
+        using var all = await limiter.AcquireAsync(2);
+
+        var first = await Task.WhenAny(limiter.AcquireAsync(0).AsTask(), limiter.AcquireAsync(0).AsTask()).WaitAsync(s_bound);
+
+        Assert.False((await first).IsAcquired);
+        Assert.Equal(1, limiter.GetStatistics()!.CurrentQueuedCount);
     }
 
     private static FixedWindowLimit Slow(string policy)

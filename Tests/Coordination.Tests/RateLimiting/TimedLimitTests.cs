@@ -33,7 +33,7 @@ public sealed class TimedLimitTests(RedisFixture redis) : IClassFixture<RedisFix
             var thrown = await Assert.ThrowsAsync<RedisServerException>(() => calls[7]);
             Assert.Equal(RedisErrorKind.WrongType, thrown.Kind);
             calls.RemoveAt(7);
-            Assert.All(await Task.WhenAll(calls), reply => Assert.Equal(10 - round, TimedRateLimiter.DecisionOf(reply).Remaining));
+            Assert.All(await Task.WhenAll(calls), reply => Assert.Equal(10 - round, RateLimitDecision.Read(reply).Remaining));
         }
     }
 
@@ -196,6 +196,23 @@ public sealed class TimedLimitTests(RedisFixture redis) : IClassFixture<RedisFix
         var limit = new TokenBucketLimit { Policy = "crowd-weights", TokenLimit = 20, TokensPerPeriod = 100 };
         var crowd = await Crowd.RunAsync(redis.ConnectionString, limit, s_run, weight: 10);
         Assert.InRange(crowd.Permits.Count, 19, (20 + (100 * crowd.Took.TotalSeconds)) / 10);
+    }
+
+    [Fact]
+    public async Task Corrupt_key_of_one_partition_does_not_lift_the_limit_of_another()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var limit = new FixedWindowLimit { Policy = "isolated", PermitLimit = 2, Window = TimeSpan.FromHours(1) }.Patient();
+        await client.Database.ListLeftPushAsync("ratelimit:isolated:{corrupt}:fixed-window", "x");
+        await using var corrupt = client.Limiters.Create(limit, "corrupt");
+        await using var healthy = client.Limiters.Create(limit, "healthy");
+        using var all = await healthy.AcquireAsync(2);
+
+        using var local = await corrupt.AcquireAsync();
+        using var refused = await healthy.AcquireAsync();
+
+        Assert.Equal(RateLimitSource.Local, Status(local).Source);
+        Assert.False(refused.IsAcquired);
     }
 
     private static RateLimitStatus Status(RateLimitLease lease)

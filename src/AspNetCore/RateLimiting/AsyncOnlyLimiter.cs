@@ -44,9 +44,5 @@ internal sealed class AsyncOnlyLimiter(
         base.Dispose(disposing);
     }
 
-    protected override async ValueTask DisposeAsyncCore()
-    {
-        await inner.DisposeAsync().ConfigureAwait(false);
-        await base.DisposeAsyncCore().ConfigureAwait(false);
-    }
+    protected override ValueTask DisposeAsyncCore() => inner.DisposeAsync();
 }

@@ -80,7 +80,9 @@ public static class RateLimitPolicyExtensions
             Validate(limit, section.Path, limiters);
             if (isEnabled)
             {
-                options.AddPolicy(section.Key, context => limiters.Partition(limit, CallerOf(context)));
+                options.AddPolicy(
+                    section.Key,
+                    context => RateLimitPartition.Get(CallerOf(context), caller => limiters.Create(limit, caller)));
             }
             else
             {

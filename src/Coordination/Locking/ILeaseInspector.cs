@@ -39,7 +39,8 @@ public interface ILeaseInspector
 /// 32 characters. If the holder does not use this library, this is the value that it stored in the key.
 /// </param>
 /// <param name="FencingToken">
-/// The fencing token of the holder; null if the lease is free or the holder does not use this library.
+/// The fencing token of the holder; null if the lease is free or being handed off, or if the holder does not use this
+/// library.
 /// </param>
 /// <param name="ExpiresIn">
 /// The time until the lease expires if it is not renewed; null if the lease is free or never expires.

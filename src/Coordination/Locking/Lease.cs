@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
 using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
@@ -19,32 +20,23 @@ internal abstract class Lease : IAsyncDisposable
     // Fires when the next renewal is due or, during a renewal, when the lease expires. Most leases are released before
     // the first renewal, and stopping a timer is cheaper than stopping a loop.
     private readonly ITimer _timer;
-    private CancellationTokenSource? _lost;
+
+    [SuppressMessage("Usage", "CA2213", Justification = "Callers may use its token after the release.")]
+    private readonly CancellationTokenSource _lost = new();
     private bool _mustRenew;
     private bool _isRenewing;
     private long _validUntil;
     private volatile State _state;
     private volatile bool _isAbandoned;
 
-    // validUntil is a timestamp in the units of clock.GetTimestamp(). The timer starts with Start or RenewNow, because a
-    // renewal that is already due must not run before the caller has stored the lease.
-    protected Lease(
-        string resource,
-        string owner,
-        long fencingToken,
-        long validUntil,
-        LeaseOptions options,
-        TimeProvider clock,
-        LeaseTelemetry telemetry)
+    // sentAt is the timestamp of the request that acquired the lease.
+    protected Lease(LeaseWaiter waiter, long sentAt, TimeProvider clock, LeaseTelemetry telemetry)
     {
-        Resource = resource;
-        Owner = owner;
-        FencingToken = fencingToken;
-        Options = options;
+        Waiter = waiter;
         Clock = clock;
         Telemetry = telemetry;
-        _mustRenew = options.AutoRenew;
-        _validUntil = validUntil;
+        _mustRenew = Options.AutoRenew;
+        _validUntil = ValidUntil(clock, sentAt, Options.Ttl);
         _acquiredAt = clock.GetTimestamp();
         _timer = Background.Start(() => clock.CreateTimer(
             static lease => ((Lease)lease!).OnTimer(),
@@ -60,53 +52,25 @@ internal abstract class Lease : IAsyncDisposable
         Released,
     }
 
-    public string Resource { get; }
+    public string Resource => Waiter.Resource;
 
-    public long FencingToken { get; }
+    public long FencingToken => Waiter.FencingToken;
 
     public int Permit { get; init; }
 
-    public CancellationToken LostToken
-    {
-        get
-        {
-            lock (_lock)
-            {
-                // Created on demand, because most holders never use it. Never disposed, because callers may keep using
-                // its token.
-                if (_lost is null)
-                {
-                    _lost = new CancellationTokenSource();
-                    if (_state == State.Lost)
-                    {
-                        _lost.Cancel();
-                    }
-                }
-
-                return _lost.Token;
-            }
-        }
-    }
+    public CancellationToken LostToken => _lost.Token;
 
     public bool IsHeld => _state == State.Held && Remaining > TimeSpan.Zero;
 
-    public TimeSpan Remaining
-    {
-        get
-        {
-            var now = Clock.GetTimestamp();
-            var until = Volatile.Read(ref _validUntil);
-            return until >= now ? Clock.GetElapsedTime(now, until) : -Clock.GetElapsedTime(until, now);
-        }
-    }
+    public TimeSpan Remaining => Clock.GetElapsedTime(Clock.GetTimestamp(), Volatile.Read(ref _validUntil));
 
-    /// <summary>Gets the id that identifies the holder in Redis.</summary>
-    public string Owner { get; }
+    /// <summary>Gets the call that acquired the lease.</summary>
+    public LeaseWaiter Waiter { get; }
 
     /// <inheritdoc cref="ILeaseHandle.Family"/>
     public abstract string Family { get; }
 
-    protected LeaseOptions Options { get; }
+    protected LeaseOptions Options => Waiter.Options;
 
     protected TimeProvider Clock { get; }
 
@@ -131,13 +95,13 @@ internal abstract class Lease : IAsyncDisposable
     /// <summary>
     /// Releases the lease. Does not throw if Redis is unavailable; the lease then expires on its own.
     /// </summary>
-    public ValueTask DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         lock (_lock)
         {
             if (_state == State.Released)
             {
-                return ValueTask.CompletedTask;
+                return;
             }
 
             _state = State.Released;
@@ -146,25 +110,14 @@ internal abstract class Lease : IAsyncDisposable
         // A renewal may still be running. This is harmless, because Redis does not renew a released lease.
         _timer.Dispose();
         Telemetry.Held(Clock.GetElapsedTime(_acquiredAt));
-        return new ValueTask(ReleaseAsync());
+        if (!await ReleaseAsync().ConfigureAwait(false))
+        {
+            Telemetry.ReleaseFailed(this);
+        }
     }
 
     /// <summary>Starts the timer for the next renewal or, if there is none, for the expiry.</summary>
     public void Start() => ExtendTo(validUntil: 0);
-
-    /// <summary>
-    /// Starts to renew the lease, and retries until a renewal succeeds, even if <see cref="LeaseOptions.AutoRenew"/> is
-    /// false. The renewal also confirms a hand-off from the previous holder.
-    /// </summary>
-    public void RenewNow()
-    {
-        if (TryBeginRenewal())
-        {
-            // The new holder's code has just been queued on this thread. Sending the renewal here would delay that
-            // code, so this uses the global queue.
-            ThreadPool.UnsafeQueueUserWorkItem(static lease => _ = lease.RenewOnceAsync(), this, preferLocal: false);
-        }
-    }
 
     /// <summary>
     /// Stops renewing a lease whose handle was garbage-collected before the caller disposed it. The lease is left to
@@ -189,7 +142,6 @@ internal abstract class Lease : IAsyncDisposable
     /// <summary>Marks the lease as lost after it has expired or another client has acquired it.</summary>
     public void Lose()
     {
-        CancellationTokenSource? lost;
         lock (_lock)
         {
             if (_state != State.Held)
@@ -199,7 +151,6 @@ internal abstract class Lease : IAsyncDisposable
 
             _state = State.Lost;
             Volatile.Write(ref _validUntil, Math.Min(_validUntil, Clock.GetTimestamp()));
-            lost = _lost;
         }
 
         if (!_isAbandoned)
@@ -209,7 +160,7 @@ internal abstract class Lease : IAsyncDisposable
 
         // The holder's callbacks run on other threads, so that an exception in one of them cannot prevent the release
         // of the lease.
-        _ = lost?.CancelAsync().ContinueWith(
+        _ = _lost.CancelAsync().ContinueWith(
             static t => _ = t.Exception,
             CancellationToken.None,
             TaskContinuationOptions.OnlyOnFaulted,
@@ -225,7 +176,8 @@ internal abstract class Lease : IAsyncDisposable
     /// <summary>
     /// Releases the lease in Redis. Must not throw; if the release fails, the lease expires on its own.
     /// </summary>
-    protected abstract Task ReleaseAsync();
+    /// <returns>true if Redis has replied; otherwise, false.</returns>
+    protected abstract Task<bool> ReleaseAsync();
 
     private void OnTimer()
     {
@@ -263,7 +215,6 @@ internal abstract class Lease : IAsyncDisposable
                 return false;
             }
 
-            _mustRenew = true;
             _isRenewing = true;
             SetTimer(Remaining);
             return true;
@@ -302,8 +253,6 @@ internal abstract class Lease : IAsyncDisposable
 
                 return;
             }
-
-            _mustRenew = Options.AutoRenew;
         }
 
         ExtendTo(ValidUntil(Clock, sentAt, Options.Ttl));
@@ -318,7 +267,7 @@ internal abstract class Lease : IAsyncDisposable
 
         // A slow reply uses up a part of the TTL. After the full interval, the lease could already have expired.
         var untilHalfIsLeft = Remaining - (Options.Ttl / 2);
-        return Min(Options.RenewalInterval, untilHalfIsLeft);
+        return Min(Options.Ttl / 3, untilHalfIsLeft);
     }
 
     private void SetTimer(TimeSpan time) => _timer.Change(RoundUp(time), Timeout.InfiniteTimeSpan);
@@ -328,53 +277,4 @@ internal abstract class Lease : IAsyncDisposable
         => TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(time.TotalMilliseconds)));
 
     private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
-}
-
-/// <summary>An <see cref="ILease"/> that may stand for one of the library's own leases.</summary>
-internal interface ILeaseHandle : ILease
-{
-    /// <summary>Gets the lease; null if it is kept in memory, or if the application has implemented it.</summary>
-    Lease? Lease { get; }
-
-    /// <summary>
-    /// Gets the name of the kind of lease. Leases of different families have unrelated fencing tokens, even if they have
-    /// the same name. Readers and writers are one family.
-    /// </summary>
-    string Family { get; }
-
-    /// <summary>Returns the <see cref="Family"/> of any lease. The application's own leases are one family.</summary>
-    static string FamilyOf(ILease lease) => lease is ILeaseHandle handle ? handle.Family : "custom";
-}
-
-/// <summary>
-/// The handle that a caller receives for a lease. Nothing else references the handle, so its finalizer runs if the
-/// caller forgets to dispose it.
-/// </summary>
-internal sealed class LeaseHandle(Lease lease) : ILeaseHandle
-{
-    ~LeaseHandle() => lease.Abandon();
-
-    public string Resource => lease.Resource;
-
-    public long FencingToken => lease.FencingToken;
-
-    public int Permit => lease.Permit;
-
-    public CancellationToken LostToken => lease.LostToken;
-
-    public bool IsHeld => lease.IsHeld;
-
-    public TimeSpan Remaining => lease.Remaining;
-
-    public Lease Lease => lease;
-
-    public string Family => lease.Family;
-
-    public LeaseLostException ReportFenceRejection() => lease.ReportFenceRejection();
-
-    public ValueTask DisposeAsync()
-    {
-        GC.SuppressFinalize(this);
-        return lease.DisposeAsync();
-    }
 }

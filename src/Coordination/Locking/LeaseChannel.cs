@@ -1,4 +1,3 @@
-using System.Globalization;
 using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
@@ -7,15 +6,12 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Receives the pub/sub messages that hand leases to waiters in this process. The first waiter opens the subscription,
+/// Receives the pub/sub messages that wake waiters in this process. The first waiter opens the subscription,
 /// which then stays open. Safe for concurrent use.
 /// </summary>
 /// <param name="deployment">The deployment, whose channel prefix applies to all channels.</param>
 /// <param name="providerId">The first 32 characters of the owner ids that use this channel.</param>
-/// <param name="onHandedOff">
-/// Called for each message, with the lease name, the new owner, the fencing token and the hand-off timeout. If the
-/// token and the timeout are 0, the owner does not have the lease yet and must try again.
-/// </param>
+/// <param name="onWake">Called for each message, with the owner id of the waiter.</param>
 /// <param name="onRestored">
 /// Called when the subscription is active again after an interruption. Messages may have been lost in the meantime.
 /// </param>
@@ -23,7 +19,7 @@ namespace AspireRedis.Coordination;
 internal sealed class LeaseChannel(
     RedisDeployment deployment,
     string providerId,
-    Action<string, string, long, TimeSpan> onHandedOff,
+    Action<string> onWake,
     Action onRestored,
     ILogger logger)
     : IAsyncDisposable
@@ -156,15 +152,7 @@ internal sealed class LeaseChannel(
     }
 
     /// <summary>Handles a message from <c>wake-waiter.lua</c>.</summary>
-    private void OnMessage(RedisChannel channel, RedisValue message)
-    {
-        if (((string?)message)?.Split(' ', 4) is [var owner, var token, var timeout, var resource]
-            && long.TryParse(token, CultureInfo.InvariantCulture, out var fencingToken)
-            && long.TryParse(timeout, CultureInfo.InvariantCulture, out var milliseconds))
-        {
-            onHandedOff(resource, owner, fencingToken, TimeSpan.FromMilliseconds(milliseconds));
-        }
-    }
+    private void OnMessage(RedisChannel channel, RedisValue owner) => onWake(owner.ToString());
 
     private sealed record Subscription(IConnectionMultiplexer Connection, SubscriptionWatch Watch, Task Confirmed)
     {

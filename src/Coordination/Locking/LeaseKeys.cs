@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using System.Text;
 using StackExchange.Redis;
 
@@ -39,7 +38,7 @@ internal readonly struct LeaseKeys
     /// <summary>Gets the key that stores the last fencing token. It outlives the lease.</summary>
     public RedisKey Fence => Companion("fence");
 
-    /// <summary>Gets the key of the queue, a sorted set of waiters ordered by fencing token.</summary>
+    /// <summary>Gets the key of the queue, a sorted set of waiters in order of arrival.</summary>
     public RedisKey Queue => Companion("queue");
 
     /// <summary>Returns the keys of an exclusive lease.</summary>
@@ -98,8 +97,7 @@ internal readonly struct LeaseKeys
             return "A lease name must not be empty.";
         }
 
-        // A char takes up at most three bytes in UTF-8, so short names need no exact count.
-        if (resource.Length > MaxNameBytes / 3 && Encoding.UTF8.GetByteCount(resource) > MaxNameBytes)
+        if (Encoding.UTF8.GetByteCount(resource) > MaxNameBytes)
         {
             return $"A lease name must not be longer than {MaxNameBytes} bytes.";
         }
@@ -142,27 +140,5 @@ internal readonly struct LeaseKeys
         }
 
         return $"{{{key}}}";
-    }
-    }
-
-/// <summary>Creates valid lease names.</summary>
-public static class LeaseName
-{
-    /// <summary>
-    /// Returns the text itself if it is a valid lease name. Otherwise, for example if it is too long, returns
-    /// <c>sha256:</c> followed by the hash of the text.
-    /// </summary>
-    /// <param name="text">Any text, such as a URL.</param>
-    public static string From(string text)
-    {
-        ArgumentNullException.ThrowIfNull(text);
-
-        if (LeaseKeys.FindFault(text) is null)
-        {
-            return text;
-        }
-
-        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(text));
-        return $"sha256:{Convert.ToHexStringLower(hash)}";
     }
 }

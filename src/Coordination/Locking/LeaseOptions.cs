@@ -1,3 +1,5 @@
+using AspireRedis.Coordination.Common;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>Provides options for acquiring a lease.</summary>
@@ -7,6 +9,8 @@ public sealed record LeaseOptions
     /// The maximum value of <see cref="Ttl"/>. If a holder crashes, other clients have to wait until its lease expires.
     /// </summary>
     public static readonly TimeSpan MaxTtl = TimeSpan.FromHours(1);
+
+    internal static readonly TimeSpan MinTtl = TimeSpan.FromMilliseconds(100);
 
     internal static readonly LeaseOptions Default = new();
 
@@ -27,12 +31,6 @@ public sealed record LeaseOptions
     /// default is true.
     /// </summary>
     public bool AutoRenew { get; set; } = true;
-
-    /// <summary>
-    /// Gets the interval between renewals. It must be at most half of <see cref="Ttl"/>, because a lease with less time
-    /// left is not handed off in memory.
-    /// </summary>
-    internal TimeSpan RenewalInterval => Ttl / 3;
 
     /// <summary>
     /// Gets or sets the maximum time to wait if the lease is held, up to 30 days. Use zero to try only once, or
@@ -56,7 +54,7 @@ public sealed record LeaseOptions
     /// <summary>
     /// Gets or sets the time within which a waiter must confirm a lease that was handed to it. If the waiter's process
     /// has died, the next waiter gets the lease after this time. A dead process causes this delay only once, even if it
-    /// had several waiters. If the network stalls for longer right after a hand-off, the new holder loses the lease.
+    /// had several waiters. A waiter that confirms too late moves to the end of the queue.
     /// The default is 1 s, and the range is 10 ms to 1 minute.
     /// </summary>
     public TimeSpan HandoffTimeout { get; set; } = TimeSpan.FromSeconds(1);
@@ -101,41 +99,29 @@ public sealed record LeaseOptions
     /// </summary>
     internal bool EvenIfFull { get; init; }
 
+    /// <summary>Copies the options, because a lease reads them for as long as it is held.</summary>
+    internal static LeaseOptions ValidCopyOf(LeaseOptions? options)
+    {
+        var copy = options is null ? Default : options with { };
+        copy.Validate();
+        return copy;
+    }
+
     internal void Validate()
     {
         if (Durability == Durability.Region)
         {
-            throw Invalid(
+            throw new ArgumentOutOfRangeException(
                 nameof(Durability),
-                Durability,
-                "cannot be Region: a lease belongs to one region, unlike the writes under it");
+                "LeaseOptions.Durability cannot be Region: a lease belongs to one region, unlike the writes under it.");
         }
 
-        if (!Enum.IsDefined(Durability))
+        OptionRange.CheckDefined<Durability>(Durability);
+        OptionRange.CheckTime(HandoffTimeout, TimeSpan.FromMilliseconds(10), TimeSpan.FromMinutes(1));
+        OptionRange.CheckTime(Ttl, MinTtl, MaxTtl);
+        if (WaitTimeout != Timeout.InfiniteTimeSpan)
         {
-            throw Invalid(nameof(Durability), Durability, "is unknown");
+            OptionRange.CheckTime(Wait, TimeSpan.Zero, option: nameof(WaitTimeout));
         }
-
-        if (HandoffTimeout < TimeSpan.FromMilliseconds(10) || HandoffTimeout > TimeSpan.FromMinutes(1))
-        {
-            throw Invalid(nameof(HandoffTimeout), HandoffTimeout, "must be between 10 ms and a minute");
-        }
-
-        if (Ttl < TimeSpan.FromMilliseconds(100) || Ttl > MaxTtl)
-        {
-            throw Invalid(nameof(Ttl), Ttl, $"must be between 100 ms and {MaxTtl}");
-        }
-
-        if (WaitTimeout is { } timeout && timeout != Timeout.InfiniteTimeSpan
-            && (timeout < TimeSpan.Zero || timeout > TimeSpan.FromDays(30)))
-        {
-            throw Invalid(
-                nameof(WaitTimeout),
-                timeout,
-                "must be between zero and 30 days, or Timeout.InfiniteTimeSpan");
-        }
-
-        static ArgumentOutOfRangeException Invalid(string option, object value, string rule)
-            => new(option, value, $"{nameof(LeaseOptions)}.{option} {rule}.");
     }
 }

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-using System.Globalization;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -15,28 +13,19 @@ internal sealed class LeaseScript
     private static readonly RedisScript s_permitsScript = RedisScript.Load<LeaseScript>("permits", repeatable: true);
     private static readonly TimeSpan s_regionRetryInterval = TimeSpan.FromMilliseconds(20);
 
-    private readonly RedisDeployment _deployment;
     private readonly string? _kind;
     private readonly RedisValue _wanted;
     private readonly int _limit;
 
     // Combines concurrent calls into one request. permits.lua does not support this.
     private readonly ScriptGroup? _group;
-    private readonly ScriptGroup? _groupIfFull;
-
-    private LeaseScript(RedisDeployment deployment, RedisScript script)
-    {
-        _deployment = deployment;
-        Script = script;
-    }
 
     /// <summary>Initializes a new instance for leases with a single holder.</summary>
     /// <param name="deployment">The deployment that stores the leases.</param>
     public LeaseScript(RedisDeployment deployment)
-        : this(deployment, s_exclusiveScript)
     {
+        Deployment = deployment;
         _group = new ScriptGroup(s_exclusiveScript);
-        _groupIfFull = new ScriptGroup(s_exclusiveScript.EvenIfFull);
     }
 
     /// <summary>Initializes a new instance for leases with several holders.</summary>
@@ -48,15 +37,17 @@ internal sealed class LeaseScript
     /// </param>
     /// <param name="limit">The maximum number of permits in use. It is ignored for exclusive and shared leases.</param>
     public LeaseScript(RedisDeployment deployment, string kind, string? wanted, int limit = 0)
-        : this(deployment, s_permitsScript)
     {
+        Deployment = deployment;
         _kind = kind;
         _wanted = wanted;
         _limit = limit;
     }
 
     /// <summary>Gets the script, for callers that send it themselves.</summary>
-    public RedisScript Script { get; }
+    public RedisScript Script => IsExclusive ? s_exclusiveScript : s_permitsScript;
+
+    public RedisDeployment Deployment { get; }
 
     /// <summary>Gets a value indicating whether the script is <c>lease.lua</c>.</summary>
     public bool IsExclusive => _kind is null;
@@ -100,147 +91,44 @@ internal sealed class LeaseScript
         if (_kind is not null)
         {
             var wanted = _wanted.IsNull ? options.Weight : _wanted;
-            return [operation, waiter.Owner, timeout, ttl, wanted, _limit, waiter.Resource];
+            return [operation, waiter.Owner, timeout, ttl, wanted, _limit];
         }
 
-        return [operation, HolderOf(waiter), timeout, ttl];
-    }
-
-    /// <summary>Returns the holder in the format that <c>lease.lua</c> expects.</summary>
-    public static string HolderOf(LeaseWaiter waiter)
-    {
-        var holder = waiter.Owner;
-        if (waiter.Lease is { } lease)
-        {
-            holder = string.Create(CultureInfo.InvariantCulture, $"{holder}:{lease.FencingToken}");
-        }
-
-        return waiter.Predecessor is { } predecessor ? $"{holder} {predecessor}" : holder;
+        return [operation, waiter.Holder, timeout, ttl];
     }
 
     /// <summary>Runs an operation on the primary.</summary>
     /// <inheritdoc cref="Arguments" path="/param"/>
     /// <inheritdoc cref="RedisDeployment.EvaluateAsync" path="/exception"/>
-    public ValueTask<RedisResult> RunAsync(string operation, LeaseWaiter waiter, bool enqueue = true)
+    public async Task<RedisResult> RunAsync(string operation, LeaseWaiter waiter, bool enqueue = true)
     {
         var arguments = Arguments(operation, waiter, enqueue);
 
         // A full Redis accepts no new waiters, but must still serve those in the queue.
         var evenIfFull = waiter.Options.EvenIfFull || operation == "reassign";
-        if (_deployment.PrimaryOf(waiter.Keys).Guard is { } guard)
-        {
-            return RunInRegionAsync(guard, waiter.Keys, arguments, evenIfFull);
-        }
-
-        return SendAsync(waiter.Keys, arguments, evenIfFull);
-    }
-
-    private ValueTask<RedisResult> SendAsync(RedisKey[] keys, RedisValue[] arguments, bool evenIfFull)
-    {
-        var group = evenIfFull ? _groupIfFull : _group;
-        if (group is not null)
-        {
-            return group.CallAsync(_deployment, keys, arguments);
-        }
-
-        return _deployment.PrimaryOf(keys).EvaluateAsync(evenIfFull ? Script.EvenIfFull : Script, keys, arguments);
-    }
-
-    /// <summary>
-    /// Sends a call. Retries it while a planned switchover between regions briefly blocks new leases.
-    /// </summary>
-    private async ValueTask<RedisResult> RunInRegionAsync(
-        IWriteGuard guard,
-        RedisKey[] keys,
-        RedisValue[] arguments,
-        bool evenIfFull)
-    {
-        var start = Stopwatch.GetTimestamp();
+        var guard = Deployment.PrimaryOf(waiter.Keys).Guard;
+        var deadline = new Deadline(TimeProvider.System, RedisPrimary.DefaultRetryTimeout);
         while (true)
         {
             try
             {
-                return await SendAsync(keys, arguments, evenIfFull).ConfigureAwait(false);
+                return await SendAsync(waiter.Keys, arguments, evenIfFull).ConfigureAwait(false);
             }
-            catch (RedisServerException e)
-                when (guard.IsHandingOver(e) && Stopwatch.GetElapsedTime(start) < RedisPrimary.DefaultRetryTimeout)
+            catch (RedisServerException e) when (guard is not null && guard.IsHandingOver(e) && !deadline.HasPassed)
             {
+                // A planned switchover between regions briefly blocks new leases.
                 await Task.Delay(s_regionRetryInterval).ConfigureAwait(false);
             }
         }
     }
-}
 
-/// <summary>The reply to an attempt to acquire a lease.</summary>
-internal readonly record struct AcquireReply
-{
-    /// <summary>Gets the fencing token; null if another client holds the lease.</summary>
-    public long? FencingToken { get; private init; }
-
-    /// <inheritdoc cref="ILease.Permit"/>
-    public int Permit { get; private init; }
-
-    /// <summary>Gets a value indicating whether the previous holder handed off the lease.</summary>
-    public bool WasHandedOff { get; private init; }
-
-    /// <summary>Gets the first owner in the queue; null if it is unknown.</summary>
-    public string? Next { get; private init; }
-
-    /// <summary>Gets the time until the current lease expires.</summary>
-    public TimeSpan ExpiresIn { get; private init; }
-
-    /// <summary>
-    /// Gets a value indicating whether the key of the lease has no expiry, which the library always sets.
-    /// </summary>
-    public bool NeverExpires { get; private init; }
-
-    /// <summary>Gets the zero-based position in the queue; -1 if the caller is not in the queue.</summary>
-    public int QueuePosition { get; private init; }
-
-    /// <summary>Gets a value indicating whether this attempt added the caller to the queue.</summary>
-    public bool WasQueued { get; private init; }
-
-    /// <summary>
-    /// Gets the fencing token that the waiter will have when it gets the lease. The value is 0 if leases of this kind
-    /// get their tokens only when they are granted. Such leases are never handed off in memory.
-    /// </summary>
-    public long QueueToken { get; private init; }
-
-    /// <summary>Gets the current holder; null if it is unknown.</summary>
-    public string? Holder { get; private init; }
-
-    public static AcquireReply Read(RedisResult reply)
+    private ValueTask<RedisResult> SendAsync(RedisKey[] keys, RedisValue[] arguments, bool evenIfFull)
     {
-        if (reply.Resp2Type == ResultType.Integer)
+        if (_group is not null && !evenIfFull)
         {
-            return new AcquireReply { FencingToken = (long)reply };
+            return _group.CallAsync(Deployment, keys, arguments);
         }
 
-        if ((int)reply[0] == 1)
-        {
-            return new AcquireReply
-            {
-                FencingToken = (long)reply[1],
-                WasHandedOff = (int)reply[2] == 1,
-                Next = (string?)reply[3],
-                Permit = reply.Length > 4 ? (int)reply[4] : 0,
-            };
-        }
-
-        var ttlMilliseconds = (long)reply[1];
-        var holder = (string)reply[5]!;
-        var colon = holder.LastIndexOf(':');
-        var owner = colon > 0 ? holder[..colon] : null;
-        return new AcquireReply
-        {
-            // A client that does not use this library may set a lease that never expires. In that case, check again
-            // after the maximum TTL.
-            ExpiresIn = ttlMilliseconds < 0 ? LeaseOptions.MaxTtl : TimeSpan.FromMilliseconds(ttlMilliseconds + 1),
-            NeverExpires = ttlMilliseconds < 0,
-            QueuePosition = (int)reply[2],
-            WasQueued = (int)reply[3] == 1,
-            QueueToken = (long)reply[4],
-            Holder = owner,
-        };
+        return Deployment.PrimaryOf(keys).EvaluateAsync(evenIfFull ? Script.EvenIfFull : Script, keys, arguments);
     }
 }

@@ -46,13 +46,13 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
     {
         options = options with { WaitTimeout = options.WaitTimeout ?? LeaseOptions.DefaultOfAcquire.WaitTimeout };
         options.Validate();
-        var start = TimeProvider.System.GetTimestamp();
+        var deadline = new Deadline(TimeProvider.System, options.Wait);
 
         // All callers use the same order, so no two of them can wait for each other.
         string[] names = [.. resources.Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal)];
         while (true)
         {
-            var set = await AcquireEachAsync(provider, names, options, start, cancellationToken).ConfigureAwait(false);
+            var set = await AcquireEachAsync(provider, names, options, deadline, cancellationToken).ConfigureAwait(false);
 
             // A lease can be lost while the call waits for a later one.
             if (set._leases.Find(static lease => !lease.IsHeld) is not { } lost)
@@ -61,7 +61,7 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
             }
 
             await set.DisposeAsync().ConfigureAwait(false);
-            if (TimeLeft(options, start) == TimeSpan.Zero)
+            if (deadline.HasPassed)
             {
                 var obstacle = LeaseNotAcquiredException.LostOnArrival;
                 throw new LeaseNotAcquiredException(lost.Resource, options.Wait, obstacle);
@@ -73,7 +73,7 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
         ILeaseProvider provider,
         string[] names,
         LeaseOptions options,
-        long start,
+        Deadline deadline,
         CancellationToken cancellationToken)
     {
         var set = new LeaseSet();
@@ -81,7 +81,8 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
         {
             foreach (var name in names)
             {
-                var own = options with { WaitTimeout = TimeLeft(options, start) };
+                var isEndless = options.WaitTimeout == Timeout.InfiniteTimeSpan;
+                var own = isEndless ? options : options with { WaitTimeout = deadline.Remaining };
                 var lease = await provider.AcquireAsync(name, own, cancellationToken).ConfigureAwait(false);
                 set._leases.Add(lease);
             }
@@ -93,16 +94,5 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
             await set.DisposeAsync().ConfigureAwait(false);
             throw;
         }
-    }
-
-    private static TimeSpan TimeLeft(LeaseOptions options, long start)
-    {
-        if (options.WaitTimeout == Timeout.InfiniteTimeSpan)
-        {
-            return Timeout.InfiniteTimeSpan;
-        }
-
-        var left = options.Wait - TimeProvider.System.GetElapsedTime(start);
-        return left > TimeSpan.Zero ? left : TimeSpan.Zero;
     }
 }

@@ -43,21 +43,12 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
         "{write}",
         "Writes that were rejected because of a stale fencing token.");
 
-    private static readonly KeyValuePair<string, object?> s_local = new("redis.lock.handover.scope", "process");
-    private static readonly KeyValuePair<string, object?> s_remote = new("redis.lock.handover.scope", "server");
-
     private readonly KeyValuePair<string, object?> _kind = new("redis.lock.kind", kind);
     private readonly WaiterCount _waiters = WaiterCount.Of(kind);
 
     private bool _hasBegun;
 
     public ILogger Logger { get; } = logger;
-
-    /// <summary>
-    /// Gets a value indicating whether the application collects the spans or metrics of <see cref="AcquireAsync"/>.
-    /// </summary>
-    public static bool IsEnabled
-        => CoordinationDiagnostics.ActivitySource.HasListeners() || s_acquisitions.Enabled || s_wait.Enabled;
 
     /// <summary>Acquires a lease, and records the span and the metrics of the call.</summary>
     public async Task<ILease?> AcquireAsync(string resource, TimeProvider clock, Func<Activity?, Task<ILease?>> acquire)
@@ -108,22 +99,24 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
             ? null
             : CoordinationDiagnostics.StartDetached(SpanName(resource), ActivityKind.Client, parent);
         Describe(activity, resource);
-        WaitStarted(resource, activity, null);
-        return new Wait(this, resource, activity, Stopwatch.GetTimestamp());
+        return CountWaiter(resource, activity, position: null);
     }
 
-    public void WaitStarted(string resource, Activity? activity, int? position)
+    /// <summary>Counts a caller as waiting until the result is disposed.</summary>
+    public Wait CountWaiter(string resource, Activity? activity, int? position)
     {
         s_contentions.Add(1, _kind);
         _waiters.Add(resource, 1);
         activity?.AddEvent(new ActivityEvent("lease.contended"));
         activity?.SetTag("redis.lock.queue_position", position);
+        return new Wait(this, resource, activity, Stopwatch.GetTimestamp());
     }
 
-    public void WaitEnded(string resource) => _waiters.Add(resource, -1);
-
-    /// <param name="isLocal">true if the lease was handed off in memory; false if it was handed off by Redis.</param>
-    public void HandedOff(bool isLocal) => s_handoffs.Add(1, _kind, isLocal ? s_local : s_remote);
+    public void HandedOff(Activity? activity)
+    {
+        s_handoffs.Add(1, _kind);
+        activity?.SetTag("redis.lock.handed_over", true);
+    }
 
     public void Held(TimeSpan time) => s_hold.Record(time.TotalSeconds, _kind);
 
@@ -177,12 +170,15 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
         s_wait.Record(waited.TotalSeconds, _kind, tag);
     }
 
-    /// <summary>A wait that <see cref="BeginWait"/> has started.</summary>
-    public readonly struct Wait(LeaseTelemetry telemetry, string resource, Activity? activity, long start)
+    /// <summary>The wait of one caller.</summary>
+    public readonly struct Wait(LeaseTelemetry telemetry, string resource, Activity? activity, long start) : IDisposable
     {
+        public void Dispose() => telemetry._waiters.Add(resource, -1);
+
+        /// <summary>Ends a wait that <see cref="BeginWait"/> has started, and its span.</summary>
         public void End(string outcome)
         {
-            telemetry.WaitEnded(resource);
+            Dispose();
             telemetry.Record(activity, outcome, Stopwatch.GetElapsedTime(start));
             activity.EndDetached();
         }

@@ -48,7 +48,7 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
 
         var script = new LeaseScript(deployment);
         var telemetry = new LeaseTelemetry("lease", logger ?? NullLogger<RedisLeaseProvider>.Instance);
-        _queue = new LeaseQueue(deployment, script, clock ?? TimeProvider.System, telemetry, shared ?? _ownWriter);
+        _queue = new LeaseQueue(script, clock ?? TimeProvider.System, telemetry, shared ?? _ownWriter);
     }
 
     internal LeaseQueue Queue => _queue;

@@ -44,7 +44,6 @@ public sealed class SemaphoreProvider : ISemaphoreProvider, IAsyncDisposable
 
         var telemetry = new LeaseTelemetry("semaphore", logger ?? NullLogger<SemaphoreProvider>.Instance);
         _create = permits => new LeaseQueue(
-            deployment,
             new LeaseScript(deployment, "semaphore", "n", permits),
             clock ?? TimeProvider.System,
             telemetry);

@@ -41,7 +41,6 @@ public sealed class SharedLeaseProvider : ISharedLeaseProvider, IAsyncDisposable
         _exclusive = Create("x", "exclusive");
 
         LeaseQueue Create(string wanted, string kind) => new(
-            deployment,
             new LeaseScript(deployment, "shared", wanted),
             clock ?? TimeProvider.System,
             new LeaseTelemetry(kind, logger ?? NullLogger<SharedLeaseProvider>.Instance));

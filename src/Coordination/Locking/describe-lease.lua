@@ -7,4 +7,4 @@ if waiting > 0 then
   if string.sub(head, 1, 1) == '*' then waiting = waiting - 1 end
 end
 local last = redis.call('GET', KEYS[3])
-return { redis.call('GET', KEYS[1]) or '', redis.call('PTTL', KEYS[1]), waiting, last and string.sub(last, 1, 16) or '0' }
+return { redis.call('GET', KEYS[1]) or '', redis.call('PTTL', KEYS[1]), waiting, last or '0' }

@@ -1,12 +1,12 @@
 -- Implements leases that several clients can hold at the same time: shared leases, semaphores and concurrency limits.
 -- KEYS: holders, permits, queue, last fencing token.
--- ARGV: operation, owner, hand-off timeout in ms, TTL in ms, what the owner wants, limit, resource.
+-- ARGV: operation, owner, hand-off timeout in ms, TTL in ms, what the owner wants, limit.
 --
 -- acquire   Works as in lease.lua. Returns one of these:
---           * {1, fencing token, 1 if the lease was handed off, '', permit number or, for a limit, the number of free permits}
---           * {0, ms until the first holder expires, position in the queue or -1, 1 if this call joined the queue, 0, ''}
--- renew     Resets the TTL. Returns '', or 0 if the lease is lost.
--- release   Releases the lease or leaves the queue. Returns the next owners, each followed by 0 instead of a fencing token.
+--           * {1, fencing token, 1 if the lease was handed off, permit number or, for a limit, the number of free permits}
+--           * {0, ms until the first holder expires, position in the queue or -1, ''}
+-- renew     Resets the TTL. Returns 1, or 0 if the lease is lost.
+-- release   Releases the lease or leaves the queue. Returns the ms until its hand-offs time out, or 0 if it made none.
 -- reassign  Ends hand-offs that were not confirmed in time. Returns the ms until the next pending hand-off times out, or 0 if there is
 --           none.
 --
@@ -17,7 +17,6 @@
 -- queue is a list of entries in the form WANTED:OWNER.
 local holders, permits, queue, fence = unpack(KEYS)
 local operation, owner, timeout, ttl, wanted, limit = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4]), ARGV[5], tonumber(ARGV[6])
-local resource = ARGV[7]
 -- For a concurrency limit, `wanted` is a number of permits.
 local is_limit = tonumber(wanted) ~= nil
 
@@ -68,7 +67,10 @@ local function expire()
     local what = redis.call('HGET', permits, expired)
     if what and is_handed(what) then
       for _, entry in ipairs(redis.call('LRANGE', queue, 0, -1)) do
-        if provider_of(owner_of(entry)) == provider_of(expired) then redis.call('LREM', queue, 1, entry) end
+        if provider_of(owner_of(entry)) == provider_of(expired) then
+          redis.call('LREM', queue, 1, entry)
+          wake(owner_of(entry))
+        end
       end
     end
     forget(expired)
@@ -97,9 +99,9 @@ local function available(wanted)
 end
 
 -- Grants leases to the waiters in queue order, and stops at the first one that cannot get what it wants. Otherwise, a stream of readers
--- could keep a writer waiting forever. Returns the new owners, each followed by 0.
+-- could keep a writer waiting forever. Returns true if it admitted a waiter.
 local function admit()
-  local admitted, unreachable = {}, {}
+  local admitted, unreachable = false, {}
   while true do
     local head = redis.call('LINDEX', queue, 0)
     local what = head and available(string.match(head, '^[^:]*'))
@@ -107,16 +109,15 @@ local function admit()
     local next_owner = owner_of(head)
     redis.call('LPOP', queue)
     grant(next_owner, '*' .. what, timeout)
-    admitted[#admitted + 1] = next_owner
-    admitted[#admitted + 1] = 0
-    if not wake(next_owner, resource) then unreachable[provider_of(next_owner)] = true end
+    admitted = true
+    if not wake(next_owner) then unreachable[provider_of(next_owner)] = true end
   end
   if next(unreachable) then
     -- Nobody received the messages for some waiters. Wake another process, which then checks their hand-offs when they time out.
     for _, entry in ipairs(redis.call('LRANGE', queue, 0, -1)) do
       local provider = provider_of(owner_of(entry))
       if not unreachable[provider] then
-        if wake(owner_of(entry), resource) then break end
+        if wake(owner_of(entry)) then break end
         unreachable[provider] = true
       end
     end
@@ -137,15 +138,15 @@ if operation == 'renew' then
   prolong_keys()
   redis.call('ZADD', holders, now + ttl, owner)
   -- The last token must outlive the lease, even if the lease is held for days.
-  if not is_limit then redis.call('PEXPIRE', fence, '96400000') end
-  return ''
+  if not is_limit then redis.call('PEXPIRE', fence, fence_ttl) end
+  return 1
 end
 
 if operation == 'release' then
   if not forget(owner) then redis.call('LREM', queue, 1, wanted .. ':' .. owner) end
   expire()
   -- Do this even if the owner was only waiting, because the waiters behind it may now get their leases.
-  return admit()
+  return admit() and timeout or 0
 end
 
 if operation == 'reassign' then
@@ -178,7 +179,7 @@ end
 
 local function take(what, was_handed)
   grant(owner, what, ttl)
-  return { 1, token_of(what), was_handed, '', is_limit and math.max(0, limit - sum()) or tonumber(string.match(what, '%d+')) or 0 }
+  return { 1, token_of(what), was_handed, is_limit and math.max(0, limit - sum()) or tonumber(string.match(what, '%d+')) or 0 }
 end
 
 local may_queue = timeout > 0
@@ -199,16 +200,16 @@ if redis.call('EXISTS', queue) == 0 then
   if what then return take(what, 0) end
 end
 
-local position, queued = -1, 0
+local position = -1
 local first = redis.call('ZRANGE', holders, 0, 0, 'WITHSCORES')
 local left = first[2] and math.max(1, first[2] - now) or timeout
 if may_queue then
   local entry = wanted .. ':' .. owner
   position = redis.call('LPOS', queue, entry)
   if not position then
-    position, queued = redis.call('RPUSH', queue, entry) - 1, 1
+    position = redis.call('RPUSH', queue, entry) - 1
   end
   -- Keep the queue until this waiter's next attempt, even if its process is paused for up to a minute.
   keep(queue, left + 20 * timeout + 60000)
 end
-return { 0, left, position, queued, 0, '' }
+return { 0, left, position, '' }

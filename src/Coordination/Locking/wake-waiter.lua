@@ -8,13 +8,10 @@ local function channel_of(owner)
   return prefix .. 'lease-wake:' .. provider_of(owner)
 end
 
--- Sends a message that hands the lease to a waiter, with its fencing token and the hand-off timeout in ms. Without the token and the
--- timeout, the message only makes the waiter try again. Returns false if nobody received the message, because the process is dead or
--- connected to another server.
-local function wake(owner, lease, token, timeout)
+-- Makes a waiter try again. Returns false if nobody received the message, because the instance is dead or connected to another server.
+local function wake(owner)
   -- Ignore errors, because users without permission to publish must still be able to release leases. Waiters also try again when the lease
   -- expires.
-  local receivers = redis.pcall(
-    'PUBLISH', channel_of(owner), owner .. ' ' .. (token or '0') .. ' ' .. (timeout or '0') .. ' ' .. lease)
+  local receivers = redis.pcall('PUBLISH', channel_of(owner), owner)
   return type(receivers) == 'number' and receivers > 0
 end

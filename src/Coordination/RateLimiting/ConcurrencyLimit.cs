@@ -1,4 +1,5 @@
 using System.Threading.RateLimiting;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 
@@ -30,15 +31,7 @@ public sealed record ConcurrencyLimit : RedisRateLimit
     internal override void Validate()
     {
         base.Validate();
-        Check(
-            nameof(PermitLimit),
-            PermitLimit,
-            PermitLimit is >= 1 and <= HighestPermitLimit,
-            $"must be between 1 and {HighestPermitLimit}");
-        Check(
-            nameof(LeaseTtl),
-            LeaseTtl,
-            LeaseTtl >= TimeSpan.FromMilliseconds(100) && LeaseTtl <= LeaseOptions.MaxTtl,
-            $"must be between 100 ms and {LeaseOptions.MaxTtl}");
+        OptionRange.Check(PermitLimit, 1, HighestPermitLimit);
+        OptionRange.CheckTime(LeaseTtl, LeaseOptions.MinTtl, LeaseOptions.MaxTtl);
     }
 }

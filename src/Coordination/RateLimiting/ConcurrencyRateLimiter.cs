@@ -2,61 +2,20 @@ namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Enforces a <see cref="ConcurrencyLimit"/> for one partition. It holds permits as leases in Redis, and Redis queues
-/// the waiting callers. This class only limits the number of callers that can wait in this process.
+/// the waiting callers.
 /// </summary>
-internal sealed class ConcurrencyRateLimiter(
-    LeaseQueue leases,
-    ConcurrencyLimit limit,
-    string key,
-    Func<RedisAvailability> availabilityOf,
-    LocalLimits locals,
-    RateLimitMetrics metrics,
-    TimeProvider clock)
-    : RedisRateLimiter(limit, key, availabilityOf, locals, metrics, clock)
+internal sealed class ConcurrencyRateLimiter(LeaseQueue leases, ConcurrencyLimit limit, LimitPartition partition)
+    : RedisRateLimiter(partition)
 {
-    protected override async ValueTask<RateLimitDecision> AskAsync(
-        int permits,
-        bool reserve,
-        CancellationToken cancellationToken)
+    protected override async Task<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken)
     {
         using var timeout = new CancellationTokenSource(limit.DecisionTimeout, Clock);
-        using var cancelled = cancellationToken.UnsafeRegister(
-            static source => ((CancellationTokenSource)source!).Cancel(),
-            timeout);
-        try
-        {
-            return await AcquireAsync(permits, TimeSpan.Zero, timeout.Token).ConfigureAwait(false);
-        }
-        catch (OperationCanceledException e) when (cancellationToken.IsCancellationRequested)
-        {
-            throw new OperationCanceledException(e.Message, e, cancellationToken);
-        }
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
+        return await AcquireAsync(permits, TimeSpan.Zero, either.Token).ConfigureAwait(false);
     }
 
-    protected override async Task<RateLimitDecision> WaitAsync(
-        PermitWaiter waiter,
-        RateLimitDecision refusal,
-        CancellationToken cancellationToken)
-    {
-        using var withdrawn = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        try
-        {
-            var acquiring = AcquireAsync(waiter.Permits, limit.QueueTimeout, withdrawn.Token);
-            if (await Task.WhenAny(acquiring, waiter.Decision).ConfigureAwait(false) == waiter.Decision)
-            {
-                await withdrawn.CancelAsync().ConfigureAwait(false);
-            }
-
-            return await acquiring.ConfigureAwait(false);
-        }
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested
-            && e is not RegionNotActiveException
-            && (e is OperationCanceledException || e.IsRedisError()))
-        {
-            // The limiter was disposed, or Redis was unavailable the whole time.
-            return refusal;
-        }
-    }
+    protected override Task<RateLimitDecision> WaitAsync(int permits, Task isOldest, CancellationToken cancellationToken)
+        => AcquireAsync(permits, Timeout.InfiniteTimeSpan, cancellationToken);
 
     private async Task<RateLimitDecision> AcquireAsync(int permits, TimeSpan wait, CancellationToken cancellationToken)
     {

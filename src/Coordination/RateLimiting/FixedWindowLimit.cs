@@ -37,7 +37,7 @@ public sealed record FixedWindowLimit : TimedRateLimit
     internal override void Validate()
     {
         base.Validate();
-        Check(nameof(PermitLimit), PermitLimit, PermitLimit >= 1, "must be at least 1");
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(PermitLimit);
         CheckPeriod(nameof(Window), Window);
     }
 }

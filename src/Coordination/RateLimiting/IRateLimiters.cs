@@ -33,22 +33,4 @@ public interface IRateLimiters
     /// <exception cref="ArgumentException">An option is out of range. The message names the option.</exception>
     /// <exception cref="ObjectDisposedException">This object is disposed.</exception>
     RateLimiter Create(RedisRateLimit limit, string partition);
-
-    /// <summary>
-    /// Returns a partition for <c>AddPolicy</c> or <c>PartitionedRateLimiter.Create</c>. .NET creates its limiter on
-    /// first use and disposes it after a few idle seconds.
-    /// </summary>
-    /// <inheritdoc cref="Create" path="/param"/>
-    RateLimitPartition<string> Partition(RedisRateLimit limit, string partition);
-
-    /// <summary>
-    /// Creates a limiter that applies the limit separately to each partition, for example to each customer.
-    /// </summary>
-    /// <typeparam name="TResource">The type of the rate-limited resource, for example a request.</typeparam>
-    /// <param name="limit">The limit.</param>
-    /// <param name="partition">A function that returns the name of a resource's partition.</param>
-    /// <inheritdoc cref="Create" path="/exception"/>
-    PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(
-        RedisRateLimit limit,
-        Func<TResource, string> partition);
 }

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -11,6 +12,9 @@ internal readonly record struct RateLimitDecision
     /// <see cref="RetryAfter"/>.
     /// </summary>
     public bool IsReserved { get; init; }
+
+    /// <summary>Gets a value indicating whether the caller must not be queued. Local limits queue no callers.</summary>
+    public bool IsFinal => IsPermitted || Source != RateLimitSource.Redis;
 
     public long Remaining { get; init; }
 
@@ -37,4 +41,23 @@ internal readonly record struct RateLimitDecision
 
     /// <summary>Gets a token that is cancelled when the permits of a concurrency limit are no longer held.</summary>
     public CancellationToken LostToken { get; init; }
+
+    /// <summary>Parses the reply of a limit's script.</summary>
+    public static RateLimitDecision Read(RedisResult reply)
+    {
+        var packed = (byte[])reply!;
+        var outcome = Number(0);
+        return new RateLimitDecision
+        {
+            IsPermitted = outcome == 1,
+            IsReserved = outcome == 2,
+            Remaining = Number(1),
+            RetryAfter = outcome == 1 ? null : TimeSpan.FromMicroseconds(Number(2)),
+            Reset = TimeSpan.FromMicroseconds(Number(3)),
+            ExtraPermits = (int)Number(4),
+            Ticket = packed.AsMemory(5 * sizeof(double)),
+        };
+
+        long Number(int index) => (long)BinaryPrimitives.ReadDoubleLittleEndian(packed.AsSpan(index * sizeof(double)));
+    }
 }

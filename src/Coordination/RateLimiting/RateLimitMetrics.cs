@@ -12,16 +12,6 @@ internal sealed class RateLimitMetrics(string policy)
         "{decision}",
         "Rate limit decisions, by outcome and source.");
 
-    private static readonly Counter<long> s_fallbacks = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.ratelimit.fallbacks",
-        "{decision}",
-        "Decisions made without Redis.");
-
-    private static readonly UpDownCounter<long> s_queued = CoordinationDiagnostics.Meter.CreateUpDownCounter<long>(
-        "redis.ratelimit.queued",
-        "{caller}",
-        "Callers in this process that are waiting for permits.");
-
     private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
         "redis.ratelimit.decision.duration",
         "Duration of calls to acquire permits, including the time in the queue.");
@@ -41,10 +31,4 @@ internal sealed class RateLimitMetrics(string policy)
         s_decisions.Add(1, _policy, outcome, s_sources[(int)source]);
         s_duration.Record(duration.TotalSeconds, _policy, outcome);
     }
-
-    public void FellBack() => s_fallbacks.Add(1, _policy);
-
-    public void Queued() => s_queued.Add(1, _policy);
-
-    public void Dequeued() => s_queued.Add(-1, _policy);
 }

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
@@ -13,7 +14,8 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
 
     private readonly Lock _lock = new();
     private long _lastAnswer;
-    private long _retryAt;
+    private Deadline _retryAt;
+    private bool _hasLoggedRejection;
     private volatile bool _isUnavailable;
 
     /// <summary>Returns whether the caller should call Redis.</summary>
@@ -26,10 +28,10 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
 
         lock (_lock)
         {
-            var isDue = clock.GetTimestamp() >= _retryAt;
+            var isDue = _retryAt.HasPassed;
             if (isDue)
             {
-                SetRetry();
+                _retryAt = new Deadline(clock, Pause);
             }
 
             return isDue;
@@ -39,16 +41,9 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
     public void ReportSuccess()
     {
         Volatile.Write(ref _lastAnswer, clock.GetTimestamp());
-        if (_isUnavailable)
+        if (Interlocked.Exchange(ref _isUnavailable, false))
         {
-            lock (_lock)
-            {
-                if (_isUnavailable)
-                {
-                    _isUnavailable = false;
-                    logger.LogInformation("Redis is available for rate limits again.");
-                }
-            }
+            logger.LogInformation("Redis is available for rate limits again.");
         }
     }
 
@@ -57,6 +52,14 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
     /// <param name="exception">The exception.</param>
     public void ReportFailure(long start, Exception exception)
     {
+        // A corrupt key or a missing permission concerns one partition, and must not switch off the limits of others.
+        if (exception.GetBaseException() is RedisServerException rejection && RedisFailure.Of(rejection) == RedisFailureKind.Final)
+        {
+            var level = Interlocked.Exchange(ref _hasLoggedRejection, true) ? LogLevel.Debug : LogLevel.Warning;
+            logger.Log(level, exception, "Redis rejected the script of a rate limit, so its WhenUnavailable setting applies.");
+            return;
+        }
+
         // If Redis has replied to another caller since then, a single late reply does not mean that it is unavailable.
         if (Volatile.Read(ref _lastAnswer) > start)
         {
@@ -65,7 +68,7 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
 
         lock (_lock)
         {
-            SetRetry();
+            _retryAt = new Deadline(clock, Pause);
             if (!_isUnavailable)
             {
                 _isUnavailable = true;
@@ -76,6 +79,4 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
             }
         }
     }
-
-    private void SetRetry() => _retryAt = clock.GetTimestamp() + (long)(Pause.TotalSeconds * clock.TimestampFrequency);
 }

@@ -1,5 +1,5 @@
 using System.Threading.RateLimiting;
-using StackExchange.Redis;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 
@@ -88,98 +88,11 @@ public abstract record RedisRateLimit
                 nameof(Policy));
         }
 
-        Check(nameof(QueueLimit), QueueLimit, QueueLimit >= 0, "must not be negative");
-        Check(
-            nameof(QueueTimeout),
-            QueueTimeout,
-            QueueTimeout > TimeSpan.Zero && QueueTimeout <= TimeSpan.FromDays(1),
-            "must be above zero and at most a day");
-        Check(
-            nameof(DecisionTimeout),
-            DecisionTimeout,
-            DecisionTimeout >= TimeSpan.FromMilliseconds(1) && DecisionTimeout <= RedisPrimary.DefaultRetryTimeout,
-            "must be between 1 ms and 5 s");
-        Check(nameof(WhenUnavailable), WhenUnavailable, Enum.IsDefined(WhenUnavailable), "must be a defined value");
-        Check(nameof(LocalShare), LocalShare, LocalShare is > 0 and <= 1, "must be above 0 and at most 1");
+        ArgumentOutOfRangeException.ThrowIfNegative(QueueLimit);
+        OptionRange.CheckTime(QueueTimeout, TimeSpan.FromTicks(1), TimeSpan.FromDays(1));
+        OptionRange.CheckTime(DecisionTimeout, TimeSpan.FromMilliseconds(1), RedisPrimary.DefaultRetryTimeout);
+        OptionRange.CheckDefined<UnavailableBehavior>(WhenUnavailable);
+        OptionRange.Check(LocalShare, 0, 1);
+        ArgumentOutOfRangeException.ThrowIfZero(LocalShare);
     }
-
-    /// <exception cref="ArgumentOutOfRangeException"><paramref name="isValid"/> is false.</exception>
-    private protected void Check<T>(string option, T value, bool isValid, string rule)
-    {
-        if (!isValid)
-        {
-            throw new ArgumentOutOfRangeException(option, value, $"{GetType().Name}.{option} {rule}.");
-        }
-    }
-}
-
-/// <summary>A limit that replenishes its permits over time, according to the Redis server's clock.</summary>
-public abstract record TimedRateLimit : RedisRateLimit
-{
-    private protected TimedRateLimit()
-    {
-    }
-
-    /// <summary>
-    /// Gets the maximum number of permits that a limiter takes from Redis in one call. The limiter keeps extra permits
-    /// for later callers, which then do not have to wait for Redis. Default 1: each request goes to Redis, and the
-    /// limit is exact.
-    /// </summary>
-    /// <remarks>
-    /// <para>
-    /// A limiter takes at most a tenth of the remaining permits. Close to the limit, it therefore takes no extra
-    /// permits, and each request goes to Redis. The limiter returns unused permits to Redis after a second.
-    /// </para>
-    /// <para>
-    /// With a larger block size, the limit is approximate. Each process can exceed it by up to <c>BlockSize - 1</c>
-    /// permits per window, by using permits from the previous window. Callers can also be rejected while other
-    /// processes still hold unused permits. If a process crashes, its unused permits count as used.
-    /// </para>
-    /// </remarks>
-    public int BlockSize { get; init; } = 1;
-
-    /// <summary>
-    /// Gets the script that takes, reserves and returns permits. The comments in the script describe its reply.
-    /// </summary>
-    internal abstract RedisScript Script { get; }
-
-    /// <summary>Gets a value indicating whether the script can reserve permits that are not available yet.</summary>
-    internal virtual bool CanReserve => false;
-
-    /// <summary>Returns the script arguments.</summary>
-    /// <param name="permits">The number of permits to take, or a negative number to return permits.</param>
-    /// <param name="last">
-    /// <c>1</c> to reserve permits; <see cref="RateLimitDecision.Ticket"/> to return permits; otherwise, an empty
-    /// string.
-    /// </param>
-    /// <param name="ahead">The number of extra permits to take for later callers, if enough permits remain.</param>
-    internal abstract RedisValue[] Arguments(int permits, RedisValue last, int ahead = 0);
-
-    internal override void Validate()
-    {
-        base.Validate();
-        Check(nameof(BlockSize), BlockSize, BlockSize >= 1, "must be at least 1");
-    }
-
-    private protected static long Microseconds(TimeSpan time) => time.Ticks / TimeSpan.TicksPerMicrosecond;
-
-    private protected void CheckPeriod(string option, TimeSpan period)
-        => Check(
-            option,
-            period,
-            period >= TimeSpan.FromMilliseconds(10) && period <= TimeSpan.FromDays(366),
-            "must be between 10 ms and 366 days");
-}
-
-/// <summary>Specifies what a limiter does while Redis is unavailable.</summary>
-public enum UnavailableBehavior
-{
-    /// <summary>
-    /// Each process enforces its own limit with <see cref="RedisRateLimit.LocalShare"/> of the permits. Callers are not
-    /// queued.
-    /// </summary>
-    LocalLimit = 0,
-
-    /// <summary>The limiter rejects all callers.</summary>
-    Refuse,
 }

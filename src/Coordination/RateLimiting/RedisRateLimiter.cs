@@ -1,56 +1,36 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Threading.RateLimiting;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Enforces the limit of one partition. Redis makes the decisions; while it is unavailable, the local limit applies.
-/// Derived classes implement the calls to Redis and the queue of waiting callers. Safe for concurrent use.
+/// Derived classes implement the calls to Redis and the wait for permits. Safe for concurrent use.
 /// </summary>
-internal abstract class RedisRateLimiter : RateLimiter
+internal abstract class RedisRateLimiter(LimitPartition partition) : RateLimiter
 {
-    private readonly RedisRateLimit _limit;
-    private readonly Func<RedisAvailability> _availabilityOf;
-    private readonly LocalLimits _locals;
-    private readonly RateLimitMetrics _metrics;
-    private long _lastUse;
-    private long _remaining;
+    private readonly RateLimitMetrics _metrics = new(partition.Limit.Policy);
+    private readonly ArrivalOrder _arrivals = new();
+    private readonly Lock _lock = new();
+
+    [SuppressMessage("Usage", "CA2213", Justification = "It has no timer, and running calls still use its token.")]
+    private readonly CancellationTokenSource _disposed = new();
+    private long _lastUse = partition.Clock.GetTimestamp();
+    private long _remaining = partition.Limit.MaxPermits;
     private long _succeeded;
     private long _failed;
-    private long _arrivals;
     private int _queued;
     private int _inUse;
-    private bool _disposed;
-
-    protected RedisRateLimiter(
-        RedisRateLimit limit,
-        string key,
-        Func<RedisAvailability> availabilityOf,
-        LocalLimits locals,
-        RateLimitMetrics metrics,
-        TimeProvider clock)
-    {
-        _limit = limit;
-        _availabilityOf = availabilityOf;
-        _locals = locals;
-        _metrics = metrics;
-        Key = key;
-        Clock = clock;
-        _lastUse = clock.GetTimestamp();
-        _remaining = limit.MaxPermits;
-    }
 
     /// <summary>Gets the time since the last call; null while a call is running or a lease is held.</summary>
     public override TimeSpan? IdleDuration
         => Volatile.Read(ref _inUse) > 0 ? null : Clock.GetElapsedTime(Volatile.Read(ref _lastUse));
 
-    protected TimeProvider Clock { get; }
+    protected RedisRateLimit Limit => partition.Limit;
 
-    protected string Key { get; }
+    protected TimeProvider Clock => partition.Clock;
 
-    protected Lock Gate { get; } = new();
-
-    /// <summary>Gets the waiting callers in order of arrival. Guarded by <see cref="Gate"/>.</summary>
-    protected SortedDictionary<long, PermitWaiter> Waiting { get; } = [];
+    protected string Key => partition.Key;
 
     /// <summary>
     /// Returns the statistics of this limiter. The number of available permits is as of the last decision.
@@ -73,32 +53,18 @@ internal abstract class RedisRateLimiter : RateLimiter
         return UndecidedLease.Instance;
     }
 
+    // DisposeAsync also calls this method.
     protected override void Dispose(bool disposing)
     {
-        if (disposing && !Volatile.Read(ref _disposed))
-        {
-            lock (Gate)
-            {
-                _disposed = true;
-            }
-
-            RefuseWaiting();
-        }
-
+        _disposed.Cancel();
         base.Dispose(disposing);
-    }
-
-    protected override ValueTask DisposeAsyncCore()
-    {
-        Dispose(true);
-        return base.DisposeAsyncCore();
     }
 
     /// <summary>
     /// Requests a decision from Redis within <see cref="RedisRateLimit.DecisionTimeout"/>. If the call times out or is
     /// cancelled, Redis may still take the permits.
     /// </summary>
-    protected abstract ValueTask<RateLimitDecision> AskAsync(
+    protected abstract Task<RateLimitDecision> AskAsync(
         int permits,
         bool reserve,
         CancellationToken cancellationToken);
@@ -106,42 +72,11 @@ internal abstract class RedisRateLimiter : RateLimiter
     /// <summary>Returns a decision based on earlier replies, or null if Redis must decide.</summary>
     protected virtual RateLimitDecision? Recall(int permits, bool reserve) => null;
 
-    /// <summary>Removes a caller from <see cref="Waiting"/>.</summary>
-    /// <returns>true if the caller was still waiting; otherwise, false.</returns>
-    protected bool Remove(PermitWaiter waiter)
-    {
-        lock (Gate)
-        {
-            if (!Waiting.Remove(waiter.Number))
-            {
-                return false;
-            }
-
-            _queued -= waiter.Permits;
-            return true;
-        }
-    }
-
-    /// <summary>Waits until permits are available for a caller in <see cref="Waiting"/>.</summary>
-    /// <param name="waiter">The caller.</param>
-    /// <param name="refusal">The decision to return if no permits are available in time.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    protected abstract Task<RateLimitDecision> WaitAsync(
-        PermitWaiter waiter,
-        RateLimitDecision refusal,
-        CancellationToken cancellationToken);
-
-    protected virtual void RefuseWaiting()
-    {
-        lock (Gate)
-        {
-            foreach (var waiter in Waiting.Values.ToList())
-            {
-                Remove(waiter);
-                waiter.TryDecide(default);
-            }
-        }
-    }
+    /// <summary>Waits until permits are available for a queued caller.</summary>
+    /// <param name="permits">The number of permits.</param>
+    /// <param name="isOldest">A task that completes when all earlier calls of this limiter have ended.</param>
+    /// <param name="cancellationToken">A token that is cancelled when the caller must leave the queue.</param>
+    protected abstract Task<RateLimitDecision> WaitAsync(int permits, Task isOldest, CancellationToken cancellationToken);
 
     /// <summary>Returns the decision from Redis, or a local decision while Redis is unavailable.</summary>
     protected async ValueTask<RateLimitDecision> DecideAsync(
@@ -154,7 +89,7 @@ internal abstract class RedisRateLimiter : RateLimiter
             return known;
         }
 
-        var availability = _availabilityOf();
+        var availability = partition.Availability();
         if (!availability.ShouldTry())
         {
             return DecideWithoutRedis(permits);
@@ -167,12 +102,9 @@ internal abstract class RedisRateLimiter : RateLimiter
             availability.ReportSuccess();
             return decision;
         }
-
-        // In a standby region, the caller needs the exception, because it names the active region.
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested
-            && e is not RegionNotActiveException
-            && (e is OperationCanceledException || e.IsRedisError()))
+        catch (Exception e) when (IsFailureOrCancellation(e))
         {
+            cancellationToken.ThrowIfCancellationRequested();
             availability.ReportFailure(start, e);
             return DecideWithoutRedis(permits);
         }
@@ -195,10 +127,10 @@ internal abstract class RedisRateLimiter : RateLimiter
             release = decision.Release;
             if (release is null)
             {
-                return new Lease(_limit, decision, onDispose: null);
+                return new DecidedLease(Limit, decision, onDispose: null);
             }
 
-            return new Lease(_limit, decision, () =>
+            return new DecidedLease(Limit, decision, () =>
             {
                 release();
                 Leave();
@@ -215,69 +147,77 @@ internal abstract class RedisRateLimiter : RateLimiter
 
     private async ValueTask<RateLimitDecision> DecideOrWaitAsync(int permits, CancellationToken cancellationToken)
     {
-        cancellationToken.ThrowIfCancellationRequested();
-        var number = Interlocked.Increment(ref _arrivals);
-        var decision = default(RateLimitDecision);
-        if (!MustWait())
-        {
-            decision = await DecideAsync(permits, reserve: false, cancellationToken).ConfigureAwait(false);
-            if (decision.IsPermitted || decision.Source != RateLimitSource.Redis || _limit.QueueLimit == 0)
-            {
-                return decision;
-            }
-        }
-
-        var waiter = new PermitWaiter(number, permits);
-        lock (Gate)
-        {
-            if (_disposed || permits > _limit.QueueLimit - _queued)
-            {
-                return decision;
-            }
-
-            Waiting.Add(number, waiter);
-            _queued += permits;
-        }
-
-        _metrics.Queued();
+        var call = _arrivals.Add();
         try
         {
-            return await WaitAsync(waiter, decision, cancellationToken).ConfigureAwait(false);
+            // A new caller must not overtake waiting callers. For a concurrency limit, the queue in Redis ensures this.
+            var queued = Volatile.Read(ref _queued);
+            var decision = queued > 0 && Limit is TimedRateLimit
+                ? RefuseBehind(queued)
+                : await DecideAsync(permits, reserve: false, cancellationToken).ConfigureAwait(false);
+            if (decision.IsFinal)
+            {
+                return decision;
+            }
+
+            return await QueueAsync(permits, call.Value.Task, cancellationToken).ConfigureAwait(false) ?? decision;
         }
         finally
         {
-            _metrics.Dequeued();
-            Remove(waiter);
+            _arrivals.Remove(call);
         }
     }
 
-    /// <summary>
-    /// Returns whether other callers are already waiting, so that a new caller does not overtake them. Concurrency
-    /// limits do not need this check, because their queue is in Redis.
-    /// </summary>
-    private bool MustWait()
+    /// <summary>Returns a rejection whose delay estimates the time that it takes to replenish the queued permits.</summary>
+    private RateLimitDecision RefuseBehind(double queued)
+        => new() { RetryAfter = Limit.Span * Math.Min(1, queued / Limit.MaxPermits) };
+
+    /// <returns>The decision; null if the queue is full, the wait has timed out or failed, or the limiter is disposed.</returns>
+    private async Task<RateLimitDecision?> QueueAsync(int permits, Task isOldest, CancellationToken cancellationToken)
     {
-        if (_limit is not TimedRateLimit { QueueLimit: > 0 })
+        // A caller that wants no permits also takes a place. Otherwise, the queue could grow without limit.
+        var places = Math.Max(1, permits);
+        lock (_lock)
         {
-            return false;
+            if (places > Limit.QueueLimit - _queued)
+            {
+                return null;
+            }
+
+            Interlocked.Add(ref _queued, places);
         }
 
-        lock (Gate)
+        try
         {
-            return Waiting.Count > 0;
+            using var timeout = new CancellationTokenSource(Limit.QueueTimeout, Clock);
+            using var any = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, timeout.Token, _disposed.Token);
+            return await WaitAsync(permits, isOldest, any.Token).ConfigureAwait(false);
+        }
+        catch (Exception e) when (IsFailureOrCancellation(e))
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            return null;
+        }
+        finally
+        {
+            Interlocked.Add(ref _queued, -places);
         }
     }
+
+    // In a standby region, the caller needs the exception, because it names the active region.
+    private static bool IsFailureOrCancellation(Exception e)
+        => e is not RegionNotActiveException && (e is OperationCanceledException || e.IsRedisError());
 
     private void Check(int permitCount)
     {
-        ObjectDisposedException.ThrowIf(Volatile.Read(ref _disposed), this);
+        ObjectDisposedException.ThrowIf(_disposed.IsCancellationRequested, this);
 
-        if (permitCount > _limit.MaxPermits)
+        if (permitCount > Limit.MaxPermits)
         {
             throw new ArgumentOutOfRangeException(
                 nameof(permitCount),
                 permitCount,
-                $"The limit {_limit.Policy} allows at most {_limit.MaxPermits} permits at once.");
+                $"The limit {Limit.Policy} allows at most {Limit.MaxPermits} permits at once.");
         }
     }
 
@@ -289,59 +229,11 @@ internal abstract class RedisRateLimiter : RateLimiter
 
     private RateLimitDecision DecideWithoutRedis(int permits)
     {
-        _metrics.FellBack();
-        if (_limit.WhenUnavailable == UnavailableBehavior.Refuse)
+        if (Limit.WhenUnavailable == UnavailableBehavior.Refuse)
         {
             return new RateLimitDecision { Source = RateLimitSource.Unavailable, RetryAfter = RedisAvailability.Pause };
         }
 
-        return _locals.Decide(Key, _limit, permits);
-    }
-
-    internal sealed class Lease(RedisRateLimit limit, RateLimitDecision decision, Action? onDispose) : RateLimitLease
-    {
-        private Action? _onDispose = onDispose;
-
-        public override bool IsAcquired => decision.IsPermitted;
-
-        /// <inheritdoc cref="RateLimitDecision.LostToken"/>
-        public CancellationToken LostToken => decision.LostToken;
-
-        public override IEnumerable<string> MetadataNames
-            => new[] { RateLimitMetadata.Status.Name, MetadataName.RetryAfter.Name }.Where(
-                name => TryGetMetadata(name, out _));
-
-        public override bool TryGetMetadata(string metadataName, out object? metadata)
-        {
-            metadata = null;
-            if (metadataName == RateLimitMetadata.Status.Name)
-            {
-                metadata = GetStatus();
-            }
-            else if (metadataName == MetadataName.RetryAfter.Name && !decision.IsPermitted)
-            {
-                metadata = decision.RetryAfter;
-            }
-
-            return metadata is not null;
-        }
-
-        protected override void Dispose(bool disposing)
-        {
-            Interlocked.Exchange(ref _onDispose, null)?.Invoke();
-            base.Dispose(disposing);
-        }
-
-        private RateLimitStatus GetStatus()
-        {
-            var permits = decision.Source == RateLimitSource.Local ? limit.LocalPermits : limit.MaxPermits;
-            return new RateLimitStatus(
-                limit.Policy,
-                permits,
-                limit.Span,
-                decision.Remaining,
-                decision.Reset,
-                decision.Source);
-        }
+        return partition.Locals.Decide(Key, Limit, permits);
     }
 }

@@ -20,7 +20,6 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
 
     // One per shard, because a shard can be unavailable while the others respond.
     private readonly ConcurrentDictionary<int, RedisAvailability> _availabilities = new();
-    private readonly ConcurrentDictionary<string, RateLimitMetrics> _metrics = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<RedisScript, ScriptGroup> _groups = new();
     private readonly ConcurrentDictionary<int, LeaseQueue> _queues = new();
     private readonly LocalLimits _locals = new();
@@ -49,55 +48,24 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
         ArgumentNullException.ThrowIfNull(partition);
         ObjectDisposedException.ThrowIf(_disposed, this);
         limit.Validate();
-        var metrics = _metrics.GetOrAdd(limit.Policy, static policy => new RateLimitMetrics(policy));
         var key = KeyOf(limit.Policy, partition);
-        Func<RedisAvailability> availability = () => AvailabilityOf(key);
+        var limited = new LimitPartition(limit, key, () => AvailabilityOf(key), _locals, _clock);
         if (limit is TimedRateLimit timed)
         {
             // The key includes the type of limit, because a script cannot read the state of another type.
             var timedKey = $"{key}:{timed.Script.Name}";
             var group = _groups.GetOrAdd(timed.Script, static script => new ScriptGroup(script));
-            return new TimedRateLimiter(
-                _deployment,
-                group,
-                timed,
-                timedKey,
-                availability,
-                _locals,
-                metrics,
-                _clock,
-                _logger);
+            var permits = new TimedPermits(_deployment, group, timed, timedKey, _clock, _logger);
+            return new TimedRateLimiter(permits, limited);
         }
 
         if (limit is ConcurrencyLimit concurrency)
         {
             var queue = _queues.GetOrAdd(concurrency.PermitLimit, QueueOf);
-            return new ConcurrencyRateLimiter(queue, concurrency, key, availability, _locals, metrics, _clock);
+            return new ConcurrencyRateLimiter(queue, concurrency, limited);
         }
 
         throw new ArgumentException($"{limit.GetType().Name} is not a supported type of rate limit.", nameof(limit));
-    }
-
-    /// <inheritdoc/>
-    public RateLimitPartition<string> Partition(RedisRateLimit limit, string partition)
-    {
-        ArgumentNullException.ThrowIfNull(limit);
-        ArgumentNullException.ThrowIfNull(partition);
-        return RateLimitPartition.Get(partition, key => Create(limit, key));
-    }
-
-    /// <inheritdoc/>
-    public PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(
-        RedisRateLimit limit,
-        Func<TResource, string> partition)
-    {
-        ArgumentNullException.ThrowIfNull(limit);
-        ArgumentNullException.ThrowIfNull(partition);
-        ObjectDisposedException.ThrowIf(_disposed, this);
-        limit.Validate();
-        return PartitionedRateLimiter.Create<TResource, string>(
-            resource => Partition(limit, partition(resource)),
-            StringComparer.Ordinal);
     }
 
     /// <summary>
@@ -138,5 +106,5 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     }
 
     private LeaseQueue QueueOf(int permitLimit)
-        => new(_deployment, new LeaseScript(_deployment, "concurrency", null, permitLimit), _clock, _leaseTelemetry);
+        => new(new LeaseScript(_deployment, "concurrency", null, permitLimit), _clock, _leaseTelemetry);
 }

@@ -1,4 +1,5 @@
 using System.Threading.RateLimiting;
+using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -48,10 +49,8 @@ public sealed record SlidingWindowLimit : TimedRateLimit
     internal override void Validate()
     {
         base.Validate();
-        Check(nameof(PermitLimit), PermitLimit, PermitLimit >= 1, "must be at least 1");
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(PermitLimit);
         CheckPeriod(nameof(Window), Window);
-
-        var isValid = Segments is null || (Segments is >= 1 and <= 1000 && Segments <= Window.TotalMilliseconds);
-        Check(nameof(Segments), Segments, isValid, "must be between 1 and 1000, each of at least 1 ms");
+        OptionRange.Check(SegmentCount, 1, Math.Min(1000, Window.TotalMilliseconds), nameof(Segments));
     }
 }

@@ -27,8 +27,6 @@ public sealed record TokenBucketLimit : TimedRateLimit
 
     internal override RedisScript Script => EvenIfFull ? s_script.EvenIfFull : s_script;
 
-    internal override bool CanReserve => true;
-
     internal override int MaxPermits => TokenLimit;
 
     internal override TimeSpan? Span => ReplenishmentPeriod * ((double)TokenLimit / TokensPerPeriod);
@@ -54,15 +52,14 @@ public sealed record TokenBucketLimit : TimedRateLimit
     internal override void Validate()
     {
         base.Validate();
-        Check(nameof(TokenLimit), TokenLimit, TokenLimit >= 1, "must be at least 1");
-        Check(nameof(TokensPerPeriod), TokensPerPeriod, TokensPerPeriod >= 1, "must be at least 1");
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(TokenLimit);
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(TokensPerPeriod);
         CheckPeriod(nameof(ReplenishmentPeriod), ReplenishmentPeriod);
 
         var refillDays = ReplenishmentPeriod.TotalDays * TokenLimit / TokensPerPeriod;
-        Check(
-            nameof(TokenLimit),
-            TokenLimit,
-            refillDays <= MaxRefillDays,
-            $"must be replenished within {MaxRefillDays} days");
+        if (refillDays > MaxRefillDays)
+        {
+            throw new ArgumentOutOfRangeException(nameof(TokenLimit), $"TokenLimit must be replenished within {MaxRefillDays} days.");
+        }
     }
 }

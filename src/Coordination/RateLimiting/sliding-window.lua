@@ -8,8 +8,8 @@
 --   slots: the maximum number of these counts;
 --   size: the segment length in µs;
 --   taken: the time when a process last took extra permits for later callers.
--- ARGV for each request: permits, extra permits, limit, window length in µs, number of segments, ''.
--- To return permits, pass their negative number, and the ticket from the reply that granted them instead of ''.
+-- ARGV for each request: permits, extra permits, limit, window length in µs, number of segments, an unused value.
+-- To return permits, pass their negative number, and the ticket from the reply that granted them as the last value.
 -- For each request, returns these doubles packed into a binary string: outcome, remaining permits, µs until the request can succeed,
 -- µs until all permits are available, extra permits taken, ticket. A string is faster than an array.
 -- The outcome is 0 (rejected) or 1 (permitted). If there is only one request, the outer array is omitted.

@@ -25,24 +25,24 @@ public sealed class GuardedScriptTests(ReplicaFixture redis) : IClassFixture<Rep
     [Fact]
     public async Task Script_waits_again_when_its_caller_loses_the_lease()
     {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var held = await client.Leases.AcquireAsync("lost", s_patient);
+        await using var direct = await TestClient.ConnectAsync(redis.ConnectionString);
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var client = await TestClient.ConnectAsync(proxy.ConnectionString);
+        var first = await direct.Leases.AcquireAsync("lost", s_patient);
         var running = RunAsync(client.Commands, "lost");
-        await client.UntilQueuedAsync("lost", 1);
-        var waiter = (await client.Database.SortedSetRangeByRankWithScoresAsync(LeaseKeys.Of("lost").Queue))[0];
+        await direct.UntilQueuedAsync("lost", 1);
+        var network = new TaskCompletionSource();
+        var sent = proxy.Delay("record:{lost}", network.Task);
+        await first.DisposeAsync();
+        await sent.WaitAsync(Eventually.DefaultBound);
 
-        // Publishes a hand-off message while another client still holds the lease on the server, as happens after a failover that lost the
-        // hand-off.
-        var owner = (string)waiter.Element!;
-        await client.Connection.GetSubscriber().PublishAsync(
-            RedisChannel.Literal($"lease-wake:{owner[..32]}"), $"{owner} {(long)waiter.Score} 60000 lost:{{default}}");
+        await direct.Database.KeyDeleteAsync(LeaseKeys.Of("lost").Lease);
+        var second = await direct.Leases.AcquireAsync("lost", s_patient);
+        network.SetResult();
 
-        // Either the server rejects the script, or the failed confirmation of the lease keeps the script from being sent.
-        await Eventually.TrueAsync(
-            async () => await client.Database.SortedSetRangeByRankAsync(LeaseKeys.Of("lost").Queue) is [var queued] && queued != owner,
-            "the call waits again, as a new owner");
-        Assert.False(await client.Database.KeyExistsAsync("record:{lost}"));
-        await held.DisposeAsync();
+        await direct.UntilQueuedAsync("lost", 1);
+        Assert.False(await direct.Database.KeyExistsAsync("record:{lost}"));
+        await second.DisposeAsync();
         Assert.Equal(1, (int)await running.WaitAsync(Eventually.DefaultBound));
     }
 
@@ -121,7 +121,7 @@ public sealed class GuardedScriptTests(ReplicaFixture redis) : IClassFixture<Rep
         await RunAsync(client.Commands, "loaded");
         var first = await client.Leases.AcquireAsync("overlap", s_patient);
         var next = client.Leases.AcquireAsync("overlap", s_patient);
-        await Eventually.TrueAsync(() => first.HasSuccessor, "the next holder waits in the same process");
+        await direct.UntilQueuedAsync("overlap", 1);
         var (network, cancelling) = (new TaskCompletionSource(), new CancellationTokenSource());
         var sent = proxy.Delay("record:{overlap}", network.Task);
         var running = client.Commands.EvaluateAsync(
@@ -132,7 +132,6 @@ public sealed class GuardedScriptTests(ReplicaFixture redis) : IClassFixture<Rep
 
         var releasing = first.DisposeAsync();
 
-        // A hand-off in memory would complete the release at once, while the script is still on its way.
         Assert.False(releasing.IsCompleted);
         network.SetResult();
         await using var lease = await next;

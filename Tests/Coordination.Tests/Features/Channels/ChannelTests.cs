@@ -168,4 +168,31 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
         await host.Get<IChannels>().SendAsync(new Said("hello"));
         await Eventually.TrueAsync(() => listener.Texts is ["hello"], "the message is received");
     }
+
+    [Fact]
+    public async Task Unreadable_message_is_reported_as_a_gap_until_the_handler_succeeds()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = new TestChannel(client.Deployment, "newer");
+        var unreadable = new ChannelGap(ChannelGapReason.Unreadable, 1);
+        var received = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var hasFailed = false;
+        var listener = new Listener(_ => Task.FromResult(received.TrySetResult()), FailOnce);
+        await using var subscription = await topic.SubscribeAsync(listener);
+
+        await client.Database.PublishAsync(topic.Channel, """{"event_type":"newer","data":{"number":1.5}}""");
+        await topic.SendAsync(new Said("next"));
+
+        await received.Task.WaitAsync(Eventually.DefaultBound);
+        var heard = listener.Heard.Where(item => item is not ChannelGap { Reason: ChannelGapReason.Interrupted });
+        Assert.Equal([unreadable, unreadable, new Said("next")], heard);
+
+        void FailOnce(ChannelGap gap)
+        {
+            if (gap == unreadable && !Interlocked.Exchange(ref hasFailed, true))
+            {
+                throw new IOException("The cache is unavailable.");
+            }
+        }
+    }
 }

@@ -3,6 +3,7 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Coordination.Tests.Locking.Redlock;
 
@@ -39,11 +40,11 @@ public sealed class RedlockInputTests(RedlockFixture redis) : IClassFixture<Redl
     {
         (RedlockOptions Options, string Name)[] refused =
         [
-            (new() { MaxTtl = TimeSpan.Zero }, "RedlockOptions.MaxTtl"),
-            (new() { MaxTtl = TimeSpan.FromHours(2) }, "RedlockOptions.MaxTtl"),
-            (new() { NodeTimeout = TimeSpan.Zero }, "RedlockOptions.NodeTimeout"),
-            (new() { NodeTimeout = TimeSpan.FromHours(1) }, "RedlockOptions.NodeTimeout"),
-            (new() { RestartedNodes = (RestartedNodes)7 }, "RedlockOptions.RestartedNodes"),
+            (new() { MaxTtl = TimeSpan.Zero }, "MaxTtl"),
+            (new() { MaxTtl = TimeSpan.FromHours(2) }, "MaxTtl"),
+            (new() { NodeTimeout = TimeSpan.Zero }, "NodeTimeout"),
+            (new() { NodeTimeout = TimeSpan.FromHours(1) }, "NodeTimeout"),
+            (new() { RestartedNodes = (RestartedNodes)7 }, "RestartedNodes"),
         ];
         foreach (var (options, name) in refused)
         {
@@ -86,6 +87,22 @@ public sealed class RedlockInputTests(RedlockFixture redis) : IClassFixture<Redl
         await using var services = Services(null);
         var thrown = Assert.Throws<InvalidOperationException>(() => services.GetRequiredKeyedService<ILeaseProvider>("locks"));
         Assert.Contains("ConnectionStrings:locks", thrown.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Renewal_ignores_later_changes_to_the_options()
+    {
+        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
+        await using var client = await RedlockClient.ConnectAsync(redis.Redis, clock: clock);
+        var ttl = TimeSpan.FromMinutes(3);
+        var options = new LeaseOptions { Ttl = ttl };
+        await using var lease = await client.Leases.AcquireAsync("reused", options);
+
+        options.Ttl = TimeSpan.FromHours(1);
+        clock.Advance(ttl / 3);
+
+        await Eventually.TrueAsync(() => lease.Remaining > ttl * 0.9, "the lease is renewed");
+        Assert.True(lease.Remaining < ttl);
     }
 
     private static ServiceProvider Services(string? nodes)

@@ -83,7 +83,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : IClassFixture<Redl
         var waiting = other.Leases.AcquireAsync("told", new LeaseOptions { Ttl = TimeSpan.FromMinutes(5),
             WaitTimeout = TimeSpan.FromMinutes(5) });
         await Eventually.TrueAsync(
-            async () => await SubscribersAsync(one, "redlock-free:told") == 5, "the waiter is subscribed on every node");
+            async () => await SubscribersAsync(one, "redlock-free:leases") == 5, "the waiter is subscribed on every node");
         await held.DisposeAsync();
         await using var lease = await waiting.WaitAsync(Eventually.DefaultBound);
         lease.ThrowIfLost();
@@ -100,7 +100,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : IClassFixture<Redl
             await node.StringSetAsync("split", owner, ttl);
         }
         var waiting = client.Leases.AcquireAsync("split", new LeaseOptions { Ttl = ttl, WaitTimeout = TimeSpan.FromSeconds(60) });
-        await Eventually.TrueAsync(async () => await SubscribersAsync(client, "redlock-free:split") == 5, "the waiter is subscribed on every node");
+        await Eventually.TrueAsync(async () => await SubscribersAsync(client, "redlock-free:leases") == 5, "the waiter is subscribed on every node");
         Assert.False(waiting.IsCompleted);
         foreach (var node in client.Nodes.Take(3))
         {
@@ -149,7 +149,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : IClassFixture<Redl
         var served = new List<int>();
         var waiting = new List<Task> { ServeAsync(0) };
         // Only the first waiter competes for the lease and subscribes to the channel. All other waiters queue behind it.
-        await Eventually.TrueAsync(async () => await SubscribersAsync(client, "redlock-free:ordered") == 5, "the first waiter is subscribed on every node");
+        await Eventually.TrueAsync(async () => await SubscribersAsync(client, "redlock-free:leases") == 5, "the first waiter is subscribed on every node");
         waiting.AddRange(Enumerable.Range(1, 7).Select(ServeAsync));
         await held.DisposeAsync();
         await Task.WhenAll(waiting);
@@ -205,7 +205,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : IClassFixture<Redl
         await using var other = await ConnectAsync();
         await using var held = await one.Leases.AcquireAsync("disposed");
         var waiting = other.Leases.AcquireAsync("disposed", new LeaseOptions { WaitTimeout = TimeSpan.FromSeconds(60) });
-        await Eventually.TrueAsync(async () => await SubscribersAsync(one, "redlock-free:disposed") == 5, "the waiter is subscribed on every node");
+        await Eventually.TrueAsync(async () => await SubscribersAsync(one, "redlock-free:leases") == 5, "the waiter is subscribed on every node");
 
         await other.Leases.DisposeAsync();
 

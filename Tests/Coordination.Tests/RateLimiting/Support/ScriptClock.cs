@@ -24,7 +24,7 @@ internal sealed class ScriptClock(IDatabase database, TimedRateLimit limit, stri
         database.StringSet([new(Seconds, now / 1_000_000), new(Microseconds, now % 1_000_000)], flags: CommandFlags.FireAndForget);
         var arguments = limit.Arguments(permits, last.IsNull ? RedisValue.EmptyString : last, extraPermits);
         var reply = database.ScriptEvaluate(_text, [key], arguments);
-        var decision = TimedRateLimiter.DecisionOf(reply);
+        var decision = RateLimitDecision.Read(reply);
         return new Answer(decision.IsPermitted ? 1 : decision.IsReserved ? 2 : 0, decision.Remaining,
             (long)decision.RetryAfter.GetValueOrDefault().TotalMicroseconds, (long)decision.Reset!.Value.TotalMicroseconds,
             decision.Ticket);

@@ -123,17 +123,6 @@ internal sealed class RedisCommands(
         return position - 1;
     }
 
-    private static RedisValue BeginWrite(LeaseQueue.QueuedLease? lease)
-    {
-        if (lease is null)
-        {
-            return "";
-        }
-
-        // The server rejects any holder that does not match the lease.
-        return lease.TryBeginWrite() ?? "lost";
-    }
-
     private static RedisScript Wrap(RedisScript script)
         => script.Wrap($"{s_before} function aspireredis.script(...)", $"end\n{s_after}");
 
@@ -162,7 +151,7 @@ internal sealed class RedisCommands(
 
         foreach (var lease in options.Leases)
         {
-            var queued = LeaseQueue.QueuedLease.Of(lease, deployment);
+            var queued = QueuedLease.Of(lease, deployment);
             if (queued is null)
             {
                 throw new ArgumentException(
@@ -186,25 +175,11 @@ internal sealed class RedisCommands(
         Durability durability,
         CancellationToken cancellationToken)
     {
-        var queued = Array.ConvertAll(
-            leases,
-            lease => lease is null ? null : LeaseQueue.QueuedLease.Of(lease, deployment));
-        var holders = Array.ConvertAll(queued, BeginWrite);
+        var holders = Array.ConvertAll(leases, lease => lease is null ? "" : QueuedLease.Of(lease, deployment)!.Holder);
         RedisValue[] allArguments = [.. arguments, .. holders, holders.Length, durability != Durability.Memory];
 
         var wrapped = s_wrapped.GetValue(script, Wrap);
-        var result = await writer.EvaluateAsync(wrapped, keys, allArguments, durability, cancellationToken)
+        return await writer.EvaluateAsync(wrapped, keys, allArguments, durability, cancellationToken)
             .ConfigureAwait(false);
-
-        // An earlier attempt of a repeatable script may still be on its way.
-        if (!script.Repeatable)
-        {
-            foreach (var lease in queued)
-            {
-                lease?.EndWrite();
-            }
-        }
-
-        return result;
     }
 }

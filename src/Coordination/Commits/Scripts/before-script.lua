@@ -6,9 +6,8 @@ if aspireredis.waits and redis.acl_check_cmd and not redis.acl_check_cmd('SET', 
   return redis.error_reply('NOPERM a durable script must be allowed to write ' .. aspireredis.scratch)
 end
 for i = table.remove(ARGV), 1, -1 do
-  --@include is-holder
   local queue, lease, holder = table.remove(KEYS), table.remove(KEYS), table.remove(ARGV)
-  if (holder == '' and redis.call('EXISTS', lease, queue) > 0) or (holder ~= '' and not is_holder(lease, holder)) then
+  if (holder == '' and redis.call('EXISTS', lease, queue) > 0) or (holder ~= '' and redis.call('GET', lease) ~= holder) then
     return redis.error_reply('ASPIREREDIS_LEASED ' .. i .. ' another client holds the lease or is waiting for it')
   end
   aspireredis.queues[i], aspireredis.tokens[i] = queue, string.match(holder, ':(%d+)')
@@ -19,7 +18,7 @@ local function fencing_token(i, time)
   --@include mint-token
   i = i or 1
   -- The key that stores the last fencing token has 'fence' where the queue's key has 'queue'.
-  aspireredis.tokens[i] = aspireredis.tokens[i] or mint(string.gsub(aspireredis.queues[i], 'queue(:?)$', 'fence%1'), nil, time)
+  aspireredis.tokens[i] = aspireredis.tokens[i] or mint(string.gsub(aspireredis.queues[i], 'queue(:?)$', 'fence%1'), time)
   return aspireredis.tokens[i]
 end
 

@@ -10,7 +10,7 @@ internal sealed class CommitCall
 
     private readonly string? _channelPrefix;
 
-    public CommitCall(Commit commit, List<LeaseQueue.QueuedLease> leases, string? channelPrefix)
+    public CommitCall(Commit commit, List<QueuedLease> leases, string? channelPrefix)
     {
         Commit = commit;
         _channelPrefix = channelPrefix;
@@ -18,8 +18,7 @@ internal sealed class CommitCall
         // The checks come first and in this order, because the reply contains only their numbers.
         foreach (var lease in leases)
         {
-            // The server rejects any holder that does not match the lease.
-            Add("holds", lease.Key, lease.TryBeginWrite() ?? "lost");
+            Add("holds", lease.Key, lease.Holder);
         }
 
         foreach (var (key, version) in commit.Reads)

@@ -56,15 +56,8 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             return CommitOutcome.Applied;
         }
 
-        var leases = commit.Leases.ConvertAll(lease => LeaseQueue.QueuedLease.Of(lease, deployment)!);
+        var leases = commit.Leases.ConvertAll(lease => QueuedLease.Of(lease, deployment)!);
         var refusals = await _commits.SendAsync(new CommitCall(commit, leases, deployment.ChannelPrefix)).ConfigureAwait(false);
-
-        // The receipt now rejects any earlier attempt that is still on its way.
-        foreach (var lease in leases)
-        {
-            lease.EndWrite();
-        }
-
         if (refusals.Length == 0)
         {
             return CommitOutcome.Applied;
@@ -111,7 +104,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
     public ValueTask<Durability> DefaultDurabilityAsync(CancellationToken cancellationToken)
         => defaults.ForAsync(HashTag.Default, cancellationToken);
 
-    public string? KeyOf(ILease lease) => LeaseQueue.QueuedLease.Of(lease, deployment)?.Key;
+    public string? KeyOf(ILease lease) => QueuedLease.Of(lease, deployment)?.Key;
 
     private static bool HasHeader(byte[] text)
         => text.Length >= HeaderLength

@@ -41,7 +41,6 @@ local function check(command)
   return command
 end
 
---@include is-holder
 --@include server-ms
 
 -- Runs the operations from ARGV[at] to ARGV[last_argument]. Their keys start at KEYS[next_key].
@@ -60,7 +59,8 @@ local function commit(next_key, at, last_argument)
       if redis.call('EXISTS', key, KEYS[next_key]) > 0 then failed[#failed + 1] = number end
       next_key = next_key + 1
     elseif name == 'holds' then
-      if holders[key] == ARGV[from] or is_holder(key, ARGV[from]) then holders[key] = ARGV[from] else failed[#failed + 1] = number end
+      holders[key] = holders[key] or redis.call('GET', key)
+      if holders[key] ~= ARGV[from] then failed[#failed + 1] = number end
     elseif failed[1] then
       break
     elseif name == 'due' then

@@ -14,12 +14,10 @@ internal sealed class ChannelBuffer(int capacity)
     public const long MaxBytes = 16 * 1024 * 1024;
 
     private readonly Lock _lock = new();
-    private readonly Queue<Item> _items = new();
+    private readonly LinkedList<(RedisValue Payload, ChannelGap? Gap)> _items = new();
     private readonly SemaphoreSlim _available = new(0);
-    private Item? _last;
     private int _messages;
     private long _bytes;
-    private bool _ended;
 
     public bool IsEmpty => _available.CurrentCount == 0;
 
@@ -33,7 +31,7 @@ internal sealed class ChannelBuffer(int capacity)
             {
                 _messages++;
                 _bytes += payload.Length();
-                Enqueue(new Item(payload, null));
+                Enqueue(payload, null);
                 return true;
             }
 
@@ -47,13 +45,13 @@ internal sealed class ChannelBuffer(int capacity)
     {
         lock (_lock)
         {
-            if (_last?.Gap is { } gap && gap.Reason == reason)
+            if (_items.Last?.Value.Gap is { } gap && gap.Reason == reason)
             {
-                _last.Gap = gap with { Dropped = gap.Dropped + dropped };
+                _items.Last.ValueRef.Gap = gap with { Dropped = gap.Dropped + dropped };
             }
             else
             {
-                Enqueue(new Item(default, new ChannelGap(reason, dropped)));
+                Enqueue(default, new ChannelGap(reason, dropped));
             }
         }
     }
@@ -64,48 +62,21 @@ internal sealed class ChannelBuffer(int capacity)
         await _available.WaitAsync(cancellationToken).ConfigureAwait(false);
         lock (_lock)
         {
-            var item = _items.Dequeue();
+            var item = _items.First!.Value;
+            _items.RemoveFirst();
             if (item.Gap is null)
             {
                 _messages--;
             }
 
             _bytes -= item.Payload.Length();
-            if (ReferenceEquals(item, _last))
-            {
-                _last = null;
-            }
-
-            return (item.Payload, item.Gap);
+            return item;
         }
     }
 
-    /// <summary>Removes all items, and ignores items that are added later.</summary>
-    public void End()
+    private void Enqueue(RedisValue payload, ChannelGap? gap)
     {
-        lock (_lock)
-        {
-            _ended = true;
-            _items.Clear();
-        }
-    }
-
-    private void Enqueue(Item item)
-    {
-        if (_ended)
-        {
-            return;
-        }
-
-        _items.Enqueue(item);
-        _last = item;
+        _items.AddLast((payload, gap));
         _available.Release();
-    }
-
-    private sealed class Item(RedisValue payload, ChannelGap? gap)
-    {
-        public RedisValue Payload { get; } = payload;
-
-        public ChannelGap? Gap { get; set; } = gap;
     }
 }

@@ -26,6 +26,6 @@ internal static class ChannelMetrics
     {
         { "messaging.system", "redis" },
         { "messaging.destination.name", channel },
-        { "redis.channel.reason", reason == ChannelGapReason.Interrupted ? "interrupted" : "overflow" },
+        { "redis.channel.reason", reason.ToString().ToLowerInvariant() },
     };
 }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Logging;
@@ -80,7 +79,6 @@ internal sealed class ChannelSubscription<T>(
         await _ending.CancelAsync().ConfigureAwait(false);
         await Task.WhenAny(_following, Task.Delay(s_stopTimeout)).ConfigureAwait(false);
         await LeaveAsync(_queue).ConfigureAwait(false);
-        _buffer.End();
         await Task.WhenAny(_handling, Task.Delay(s_stopTimeout)).ConfigureAwait(false);
     }
 
@@ -145,101 +143,13 @@ internal sealed class ChannelSubscription<T>(
         }
     }
 
-    [SuppressMessage("Design", "CA1031", Justification = "A failure must not stop later messages.")]
     private async Task HandleAllAsync()
     {
+        var dispatcher = new ChannelDispatcher<T>(channel, handler, TimeProvider.System, logger);
         while (!_ending.IsCancellationRequested)
         {
-            try
-            {
-                var (payload, gap) = await _buffer.TakeAsync(_ending.Token).ConfigureAwait(false);
-                if (gap is null)
-                {
-                    await HandleAsync(payload).ConfigureAwait(false);
-                    continue;
-                }
-
-                ChannelMetrics.Gaps.Add(1, ChannelMetrics.Reason(channel.Name, gap.Reason));
-                if (gap.Reason == ChannelGapReason.Overflow)
-                {
-                    logger.LogWarning(
-                        "Dropped {Dropped} messages of channel {Channel}, because the handler is too slow.",
-                        gap.Dropped,
-                        channel.Name);
-                }
-
-                await handler.HandleGapAsync(gap, _ending.Token).ConfigureAwait(false);
-            }
-            catch (OperationCanceledException) when (_ending.IsCancellationRequested)
-            {
-                return;
-            }
-            catch (Exception e)
-            {
-                logger.LogWarning(e, "The handler of channel {Channel} failed to handle a gap.", channel.Name);
-            }
+            await dispatcher.HandleNextAsync(_buffer, _ending.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
-    }
-
-    [SuppressMessage("Design", "CA1031", Justification = "A failure must not stop later messages.")]
-    private async Task HandleAsync(RedisValue payload)
-    {
-        object message;
-        string id;
-        ActivityContext publisher;
-        try
-        {
-            (message, id, publisher) = ChannelEnvelope.Read(channel, payload);
-        }
-        catch (StreamDecodeException e)
-        {
-            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "unreadable"));
-            logger.LogWarning("Dropped a message of channel {Channel}: {Reason}.", channel.Name, e.Message);
-            return;
-        }
-
-        using var activity = StartActivity(id, publisher);
-        try
-        {
-            await handler.HandleAsync((T)message, _ending.Token).ConfigureAwait(false);
-            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "handled"));
-        }
-        catch (OperationCanceledException) when (_ending.IsCancellationRequested)
-        {
-            throw;
-        }
-        catch (Exception e)
-        {
-            activity.Fail(e);
-            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "failed"));
-            logger.LogWarning(
-                e,
-                "The handler of channel {Channel} failed to handle message {MessageId}. "
-                + "The message will not be delivered again.",
-                channel.Name,
-                id);
-        }
-    }
-
-    private Activity? StartActivity(string id, ActivityContext publisher)
-    {
-        if (!CoordinationDiagnostics.ActivitySource.HasListeners())
-        {
-            return null;
-        }
-
-        // The publisher's span is both the parent and a link, as for streams.
-        var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
-            ActivityKind.Consumer,
-            publisher,
-            links: publisher == default ? null : [new ActivityLink(publisher)],
-            name: $"process {channel.Name}");
-        activity?.SetTag("messaging.system", "redis");
-        activity?.SetTag("messaging.operation.type", "process");
-        activity?.SetTag("messaging.operation.name", channel.IsSharded ? "SSUBSCRIBE" : "SUBSCRIBE");
-        activity?.SetTag("messaging.destination.name", channel.Name);
-        activity?.SetTag("messaging.message.id", id);
-        return activity;
     }
 
     private async Task LeaveAsync(ChannelMessageQueue? queue)

@@ -1,9 +1,6 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>
-/// Handles the messages of a channel, one at a time. If a handler throws an exception, it is logged, and the next
-/// message is handled.
-/// </summary>
+/// <summary>Handles the messages of a channel, one at a time. Exceptions are logged.</summary>
 /// <typeparam name="T">The message type.</typeparam>
 public interface IChannelHandler<in T>
     where T : class
@@ -15,7 +12,8 @@ public interface IChannelHandler<in T>
 
     /// <summary>
     /// Handles a gap, where messages may have been lost. Read the current state again, because the lost messages may
-    /// have announced changes. The default implementation does nothing.
+    /// have announced changes. The default implementation does nothing. If this method fails, it is called again each
+    /// second, and later messages wait.
     /// </summary>
     /// <param name="gap">The gap.</param>
     /// <param name="cancellationToken">A token that is cancelled when the subscription ends.</param>
@@ -33,12 +31,14 @@ public enum ChannelGapReason
 
     /// <summary>The handler was too slow, so the buffer was full.</summary>
     Overflow,
+
+    /// <summary>A message could not be read, for example because another version of the application sent it.</summary>
+    Unreadable,
 }
 
 /// <summary>A gap between two messages, where other messages may have been lost.</summary>
 /// <param name="Reason">The reason for the gap.</param>
 /// <param name="Dropped">
-/// The number of dropped messages if the reason is <see cref="ChannelGapReason.Overflow"/>; otherwise 0, because the
-/// number is unknown.
+/// The number of dropped messages; 0 after an interruption, because the number is then unknown.
 /// </param>
 public sealed record ChannelGap(ChannelGapReason Reason, long Dropped);

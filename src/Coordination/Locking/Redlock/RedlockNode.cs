@@ -24,8 +24,8 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class RedlockNode : IAsyncDisposable
 {
-    // Limits memory use during a long outage. Further leases are not released, but expire on their own.
-    private const int MaxPendingReleases = 1000;
+    // Each message contains the name of a released lease.
+    private const string ReleaseChannel = "redlock-free:leases";
 
     private static readonly RedisScript s_grantScript = RedisScript.Load<RedlockNode>("redlock-grant");
     private static readonly RedisScript s_releaseScript = RedisScript.Load<RedlockNode>("redlock-release");
@@ -38,13 +38,14 @@ internal sealed class RedlockNode : IAsyncDisposable
     private readonly ILogger _logger;
     private readonly string _grant;
     private readonly CancellationTokenSource _stopping = new();
-    private readonly TaskCompletionSource _firstContact = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly ConcurrentDictionary<(string Resource, string Owner), PendingRelease> _pendingReleases = new();
+    private readonly TaskCompletionSource<bool> _firstContact = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly ReleaseRetries _releases;
     private readonly Task _admission;
     private volatile ConnectionMultiplexer? _connection;
     private volatile Voter? _voter;
     private volatile Exception _unavailableReason
         = new InvalidOperationException("no connection has been established yet");
+    private bool _isListening;
     private int _unanswered;
     private long _silentSince;
 
@@ -68,6 +69,7 @@ internal sealed class RedlockNode : IAsyncDisposable
         _processes = processes;
         _clock = clock;
         _logger = logger;
+        _releases = new ReleaseRetries(clock);
         Name = RedlockOptions.NameOf(options);
 
         // The minimum age is part of the text, so that clients with different minimum ages use different hashes.
@@ -82,8 +84,8 @@ internal sealed class RedlockNode : IAsyncDisposable
     /// <summary>Gets the address, <c>host:port</c>.</summary>
     public string Name { get; }
 
-    /// <summary>Gets a task that completes when the first connection attempt has ended, successfully or not.</summary>
-    public Task FirstContact => _firstContact.Task;
+    /// <summary>Gets whether the node may vote after the first connection attempt.</summary>
+    public Task<bool> FirstContact => _firstContact.Task;
 
     /// <summary>Gets a value indicating whether the node may vote.</summary>
     public bool IsReady => _voter is not null;
@@ -94,85 +96,86 @@ internal sealed class RedlockNode : IAsyncDisposable
     private TimeSpan MinAge => _redlock.RestartedNodes == RestartedNodes.StayOut ? _redlock.MaxTtl : TimeSpan.Zero;
 
     /// <summary>
-    /// Requests a lease from the node. The caller must report the result to <see cref="OnAnswer"/>. If
-    /// <see cref="ReleaseAsync"/> is called later, the node processes it after this request.
+    /// Requests a lease from the node. Never throws. If <see cref="ReleaseAsync"/> is called later, the node processes
+    /// it after this request.
     /// </summary>
-    /// <param name="keys">The keys of the lease and its last fencing token.</param>
-    /// <param name="arguments">The owner, the TTL and the fencing token.</param>
-    /// <param name="unavailableReason">The reason why the node cannot vote; null if the request was sent.</param>
-    /// <returns>The reply; null if the node cannot vote.</returns>
-    public Task<RedisResult>? Grant(RedisKey[] keys, RedisValue[] arguments, out Exception? unavailableReason)
+    public async Task<RedlockVote> VoteAsync(LeaseWaiter waiter)
     {
-        var now = _clock.GetTimestamp();
         if (Volatile.Read(ref _unanswered) == 0)
         {
-            Volatile.Write(ref _silentSince, now);
+            EndSilence();
         }
 
-        var silence = _clock.GetElapsedTime(Volatile.Read(ref _silentSince), now);
         var voter = _voter;
-        unavailableReason = FindUnavailableReason(voter, silence);
-        if (unavailableReason is not null)
+        if (FindUnavailableReason(voter) is { } reason)
         {
-            return null;
+            return new RedlockVote(this) { Error = reason };
         }
 
         Interlocked.Increment(ref _unanswered);
-        return voter!.Database.ScriptEvaluateAsync(voter.Grant, keys, arguments, CommandFlags.DemandMaster);
-    }
-
-    /// <summary>Reports the result of a <see cref="Grant"/> request.</summary>
-    /// <param name="error">The exception; null if the node replied.</param>
-    public void OnAnswer(Exception? error)
-    {
-        if (error is null or RedisServerException)
-        {
-            Volatile.Write(ref _silentSince, _clock.GetTimestamp());
-        }
-
-        Interlocked.Decrement(ref _unanswered);
-        if (error is not null && RedisScript.IsUnknown(error) && _voter is { } voter)
-        {
-            _unavailableReason = new InvalidOperationException("it has restarted, and its uptime is not known yet");
-            _voter = null;
-            voter.Restarted.TrySetResult();
-        }
-    }
-
-    /// <summary>Releases the lease on this node if the owner holds it there.</summary>
-    /// <param name="keys">The keys of the lease and its last fencing token.</param>
-    /// <param name="arguments">
-    /// The owner, the fencing token, the channel for waiters, and whether the caller failed to get a majority.
-    /// </param>
-    /// <param name="ttl">The remaining TTL of the lease.</param>
-    /// <returns>
-    /// true if the node replied; otherwise, false. The release is then retried when the node is available again, unless
-    /// the lease has expired by then.
-    /// </returns>
-    public async Task<bool> ReleaseAsync(RedisKey[] keys, RedisValue[] arguments, TimeSpan ttl)
-    {
         try
         {
-            var connection = _connection;
-            if (connection is { IsConnected: true })
+            RedisValue[] arguments = [waiter.Owner, (long)waiter.Options.Ttl.TotalMilliseconds, waiter.FencingToken];
+            var reply = await voter!.Connection.GetDatabase()
+                .ScriptEvaluateAsync(voter.Grant, waiter.Keys, arguments, CommandFlags.DemandMaster)
+                .ConfigureAwait(false);
+            EndSilence();
+            return RedlockVote.Read(this, reply);
+        }
+        catch (RedisServerException e)
+        {
+            EndSilence();
+            if (RedisScript.IsUnknown(e) && _voter is { } restarted)
             {
-                var primary = new RedisPrimary(() => connection, () => _options);
-                await primary.EvaluateAsync(s_releaseScript, keys, arguments).ConfigureAwait(false);
-                return true;
+                _unavailableReason = new InvalidOperationException("it has restarted, and its uptime is not known yet");
+                _voter = null;
+                restarted.Restarted.TrySetResult();
             }
+
+            return new RedlockVote(this) { Error = e };
         }
         catch (Exception e)
         {
-            _logger.LogDebug(e, "The lease {Resource} could not be released on {Node} yet.", keys[0], Name);
+            return new RedlockVote(this) { Error = e, IsUnknown = true };
         }
-
-        if (_pendingReleases.Count < MaxPendingReleases)
+        finally
         {
-            var pending = new PendingRelease(keys, arguments, ttl, _clock.GetTimestamp());
-            _pendingReleases[(keys[0]!, arguments[0]!)] = pending;
+            Interlocked.Decrement(ref _unanswered);
+        }
+    }
+
+    /// <summary>Releases the lease on this node if the caller holds it there.</summary>
+    /// <param name="waiter">The caller.</param>
+    /// <param name="hadMajority">true to wake other waiters; false to restore the previous fencing token.</param>
+    /// <returns>true if the node replied; false if the release is retried in the background.</returns>
+    public Task<bool> ReleaseAsync(LeaseWaiter waiter, bool hadMajority)
+    {
+        RedisValue[] arguments = [waiter.Owner, waiter.FencingToken, ReleaseChannel, !hadMajority];
+        return _releases.RunAsync(() => TryReleaseAsync(waiter.Keys, arguments), waiter.Options.Ttl);
+    }
+
+    /// <summary>Subscribes once, so that releases on this node wake the waiters. Never throws.</summary>
+    public async Task ListenAsync(RedlockWaiters waiters)
+    {
+        if (_connection is not { } connection || Interlocked.Exchange(ref _isListening, true))
+        {
+            return;
         }
 
-        return false;
+        try
+        {
+            await connection.GetSubscriber()
+                .SubscribeAsync(RedisChannel.Literal(ReleaseChannel), (_, resource) => waiters.WakeFirst(resource!))
+                .ConfigureAwait(false);
+
+            // A lease may have been released before the subscription was active.
+            waiters.WakeAll();
+        }
+        catch (Exception e)
+        {
+            // The client subscribes again when the node is available.
+            _logger.LogDebug(e, "Could not subscribe to the releases on {Node}.", Name);
+        }
     }
 
     public async ValueTask DisposeAsync()
@@ -181,7 +184,7 @@ internal sealed class RedlockNode : IAsyncDisposable
         await _admission.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _voter = null;
         _unavailableReason = new ObjectDisposedException(nameof(RedlockProvider));
-        _firstContact.TrySetResult();
+        _firstContact.TrySetResult(IsReady);
         if (_connection is { } connection)
         {
             try
@@ -200,7 +203,30 @@ internal sealed class RedlockNode : IAsyncDisposable
         _stopping.Dispose();
     }
 
-    private Exception? FindUnavailableReason(Voter? voter, TimeSpan silence)
+    private async Task<bool> TryReleaseAsync(RedisKey[] keys, RedisValue[] arguments)
+    {
+        if (_connection is not { IsConnected: true } connection)
+        {
+            // A disposed provider stops retrying.
+            return _stopping.IsCancellationRequested;
+        }
+
+        try
+        {
+            var primary = new RedisPrimary(() => connection, () => _options);
+            await primary.EvaluateAsync(s_releaseScript, keys, arguments).ConfigureAwait(false);
+            return true;
+        }
+        catch (Exception e)
+        {
+            _logger.LogDebug(e, "The lease {Resource} could not be released on {Node} yet.", keys[0], Name);
+            return false;
+        }
+    }
+
+    private void EndSilence() => Volatile.Write(ref _silentSince, _clock.GetTimestamp());
+
+    private Exception? FindUnavailableReason(Voter? voter)
     {
         if (voter is null)
         {
@@ -215,6 +241,7 @@ internal sealed class RedlockNode : IAsyncDisposable
                 "not connected");
         }
 
+        var silence = _clock.GetElapsedTime(Volatile.Read(ref _silentSince));
         if (silence > _redlock.NodeTimeout)
         {
             return new TimeoutException($"no reply for {silence.TotalMilliseconds:0} ms");
@@ -231,15 +258,14 @@ internal sealed class RedlockNode : IAsyncDisposable
             var pause = s_retryInterval;
             try
             {
-                var connection = _connection ??= await ConnectAsync().ConfigureAwait(false);
-                var (voter, wait) = await AdmitAsync(connection, stopping).ConfigureAwait(false);
+                _connection ??= await ConnectionAttempt.ConnectAsync(_options, CancellationToken.None).ConfigureAwait(false);
+                var (voter, wait) = await AdmitAsync(_connection, stopping).ConfigureAwait(false);
                 if (voter is not null)
                 {
                     _voter = voter;
-                    _firstContact.TrySetResult();
+                    _firstContact.TrySetResult(IsReady);
                     _logger.Log(wasReady ? LogLevel.Debug : LogLevel.Information, "The lock node {Node} votes.", Name);
                     wasReady = true;
-                    RetryPendingReleases();
                     await voter.Restarted.Task.WaitAsync(stopping).ConfigureAwait(false);
                     continue;
                 }
@@ -255,7 +281,7 @@ internal sealed class RedlockNode : IAsyncDisposable
                 return;
             }
 
-            _firstContact.TrySetResult();
+            _firstContact.TrySetResult(IsReady);
             _logger.Log(
                 wasReady ? LogLevel.Warning : LogLevel.Debug,
                 "The lock node {Node} does not vote: {Reason}",
@@ -264,13 +290,6 @@ internal sealed class RedlockNode : IAsyncDisposable
             wasReady = false;
             await Task.Delay(pause, _clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
-    }
-
-    private async Task<ConnectionMultiplexer> ConnectAsync()
-    {
-        var connection = await ConnectionAttempt.ConnectAsync(_options).ConfigureAwait(false);
-        connection.ConnectionRestored += (_, _) => RetryPendingReleases();
-        return connection;
     }
 
     /// <summary>
@@ -322,31 +341,14 @@ internal sealed class RedlockNode : IAsyncDisposable
 
         var grant = await server.ScriptLoadAsync(_grant).WaitAsync(_redlock.NodeTimeout, _clock, stopping)
             .ConfigureAwait(false);
-        return (new Voter(connection, connection.GetDatabase(), grant), TimeSpan.Zero);
-    }
-
-    private void RetryPendingReleases()
-    {
-        foreach (var (key, pending) in _pendingReleases)
-        {
-            if (_pendingReleases.TryRemove(key, out _) && _clock.GetElapsedTime(pending.Since) < pending.Ttl)
-            {
-                _ = Background.Start(
-                    () => ReleaseAsync(
-                        pending.Keys,
-                        pending.Arguments,
-                        pending.Ttl - _clock.GetElapsedTime(pending.Since)));
-            }
-        }
+        return (new Voter(connection, grant), TimeSpan.Zero);
     }
 
     /// <summary>A server process that may vote, with the hash of the grant script that was loaded there.</summary>
-    private sealed record Voter(IConnectionMultiplexer Connection, IDatabase Database, byte[] Grant)
+    private sealed record Voter(IConnectionMultiplexer Connection, byte[] Grant)
     {
         public TaskCompletionSource Restarted { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }
-
-    private sealed record PendingRelease(RedisKey[] Keys, RedisValue[] Arguments, TimeSpan Ttl, long Since);
 
     private sealed class NeverReconnect : IReconnectRetryPolicy
     {

@@ -1,4 +1,5 @@
 using System.Net;
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
@@ -62,29 +63,9 @@ public sealed class RedlockOptions
     /// <summary>Checks all options and returns the connection options of each node.</summary>
     internal IReadOnlyList<ConfigurationOptions> Validate()
     {
-        if (MaxTtl < TimeSpan.FromMilliseconds(100) || MaxTtl > LeaseOptions.MaxTtl)
-        {
-            throw new ArgumentOutOfRangeException(
-                nameof(MaxTtl),
-                MaxTtl,
-                $"{nameof(RedlockOptions)}.{nameof(MaxTtl)} must be between 100 ms and {LeaseOptions.MaxTtl}.");
-        }
-
-        if (NodeTimeout < TimeSpan.FromMilliseconds(10) || NodeTimeout > TimeSpan.FromMinutes(1))
-        {
-            throw new ArgumentOutOfRangeException(
-                nameof(NodeTimeout),
-                NodeTimeout,
-                $"{nameof(RedlockOptions)}.{nameof(NodeTimeout)} must be between 10 ms and a minute.");
-        }
-
-        if (!Enum.IsDefined(RestartedNodes))
-        {
-            throw new ArgumentOutOfRangeException(
-                nameof(RestartedNodes),
-                RestartedNodes,
-                $"{nameof(RedlockOptions)}.{nameof(RestartedNodes)} is not a known value.");
-        }
+        OptionRange.CheckTime(MaxTtl, LeaseOptions.MinTtl, LeaseOptions.MaxTtl);
+        OptionRange.CheckTime(NodeTimeout, TimeSpan.FromMilliseconds(10), TimeSpan.FromMinutes(1));
+        OptionRange.CheckDefined<RestartedNodes>(RestartedNodes);
 
         var nodes = Nodes.SelectMany(Read).ToList();
         if (nodes.Count == 0)
@@ -161,24 +142,4 @@ public sealed class RedlockOptions
 
     private static ArgumentException InvalidNodes(string problem)
         => new($"{nameof(RedlockOptions)}.{nameof(Nodes)} {problem}.");
-}
-
-/// <summary>
-/// Specifies whether a node may vote directly after a restart. A restarted node may have lost leases that it had
-/// granted.
-/// </summary>
-public enum RestartedNodes
-{
-    /// <summary>
-    /// The node votes only after it has been running for <see cref="RedlockOptions.MaxTtl"/> plus up to two seconds for
-    /// rounding. By then, any leases that it lost have expired. This is safe with every persistence setting.
-    /// </summary>
-    StayOut,
-
-    /// <summary>
-    /// The node votes immediately. Choose this only if the nodes write to disk before they reply
-    /// (<c>appendonly yes</c>, <c>appendfsync always</c>). Otherwise, a node can lose a lease in a crash, and two
-    /// clients could then hold the lease at the same time.
-    /// </summary>
-    CountAtOnce,
 }

@@ -41,13 +41,12 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
 
     private readonly RedlockOptions _options;
     private readonly RedlockTokens _tokens;
-    private readonly RedlockQueues _queues;
+    private readonly RedlockWaiters _waiters = new();
     private readonly TimeProvider _clock;
     private readonly LeaseTelemetry _telemetry;
-    private readonly CancellationTokenSource _disposing = new();
     private readonly string _id = Guid.NewGuid().ToString("N");
     private long _lastOwner;
-    private int _disposed;
+    private bool _disposed;
 
     /// <summary>Initializes a new instance and starts to connect to the nodes.</summary>
     /// <param name="options">The options. Do not change them afterwards.</param>
@@ -65,7 +64,6 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
         _telemetry = new LeaseTelemetry("redlock", logger);
         _tokens = new RedlockTokens(_clock);
         NodeSet = new RedlockNodeSet(options, _clock, logger);
-        _queues = new RedlockQueues(NodeSet.Nodes, _clock, logger);
     }
 
     /// <summary>
@@ -86,9 +84,8 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
         LeaseOptions? options = null,
         CancellationToken cancellationToken = default)
     {
-        ObjectDisposedException.ThrowIf(_disposed != 0, this);
-        options ??= LeaseOptions.Default;
-        options.Validate();
+        ObjectDisposedException.ThrowIf(_disposed, this);
+        options = LeaseOptions.ValidCopyOf(options);
         if (options.Ttl > _options.MaxTtl)
         {
             throw new ArgumentOutOfRangeException(
@@ -100,279 +97,161 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
         }
 
         LeaseKeys.Validate(resource, options);
-        var owner = $"{_id}.{Interlocked.Increment(ref _lastOwner):x}";
-        var request = new Request(resource, owner, options);
         return _telemetry.AcquireAsync(
             resource,
             _clock,
-            activity => AcquireAsync(request, activity, cancellationToken));
+            activity => AcquireAsync(resource, options, activity, cancellationToken));
     }
 
     /// <summary>Ends all waits with an <see cref="ObjectDisposedException"/> and closes the connections.</summary>
     public async ValueTask DisposeAsync()
     {
-        if (Interlocked.Exchange(ref _disposed, 1) == 0)
+        if (!Interlocked.Exchange(ref _disposed, true))
         {
-            await _disposing.CancelAsync().ConfigureAwait(false);
+            _waiters.WakeAll();
             await NodeSet.DisposeAsync().ConfigureAwait(false);
         }
     }
 
-    private async Task<ILease?> AcquireAsync(Request request, Activity? activity, CancellationToken cancellationToken)
-    {
-        activity?.SetTag("redis.lock.nodes", NodeSet.Nodes.Count);
-        await NodeSet.WaitForFirstContactAsync(cancellationToken).ConfigureAwait(false);
-        var start = _clock.GetTimestamp();
-        var mayWait = request.Options.Wait > TimeSpan.Zero;
-        try
-        {
-            if (!mayWait || !_queues.IsAwaited(request.Resource))
-            {
-                var (lease, outcome) = await AttemptAsync(request, activity, cancellationToken).ConfigureAwait(false);
-                if (lease is not null)
-                {
-                    return lease;
-                }
-
-                ThrowIfNoQuorum(request.Resource, outcome);
-                if (!mayWait)
-                {
-                    return null;
-                }
-            }
-
-            using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _disposing.Token);
-            return await WaitAsync(request, start, activity, ending.Token).ConfigureAwait(false);
-        }
-        catch (OperationCanceledException)
-            when (_disposing.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
-        {
-            throw new ObjectDisposedException(nameof(RedlockProvider));
-        }
-    }
-
-    private async Task<ILease?> WaitAsync(
-        Request request,
-        long start,
+    private async Task<ILease?> AcquireAsync(
+        string resource,
+        LeaseOptions options,
         Activity? activity,
         CancellationToken cancellationToken)
     {
-        var queue = _queues.Join(request.Resource);
-        _telemetry.WaitStarted(request.Resource, activity, position: null);
-        var hasTurn = false;
-        var isEndless = request.Options.WaitTimeout == Timeout.InfiniteTimeSpan;
-        try
+        await NodeSet.WaitForFirstContactAsync(cancellationToken).ConfigureAwait(false);
+        var owner = $"{_id}.{Interlocked.Increment(ref _lastOwner):x}";
+        var keys = new LeaseKeys(resource);
+        var deadline = new Deadline(_clock, options.Wait);
+        var waiter = new LeaseWaiter(resource, [keys.Lease, keys.Fence], owner, options, deadline);
+
+        var mayWait = options.Wait > TimeSpan.Zero;
+        if (!mayWait || _waiters.FirstOf(resource) is null)
         {
-            var turnTimeout = isEndless ? Timeout.InfiniteTimeSpan : Remaining();
-            using (var timeout = new CancellationTokenSource(turnTimeout, _clock))
-            using (var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken))
+            var (lease, outcome) = await AttemptAsync(waiter, activity, cancellationToken).ConfigureAwait(false);
+            ThrowIfNoQuorum(waiter, outcome);
+            if (lease is not null || !mayWait)
             {
-                await queue.Turn.WaitAsync(either.Token).ConfigureAwait(false);
-                hasTurn = true;
-            }
-
-            // Give the subscriptions some time to become active, so that nodes can report releases.
-            var subscribeTimeout = Task.Delay(Min(_options.NodeTimeout, Remaining()), _clock, cancellationToken);
-            await Task.WhenAny(queue.Subscribed, subscribeTimeout).ConfigureAwait(false);
-
-            var splitVotes = 0;
-            while (true)
-            {
-                queue.BeginAttempt();
-                var sentAt = _clock.GetTimestamp();
-                var (lease, outcome) = await AttemptAsync(request, activity, cancellationToken).ConfigureAwait(false);
-                if (lease is not null)
-                {
-                    return lease;
-                }
-
-                if (Remaining() <= TimeSpan.Zero)
-                {
-                    ThrowIfNoQuorum(request.Resource, outcome);
-                    return null;
-                }
-
-                TimeSpan sleep;
-                if (outcome.IsHeld)
-                {
-                    splitVotes = 0;
-
-                    // Wait no longer than this call's own TTL, because the next holder's lease may be shorter than the
-                    // current one.
-                    sleep = Min(outcome.FreeIn, request.Options.Ttl) + RandomBelow(TimeSpan.FromMilliseconds(5));
-                }
-                else
-                {
-                    // Several callers are competing. Random delays let one of them win. The delays start at the
-                    // duration of one vote and increase from there.
-                    splitVotes++;
-                    var voteDuration = _clock.GetElapsedTime(sentAt) + TimeSpan.FromMilliseconds(1);
-                    var backoff = voteDuration * (1 << Math.Min(splitVotes, 12));
-                    sleep = RandomBelow(Min(backoff, s_maxBackoff));
-                }
-
-                await queue.WaitAsync(outcome.ReleasesNeeded, Min(sleep, Remaining()), _clock, cancellationToken)
-                    .ConfigureAwait(false);
+                return lease;
             }
         }
-        catch (OperationCanceledException) when (!hasTurn && !cancellationToken.IsCancellationRequested)
+
+        using var wait = _telemetry.CountWaiter(resource, activity, position: null);
+        _waiters.Add(waiter);
+        try
         {
-            return null;
+            return await WaitAsync(waiter, activity, cancellationToken).ConfigureAwait(false);
         }
         finally
         {
-            if (hasTurn)
-            {
-                queue.Turn.Release();
-            }
+            _waiters.Remove(waiter);
+        }
+    }
 
-            _queues.Leave(queue);
-            _telemetry.WaitEnded(request.Resource);
+    private async Task<ILease?> WaitAsync(LeaseWaiter waiter, Activity? activity, CancellationToken cancellationToken)
+    {
+        foreach (var node in NodeSet.Nodes)
+        {
+            _ = node.ListenAsync(_waiters);
         }
 
-        TimeSpan Remaining()
+        var splitVotes = 0;
+        while (true)
         {
-            var remaining = request.Options.Wait - _clock.GetElapsedTime(start);
-            return remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero;
+            waiter.BeginAttempt();
+            ObjectDisposedException.ThrowIf(Volatile.Read(ref _disposed), this);
+            if (_waiters.FirstOf(waiter.Resource) != waiter)
+            {
+                if (!await waiter.WaitAsync(LeaseOptions.MaxTtl, _clock, cancellationToken).ConfigureAwait(false))
+                {
+                    return null;
+                }
+
+                continue;
+            }
+
+            var sentAt = _clock.GetTimestamp();
+            var (lease, outcome) = await AttemptAsync(waiter, activity, cancellationToken).ConfigureAwait(false);
+            if (lease is not null || waiter.Deadline.HasPassed)
+            {
+                ThrowIfNoQuorum(waiter, outcome);
+                return lease;
+            }
+
+            splitVotes = outcome.IsHeld ? 0 : splitVotes + 1;
+            var delay = outcome.IsHeld ? UntilFree(outcome, waiter) : Backoff(splitVotes, _clock.GetElapsedTime(sentAt));
+            await waiter.WaitAsync(delay, _clock, cancellationToken).ConfigureAwait(false);
         }
     }
 
     /// <summary>
-    /// Requests the lease once from all nodes. If no majority grants it in time, releases it on the nodes that have
-    /// granted it.
+    /// Requests the lease from all nodes. If no majority grants it in time, releases it on the nodes that have granted
+    /// it.
     /// </summary>
     private async Task<(ILease? Lease, RedlockOutcome Outcome)> AttemptAsync(
-        Request request,
+        LeaseWaiter waiter,
         Activity? activity,
         CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        request.Attempts++;
-        var (resource, owner, options) = request;
-        var above = 0L;
-        for (var proposal = 1; ; proposal++)
+
+        // Read the clock before sending the request, because the nodes start the TTL later.
+        var sentAt = _clock.GetTimestamp();
+        var outcome = await ProposeAsync(waiter, above: 0, cancellationToken).ConfigureAwait(false);
+
+        // Each proposal uses the same owner id, so it keeps the votes that some nodes have already given.
+        for (var proposals = 1; proposals < MaxProposals && outcome.NeedsHigherToken; proposals++)
         {
-            // Read the clock before sending the request, because the nodes start the TTL later.
-            var sentAt = _clock.GetTimestamp();
-            var token = _tokens.Next(above);
-            var round = NodeSet.Ask(resource, owner, options.Ttl, token);
-            var isDone = false;
-            try
-            {
-                var outcome = await NodeSet.WaitForOutcomeAsync(round, options.Ttl, cancellationToken).ConfigureAwait(false);
-                activity?.SetTag("redis.lock.nodes.granted", outcome.Granted);
-                activity?.SetTag("redis.lock.nodes.held", outcome.Held);
-                activity?.SetTag("redis.lock.nodes.failed", outcome.Errors.Count);
-                activity?.SetTag("redis.lock.attempts", request.Attempts);
-                var until = Lease.ValidUntil(_clock, sentAt, options.Ttl);
-                if (round.Quorum.IsReached && until > _clock.GetTimestamp())
-                {
-                    isDone = true;
-                    var lease = new RedlockLease(this, resource, owner, token, until, options);
-                    lease.Start();
-                    return (new LeaseHandle(lease), outcome);
-                }
-
-                if (outcome.TokenTooLow > 0 && !round.Quorum.IsReached)
-                {
-                    above = outcome.HighestToken;
-                    _tokens.Learn(above);
-
-                    // Do not release anything before the next proposal. It uses the same owner id, so it keeps the
-                    // votes that some nodes have already given.
-                    isDone = outcome.MayGrantHigherToken && proposal < MaxProposals;
-                }
-
-                if (!isDone)
-                {
-                    return (null, outcome);
-                }
-            }
-            finally
-            {
-                if (!isDone)
-                {
-                    _ = NodeSet.ReleaseAsync(
-                        round.MayHaveGranted(),
-                        resource,
-                        owner,
-                        token,
-                        options.Ttl,
-                        publish: false,
-                        inVain: true);
-                }
-            }
+            outcome = await ProposeAsync(waiter, outcome.HighestToken, cancellationToken).ConfigureAwait(false);
         }
+
+        activity?.SetTag("redis.lock.nodes", NodeSet.Nodes.Count);
+        activity?.SetTag("redis.lock.nodes.granted", outcome.Granted);
+        activity?.SetTag("redis.lock.nodes.held", outcome.Held);
+        activity?.SetTag("redis.lock.nodes.failed", outcome.Failed);
+        if (outcome.IsGranted && Lease.ValidUntil(_clock, sentAt, waiter.Options.Ttl) > _clock.GetTimestamp())
+        {
+            var lease = new RedlockLease(NodeSet, waiter, sentAt, _clock, _telemetry);
+            lease.Start();
+            return (new LeaseHandle(lease), outcome);
+        }
+
+        foreach (var node in outcome.MayHaveGranted)
+        {
+            _ = node.ReleaseAsync(waiter, hadMajority: false);
+        }
+
+        cancellationToken.ThrowIfCancellationRequested();
+        return (null, outcome);
     }
 
-    private void ThrowIfNoQuorum(string resource, RedlockOutcome outcome)
+    private Task<RedlockOutcome> ProposeAsync(LeaseWaiter waiter, long above, CancellationToken cancellationToken)
+    {
+        // A waiter never repeats a token. Otherwise, the late release of a failed attempt could release its lease.
+        waiter.FencingToken = _tokens.Next(Math.Max(above, waiter.FencingToken));
+        return NodeSet.VoteAsync(waiter, cancellationToken);
+    }
+
+    private static void ThrowIfNoQuorum(LeaseWaiter waiter, RedlockOutcome outcome)
     {
         if (outcome.IsWithoutQuorum)
         {
-            throw NoQuorum(resource, outcome);
+            throw outcome.ToException(waiter.Resource);
         }
     }
 
-    private NoQuorumException NoQuorum(string resource, RedlockOutcome outcome)
-        => new(resource, NodeSet.Nodes.Count, outcome.Errors);
+    // A waiter sleeps no longer than its own TTL, because the next holder's lease may be shorter than the current one.
+    private static TimeSpan UntilFree(RedlockOutcome outcome, LeaseWaiter waiter)
+        => Min(outcome.ExpiresIn, waiter.Options.Ttl) + RandomBelow(TimeSpan.FromMilliseconds(5));
+
+    /// <summary>Returns a random delay that grows with each split vote, so that one of the competitors wins.</summary>
+    private static TimeSpan Backoff(int splitVotes, TimeSpan voteDuration)
+    {
+        var backoff = (voteDuration + TimeSpan.FromMilliseconds(1)) * (1 << Math.Min(splitVotes, 12));
+        return RandomBelow(Min(backoff, s_maxBackoff));
+    }
 
     private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
 
     private static TimeSpan RandomBelow(TimeSpan below) => below * Random.Shared.NextDouble();
-
-    /// <summary>
-    /// Represents a call that acquires a lease. All its attempts use the same owner id, so each attempt finds what an
-    /// earlier one obtained.
-    /// </summary>
-    private sealed record Request(string Resource, string Owner, LeaseOptions Options)
-    {
-        public int Attempts { get; set; }
-    }
-
-    /// <summary>A lease that a majority of the nodes has granted. Renewals also need a majority.</summary>
-    private sealed class RedlockLease(
-        RedlockProvider provider,
-        string resource,
-        string owner,
-        long fencingToken,
-        long validUntil,
-        LeaseOptions options)
-        : Lease(resource, owner, fencingToken, validUntil, options, provider._clock, provider._telemetry)
-    {
-        public override string Family => "redlock";
-
-        protected override async Task<bool> RenewAsync()
-        {
-            var round = provider.NodeSet.Ask(Resource, Owner, Options.Ttl, FencingToken);
-            var outcome = await provider.NodeSet.WaitForOutcomeAsync(round, Options.Ttl, CancellationToken.None)
-                .ConfigureAwait(false);
-            if (round.Quorum.IsReached)
-            {
-                return true;
-            }
-
-            if (outcome.IsRefused)
-            {
-                return false;
-            }
-
-            throw provider.NoQuorum(Resource, outcome);
-        }
-
-        protected override async Task ReleaseAsync()
-        {
-            var nodes = provider.NodeSet;
-            var isReleased = await nodes.ReleaseAsync(
-                nodes.Nodes,
-                Resource,
-                Owner,
-                FencingToken,
-                Options.Ttl,
-                publish: true).ConfigureAwait(false);
-            if (!isReleased)
-            {
-                Telemetry.ReleaseFailed(this);
-            }
-        }
-    }
 }

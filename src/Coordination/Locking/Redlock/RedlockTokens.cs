@@ -26,49 +26,19 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class RedlockTokens(TimeProvider clock)
 {
-    // One minute. If another client's clock is further ahead than this, the clock is wrong and is ignored.
-    private const long MaxAhead = 60_000_000;
-
+    private readonly Lock _lock = new();
     private long _last;
-    private long _ahead;
 
     /// <summary>Returns a token that this process has not proposed yet.</summary>
     /// <param name="above">The highest token that a node has reported for the lease.</param>
     public long Next(long above)
     {
-        while (true)
+        var microseconds = (clock.GetUtcNow() - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
+        lock (_lock)
         {
-            var last = Volatile.Read(ref _last);
-            var next = Math.Max(last + 1, GetUnixMicroseconds() + Volatile.Read(ref _ahead));
-            if (next <= above)
-            {
-                // Use this token only for this lease, because other leases do not need such a high one.
-                return above + 1;
-            }
-
-            if (Interlocked.CompareExchange(ref _last, next, last) == last)
-            {
-                return next;
-            }
+            // A token from a wrong clock must not spread to other leases, so it is not stored.
+            _last = Math.Max(_last + 1, microseconds);
+            return Math.Max(_last, above + 1);
         }
     }
-
-    /// <summary>Records that another client's clock is ahead, so that the next proposals are high enough.</summary>
-    public void Learn(long seen)
-    {
-        var ahead = seen - GetUnixMicroseconds();
-        if (ahead > MaxAhead)
-        {
-            return;
-        }
-
-        var known = Volatile.Read(ref _ahead);
-        while (ahead > known)
-        {
-            Interlocked.CompareExchange(ref _ahead, ahead, known);
-            known = Volatile.Read(ref _ahead);
-        }
-    }
-
-    private long GetUnixMicroseconds() => (clock.GetUtcNow() - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
 }

@@ -1,6 +1,6 @@
 -- Releases a lease. Returns 1, or 0 if this owner does not hold the lease with this token.
 -- KEYS: lease, last fencing token.
--- ARGV: owner, fencing token, channel for waiters or '', 1 if the owner failed to get a majority or 0 otherwise.
+-- ARGV: owner, fencing token, channel for waiters, 1 if the owner failed to get a majority or 0 otherwise.
 if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
 -- The release of a failed attempt can arrive late, after a newer attempt by the same owner has succeeded. It must not release the newer
 -- lease.
@@ -13,5 +13,5 @@ if ARGV[4] == '1' and last == ARGV[2] then
   if before == '' then redis.call('DEL', KEYS[2]) else redis.call('SET', KEYS[2], before, 'PX', 86400000) end
 end
 -- Ignore errors, because users without permission to publish must still be able to release leases.
-if ARGV[3] ~= '' then redis.pcall('PUBLISH', ARGV[3], '') end
+if ARGV[4] == '0' then redis.pcall('PUBLISH', ARGV[3], KEYS[1]) end
 return 1

@@ -3,7 +3,7 @@ namespace AspireRedis.Coordination.Tests.Support;
 internal sealed record Said(string Text, int Number = 0);
 
 /// <summary>A handler that records messages and gaps in order.</summary>
-internal sealed class Listener(Func<Said, Task>? handle = null) : IChannelHandler<Said>
+internal sealed class Listener(Func<Said, Task>? handle = null, Action<ChannelGap>? onGap = null) : IChannelHandler<Said>
 {
     private readonly Lock _lock = new();
     private readonly List<object> _heard = [];
@@ -35,6 +35,7 @@ internal sealed class Listener(Func<Said, Task>? handle = null) : IChannelHandle
     public Task HandleGapAsync(ChannelGap gap, CancellationToken cancellationToken)
     {
         Add(gap);
+        onGap?.Invoke(gap);
         return Task.CompletedTask;
     }
 
