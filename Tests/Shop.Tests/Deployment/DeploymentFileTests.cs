@@ -45,7 +45,7 @@ public sealed partial class DeploymentFileTests
     [Fact]
     public async Task Restore_lists_repeated_work_with_the_same_script_as_a_region()
         => Assert.Equal(
-            await File.ReadAllTextAsync(Path.Combine(Repository.Root, "src", "Regions", "list-repeats.lua")),
+            await File.ReadAllTextAsync(Path.Combine(Repository.Root, "src", "Regions", "Backups", "list-repeats.lua")),
             await File.ReadAllTextAsync(Path.Combine(ComposeShop.Source, "redis", "repeats.lua")));
 
     [Fact]

@@ -2,7 +2,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Adds the wait for the replicas to each attempt that <see cref="RedisPrimary"/> makes for one script call.</summary>
+/// <summary>Adds the wait for the replicas to each attempt that <see cref="CommandRunner"/> makes for one script call.</summary>
 internal interface IDurableCall
 {
     /// <summary>Gets the time for which failed attempts are retried.</summary>

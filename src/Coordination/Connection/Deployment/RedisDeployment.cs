@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -26,20 +25,7 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 public sealed class RedisDeployment : IAsyncDisposable
 {
-    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(20);
-
-    // Null if the connection string says that this is a cluster.
-    private readonly RedisPrimary? _primary;
     private readonly Func<ConfigurationOptions> _options;
-    private readonly PrimaryFollower? _follower;
-    private readonly CancellationTokenSource _stopping = new();
-    private readonly Task _watching = Task.CompletedTask;
-
-    // Takes precedence over the primary, as soon as the server has turned out to be a cluster.
-    private volatile ClusterPrimaries? _cluster;
-    private volatile IConnectionMultiplexer? _verifiedConnection;
-    private volatile Exception? _refusal;
-    private volatile bool _isReached;
 
     /// <summary>
     /// Initializes a new instance that uses an existing connection. It does not connect before it is first used.
@@ -69,61 +55,13 @@ public sealed class RedisDeployment : IAsyncDisposable
         ArgumentNullException.ThrowIfNull(shared);
         ArgumentNullException.ThrowIfNull(options);
         _options = options;
-        _primary = new RedisPrimary(() => RefuseCluster(shared()), options, guard?.Guard);
-        guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
+        Topology = new ExistingConnectionTopology(shared, options, guard?.Guard);
     }
 
-    private RedisDeployment(
-        ConfigurationOptions options,
-        ILoggerFactory loggers,
-        IWriteGuardProvider? guard,
-        TimeProvider clock)
-    {
-        Clock = clock;
-        var forCluster = options.Clone();
-        _options = () => options;
-        if (!string.IsNullOrEmpty(options.ServiceName))
-        {
-            _follower = new PrimaryFollower(options, loggers.CreateLogger<PrimaryFollower>(), clock);
-        }
-
-        // A region has its own Sentinels, and its servers are replicas while it is a standby.
-        AddressFollower? address = null;
-        if (options.Tunnel is not PrimaryTunnel && guard is null)
-        {
-            var replyTimeout = TimeSpan.FromMilliseconds(options.AsyncTimeout / 2);
-            address = new AddressFollower(options.Tunnel, replyTimeout, loggers.CreateLogger<AddressFollower>(), clock);
-            options.Tunnel = address;
-        }
-
-        Connecting = ConnectionAttempt.ConnectAsync(options);
-        _primary = new RedisPrimary(GetOwnConnection, _options, guard?.Guard, PrimaryOf)
-        {
-            Address = address,
-            Clock = clock,
-        };
-        guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
-
-        if (address is null)
-        {
-            _primary.Starting = Task.WhenAny(Connecting, Task.Delay(RedisPrimary.DefaultRetryTimeout, Clock));
-        }
-        else
-        {
-            _primary.Starting = Background.Run(() => DetectTopologyAsync(forCluster, loggers));
-            _watching = Background.Run(() => WatchAddressAsync(address, options));
-        }
-    }
-
-    private RedisDeployment(
-        ConfigurationOptions options,
-        ILoggerFactory loggers,
-        bool forcesFailover,
-        TimeProvider clock)
+    private RedisDeployment(ConfigurationOptions options, DeploymentTopology topology)
     {
         _options = () => options;
-        Clock = clock;
-        _cluster = FollowCluster(options, loggers, forcesFailover);
+        Topology = topology;
     }
 
     /// <summary>
@@ -131,7 +69,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// one of the shards. It closes if that shard loses its last slot, so do not keep it or subscribe on it.
     /// </summary>
     /// <exception cref="RedisConnectionException">The connection has not been established yet.</exception>
-    public IConnectionMultiplexer Connection => (_cluster?.Any ?? _primary!).Connection;
+    public IConnectionMultiplexer Connection => Topology.Current.Any.Connection;
 
     /// <summary>
     /// Gets the database of the shared connection. In a cluster, it contains the keys of only one shard, so use
@@ -165,68 +103,38 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// Gets all primaries. In a cluster, these are the primaries that serve slots, and the list is empty until the
     /// slots are known.
     /// </summary>
-    internal IReadOnlyList<RedisPrimary> Primaries => _cluster?.All ?? [_primary!];
+    internal IReadOnlyList<RedisPrimary> Primaries => Topology.Current.Primaries;
 
     /// <summary>
     /// Gets a value indicating whether this is a Redis Cluster. In a cluster, all keys of a script must be in the same
     /// slot.
     /// </summary>
-    public bool IsCluster => _cluster is not null;
+    public bool IsCluster => Topology.Current is ClusterTopology;
 
     /// <summary>Gets a value indicating whether the deployment is in a region that is known to be a standby.</summary>
-    internal bool IsStandby => _primary?.Guard is { IsStandby: true };
+    internal bool IsStandby => Topology.Any.Guard is { IsStandby: true };
 
-    /// <summary>Gets the task that opens the shared connection; null for a cluster or an existing connection.</summary>
-    internal Task<ConnectionMultiplexer>? Connecting { get; }
-
-    /// <summary>
-    /// Gets the reason why the options do not fit the cluster that was detected; null if there is none.
-    /// </summary>
-    internal Exception? Refusal => _refusal;
+    /// <summary>Gets the topology that the options have selected. It owns the connections.</summary>
+    internal DeploymentTopology Topology { get; }
 
     /// <summary>Gets a task that completes when a slot of the cluster moves to another shard.</summary>
-    internal Task SlotMapChanged => _cluster!.Cluster.SlotMapChanged;
+    internal Task SlotMapChanged => Cluster.SlotMapChanged;
 
     /// <summary>Gets the slots of the cluster that are moving to another shard key by key.</summary>
-    internal IReadOnlyList<int> MovingSlots => _cluster!.Cluster.MovingSlots;
+    internal IReadOnlyList<int> MovingSlots => Cluster.MovingSlots;
 
     /// <summary>
     /// Gets a task that completes after the first connection attempt or, for a cluster, when all shards are connected.
     /// </summary>
-    internal Task Connected
-    {
-        get
-        {
-            if (Connecting is not null)
-            {
-                return ConnectOnceAsync();
-            }
-
-            return _cluster?.Cluster.TopologyReady ?? Task.CompletedTask;
-        }
-    }
+    internal Task Connected => Topology.WaitUntilConnectedAsync();
 
     /// <summary>
     /// Gets a value indicating whether the deployment's own connection is not open. Services then do not delay the
     /// start of the host, which has already waited for the connection.
     /// </summary>
-    internal bool IsDisconnected
-    {
-        get
-        {
-            if (_cluster is { } cluster)
-            {
-                return !cluster.Cluster.TopologyReady.IsCompleted;
-            }
+    internal bool IsDisconnected => Topology.Current.IsDisconnected;
 
-            if (Connecting is null)
-            {
-                return false;
-            }
-
-            return !Connecting.IsCompletedSuccessfully || !Connecting.Result.IsConnected;
-        }
-    }
+    private ClusterFollower Cluster => ((ClusterTopology)Topology.Current).Cluster;
 
     /// <summary>
     /// Returns the database that stores a key. It has the same limitations as <see cref="Database"/>.
@@ -274,12 +182,18 @@ public sealed class RedisDeployment : IAsyncDisposable
     }
 
     /// <summary>Does the same as <c>ConnectAsync</c>, but returns immediately and connects in the background.</summary>
-    internal static RedisDeployment Open(
-        ConfigurationOptions options,
-        ILoggerFactory loggers,
-        IWriteGuardProvider? guard,
-        TimeProvider? clock = null)
-        => new(OwnOptions(options), loggers, guard, clock ?? TimeProvider.System);
+    internal static RedisDeployment Open(ConfigurationOptions options, ILoggerFactory loggers, IWriteGuardProvider? guard)
+    {
+        var own = OwnOptions(options);
+        if (!string.IsNullOrEmpty(own.ServiceName))
+        {
+            var follower = new PrimaryFollower(own, loggers.CreateLogger<PrimaryFollower>(), TimeProvider.System);
+            return new(own, new SentinelTopology(own, follower, guard?.Guard));
+        }
+
+        // The servers of a standby region are replicas, which AddressTopology would mistake for a failover.
+        return new(own, guard is null ? AddressTopology.Open(own, loggers) : new OwnConnectionTopology(own, guard.Guard));
+    }
 
     /// <summary>
     /// Connects to a Redis Cluster with the settings of <see cref="RedisConnectionDefaults"/>. In a host, use
@@ -318,11 +232,11 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>
     /// Does the same as <see cref="ConnectClusterAsync"/>, but returns immediately and connects in the background.
     /// </summary>
-    internal static RedisDeployment ForCluster(
-        ConfigurationOptions options,
-        ILoggerFactory loggers,
-        bool forcesFailover)
-        => new(OwnOptions(options), loggers, forcesFailover, TimeProvider.System);
+    internal static RedisDeployment ForCluster(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
+    {
+        var own = OwnOptions(options);
+        return new(own, new ClusterTopology(own, loggers, forcesFailover));
+    }
 
     private static ConfigurationOptions OwnOptions(ConfigurationOptions options)
     {
@@ -435,37 +349,15 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// </summary>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     public Task WaitUntilActiveAsync(CancellationToken cancellationToken = default)
-        => _primary?.WaitUntilActiveAsync(cancellationToken) ?? Task.CompletedTask;
+        => Topology.Any.WaitUntilActiveAsync(cancellationToken);
 
     /// <summary>
     /// Closes the connections that this deployment opened. A connection that you passed to the constructor stays open.
     /// </summary>
-    public async ValueTask DisposeAsync()
-    {
-        await _stopping.CancelAsync().ConfigureAwait(false);
-        await _watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (_cluster is not null)
-        {
-            await _cluster.Cluster.DisposeAsync().ConfigureAwait(false);
-        }
-
-        if (Connecting is not null)
-        {
-            await ((Task)Connecting).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (Connecting.IsCompletedSuccessfully)
-            {
-                await Connecting.Result.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
-            }
-        }
-
-        if (_follower is not null)
-        {
-            await _follower.DisposeAsync().ConfigureAwait(false);
-        }
-    }
+    public ValueTask DisposeAsync() => Topology.DisposeAsync();
 
     /// <summary>Returns the primary that stores a key.</summary>
-    internal RedisPrimary PrimaryOf(RedisKey key) => _cluster?.PrimaryOf(key) ?? _primary!;
+    internal RedisPrimary PrimaryOf(RedisKey key) => Topology.Current.PrimaryOf(key);
 
     /// <summary>Returns the primary that stores all keys of a script.</summary>
     /// <exception cref="ArgumentException">The keys are in different slots of a cluster.</exception>
@@ -473,7 +365,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     {
         ArgumentNullException.ThrowIfNull(keys);
         ArgumentOutOfRangeException.ThrowIfZero(keys.Length);
-        return _cluster?.PrimaryOf(keys) ?? _primary!;
+        return Topology.Current.PrimaryOf(keys);
     }
 
     /// <summary>
@@ -481,7 +373,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// </summary>
     /// <inheritdoc cref="RedisPrimary.WaitUntilStartedAsync" path="/exception"/>
     internal ValueTask WaitUntilStartedAsync(CancellationToken cancellationToken)
-        => _primary?.WaitUntilStartedAsync(cancellationToken) ?? default;
+        => Topology.Any.WaitUntilStartedAsync(cancellationToken);
 
     /// <summary>
     /// Waits until the slot of a key has left a shard. Without a cluster, waits until the token is cancelled.
@@ -497,118 +389,6 @@ public sealed class RedisDeployment : IAsyncDisposable
             }
 
             await changed.WaitAsync(cancellationToken).ConfigureAwait(false);
-        }
-    }
-
-    private async Task ConnectOnceAsync()
-    {
-        var connection = await Connecting!.ConfigureAwait(false);
-
-        // The connection to a cluster is closed as soon as it is recognized.
-        if (connection.IsConnected || _isReached)
-        {
-            await _primary!.Starting.ConfigureAwait(false);
-        }
-    }
-
-    private ConnectionMultiplexer GetOwnConnection()
-    {
-        var connecting = Connecting!;
-        if (_refusal is null && _cluster is null && connecting.IsCompletedSuccessfully)
-        {
-            return connecting.Result;
-        }
-
-        throw new RedisConnectionException(
-            ConnectionFailureType.UnableToConnect,
-            CommandFlags.None,
-            _refusal?.Message ?? "This process has not been able to connect to Redis yet.",
-            connecting.Exception?.InnerException);
-    }
-
-    /// <summary>Starts to watch a single address for failovers, unless the server turns out to be a cluster.</summary>
-    private async Task WatchAddressAsync(AddressFollower address, ConfigurationOptions options)
-    {
-        await _primary!.Starting.ConfigureAwait(false);
-        if (_verifiedConnection is { } connection)
-        {
-            await Task.WhenAll(
-                address.WatchAsync(connection, _stopping.Token),
-                address.WatchAddressAsync(options, _stopping.Token)).ConfigureAwait(false);
-        }
-    }
-
-    private static bool LeadsToCluster(IConnectionMultiplexer connection)
-        => Array.Exists(connection.GetServers(), server => server.ServerType == ServerType.Cluster);
-
-    private ClusterPrimaries FollowCluster(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
-    {
-        if (!string.IsNullOrEmpty(options.ServiceName)
-            || options.Proxy != Proxy.None
-            || options.DefaultDatabase is not (null or 0))
-        {
-            throw new ArgumentException(
-                "The connection string of a cluster must list some of its nodes. "
-                + "It cannot have a serviceName, a proxy, or a database other than 0.",
-                nameof(options));
-        }
-
-        var follower = new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), forcesFailover, Clock);
-        return new ClusterPrimaries(follower, options);
-    }
-
-    /// <summary>
-    /// Returns the application's connection. In a cluster, <c>WAIT</c> would not reach the node that has the write.
-    /// </summary>
-    private IConnectionMultiplexer RefuseCluster(IConnectionMultiplexer connection)
-    {
-        if (connection == _verifiedConnection || !connection.IsConnected)
-        {
-            return connection;
-        }
-
-        if (LeadsToCluster(connection))
-        {
-            throw new NotSupportedException(
-                "An existing connection cannot be used with a Redis Cluster. "
-                + "Pass its options to RedisDeployment.ConnectAsync instead.");
-        }
-
-        _verifiedConnection = connection;
-        return connection;
-    }
-
-    /// <summary>
-    /// Waits until a server answers. If the server is part of a cluster, replaces the initial connection with cluster
-    /// connections.
-    /// </summary>
-    private async Task DetectTopologyAsync(ConfigurationOptions options, ILoggerFactory loggers)
-    {
-        var connection = await Connecting!.ConfigureAwait(false);
-        while (!connection.IsConnected)
-        {
-            _primary!.DiagnoseIfDisconnected(connection);
-            await Task.Delay(s_pollInterval, Clock, _stopping.Token).ConfigureAwait(false);
-        }
-
-        _isReached = true;
-        if (!LeadsToCluster(connection))
-        {
-            _verifiedConnection = connection;
-            return;
-        }
-
-        await connection.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
-        await NodeTls.UseSeedNameIfNeededAsync(options, _stopping.Token).ConfigureAwait(false);
-        try
-        {
-            _cluster = FollowCluster(options, loggers, forcesFailover: false);
-            var timeout = Task.Delay(RedisPrimary.DefaultRetryTimeout, Clock, _stopping.Token);
-            await Task.WhenAny(_cluster.Cluster.TopologyReady, timeout).ConfigureAwait(false);
-        }
-        catch (ArgumentException e)
-        {
-            _refusal = e;
         }
     }
 }

@@ -128,15 +128,12 @@ internal sealed class DurableWriter : IAsyncDisposable
                 "This level of durability does not exist.");
         }
 
-        if (primary.Follower is null)
+        await _deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
+        primary = _deployment.PrimaryOf(keys);
+        var capabilities = await primary.CapabilitiesAsync(cancellationToken).ConfigureAwait(false);
+        if (!capabilities.HasWait)
         {
-            await _deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
-            primary = _deployment.PrimaryOf(keys);
-            var capabilities = await primary.CapabilitiesAsync(cancellationToken).ConfigureAwait(false);
-            if (!capabilities.HasWait)
-            {
-                throw new DurabilityNotSupportedException(durability, ServerCapabilities.NoWait);
-            }
+            throw new DurabilityNotSupportedException(durability, ServerCapabilities.NoWait);
         }
 
         var write = new DurableWrite(this, durability, span, cancellationToken);

@@ -136,15 +136,15 @@ internal sealed class WaitConnection(
     /// <remarks>During a switchover, a primary requests no acknowledgements. The wait ends when it is demoted.</remarks>
     private async Task<EndPoint?> FindSuccessorAsync(Exception? failure)
     {
-        if (primary.Source is not ClusterShard shard)
+        if (primary.Source is not { } source)
         {
             return null;
         }
 
-        var isDemoted = RedisFailure.IsUnblocked(failure) || (shard.Route.IsSwitchingOver && !Node.Equals(shard.Route.Primary));
+        var isDemoted = RedisFailure.IsUnblocked(failure) || (source.Route.IsSwitchingOver && !Node.Equals(source.Route.Primary));
         try
         {
-            return isDemoted ? await shard.FindSuccessorAsync(Node, timeout).ConfigureAwait(false) : null;
+            return isDemoted ? await source.FindSuccessorAsync(Node, timeout).ConfigureAwait(false) : null;
         }
         catch (Exception)
         {

@@ -28,4 +28,7 @@ internal interface IPrimarySource
     /// Looks for the primary immediately. Call this when a node reports that another node serves the key.
     /// </summary>
     void Refresh();
+
+    /// <summary>Returns the current primary if it is known to have all writes of a former one; otherwise, null.</summary>
+    Task<EndPoint?> FindSuccessorAsync(EndPoint former, TimeSpan bound) => Task.FromResult<EndPoint?>(null);
 }

@@ -17,15 +17,13 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
 
     private readonly ConcurrentDictionary<EndPoint, EndPoint> _nodes = new();
 
-    public IPrimarySource Source { get; } = source;
-
     /// <summary>
     /// Makes clients with these options connect through this tunnel. Their only endpoint is <paramref name="name"/>,
     /// which never changes.
     /// </summary>
     public void ApplyTo(ConfigurationOptions options, string name)
     {
-        var route = Source.Route;
+        var route = source.Route;
         options.SslClientAuthenticationOptions = NodeTls.Following(options, () => route.Primary);
         options.ServiceName = null;
         options.EndPoints.Clear();
@@ -42,7 +40,7 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
         EndPoint endpoint,
         CancellationToken cancellationToken)
     {
-        var node = await Source.PrimaryAsync(s_primaryTimeout, cancellationToken).ConfigureAwait(false);
+        var node = await source.PrimaryAsync(s_primaryTimeout, cancellationToken).ConfigureAwait(false);
         var address = await NodeAddress.ResolveAsync(node, Inner, cancellationToken).ConfigureAwait(false);
         if (address is not null)
         {
@@ -56,7 +54,7 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
     {
         if (socket.RemoteEndPoint is { } address && _nodes.TryGetValue(address, out var node))
         {
-            Source.Route.Register(socket, node, dedicated: false);
+            source.Route.Register(socket, node, dedicated: false);
         }
     }
 }

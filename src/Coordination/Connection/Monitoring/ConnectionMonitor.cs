@@ -20,7 +20,7 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
 
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        if (deployment.Connecting is not { } connecting)
+        if (deployment.Topology is not OwnConnectionTopology { Connecting: var connecting } own)
         {
             // The cluster client logs its own connections. An application that passes its own connection logs that connection itself.
             var clusterTimeout = Task.Delay(s_clusterWait, deployment.Clock, cancellationToken);
@@ -43,7 +43,7 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
         var connection = await connecting.ConfigureAwait(false);
         await deployment.Connected.WaitAsync(s_startupWait, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (deployment.Refusal is { } refusal)
+        if (own.Refusal is { } refusal)
         {
             throw refusal;
         }
@@ -59,9 +59,7 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
         if (!connection.IsConnected && !deployment.IsCluster)
         {
             var nodes = connection.GetEndPoints(configuredOnly: true).Select(EndPointCollection.ToString);
-            var reason = deployment.Primaries is [{ Diagnosis: { } cause }]
-                ? cause.Message
-                : "If this continues, check the connection string.";
+            var reason = own.Any.Diagnosis.Error?.Message ?? "If this continues, check the connection string.";
             logger.LogWarning(
                 "Could not connect to Redis at {Nodes}. The client keeps trying. {Reason}",
                 string.Join(", ", nodes),

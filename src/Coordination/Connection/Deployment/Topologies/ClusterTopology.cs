@@ -1,47 +1,53 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination.Connection;
+using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>Provides a <see cref="RedisPrimary"/> for each shard of a cluster. Safe for concurrent use.</summary>
-internal sealed class ClusterPrimaries
+internal sealed class ClusterTopology : DeploymentTopology
 {
     private readonly RedisPrimary _unknownShard;
     private readonly ConcurrentDictionary<ClusterShard, RedisPrimary> _primaries = new();
 
-    /// <param name="cluster">The follower that tracks the shards.</param>
-    /// <param name="options">The connection options that apply while no shard is known.</param>
-    public ClusterPrimaries(ClusterFollower cluster, ConfigurationOptions options)
+    public ClusterTopology(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
     {
-        Cluster = cluster;
-        _unknownShard = new RedisPrimary(() => throw NoShard(), () => options, owner: PrimaryOf, index: -1)
+        if (!string.IsNullOrEmpty(options.ServiceName) || options.Proxy != Proxy.None || options.DefaultDatabase is not (null or 0))
         {
-            Clock = cluster.Clock,
-        };
+            throw new ArgumentException(
+                "The connection string of a cluster must list some of its nodes. "
+                + "It cannot have a serviceName, a proxy, or a database other than 0.",
+                nameof(options));
+        }
+
+        Cluster = new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), forcesFailover, TimeProvider.System);
+        _unknownShard = new RedisPrimary(() => throw NoShard(), () => options, owner: PrimaryOf, index: -1);
     }
 
     public ClusterFollower Cluster { get; }
 
+    public override bool IsDisconnected => !Cluster.TopologyReady.IsCompleted;
+
     /// <summary>Gets the primaries of all shards that serve slots.</summary>
-    public IReadOnlyList<RedisPrimary> All => [.. Cluster.Shards.Select(PrimaryOf)];
+    public override IReadOnlyList<RedisPrimary> Primaries => [.. Cluster.Shards.Select(PrimaryOf)];
 
     /// <summary>
     /// Gets the primary of an arbitrary shard. While no shard is known, its commands fail and are retried.
     /// </summary>
-    public RedisPrimary Any => Cluster.Shards is [var first, ..] ? PrimaryOf(first) : _unknownShard;
+    public override RedisPrimary Any => Cluster.Shards is [var first, ..] ? PrimaryOf(first) : _unknownShard;
 
     /// <summary>
     /// Returns the primary that serves a key. While the shard is unknown, commands on the returned primary fail and are
     /// retried.
     /// </summary>
-    public RedisPrimary PrimaryOf(RedisKey key) => PrimaryOfSlot(KeySlot.Of(key));
+    public override RedisPrimary PrimaryOf(RedisKey key) => PrimaryOfSlot(KeySlot.Of(key));
 
     /// <summary>Returns the primary that serves all keys of a script.</summary>
     /// <exception cref="ArgumentException">
     /// The keys are in different slots, so no node would accept the script.
     /// </exception>
-    public RedisPrimary PrimaryOf(RedisKey[] keys)
+    public override RedisPrimary PrimaryOf(RedisKey[] keys)
     {
         var slot = KeySlot.Of(keys[0]);
         for (var i = 1; i < keys.Length; i++)
@@ -58,6 +64,10 @@ internal sealed class ClusterPrimaries
         return PrimaryOfSlot(slot);
     }
 
+    public override Task WaitUntilConnectedAsync() => Cluster.TopologyReady;
+
+    public override ValueTask DisposeAsync() => Cluster.DisposeAsync();
+
     private RedisPrimary PrimaryOfSlot(int slot)
     {
         var shard = Cluster.ShardOf(slot);
@@ -67,7 +77,7 @@ internal sealed class ClusterPrimaries
     private RedisPrimary PrimaryOf(ClusterShard shard) => _primaries.GetOrAdd(shard, CreatePrimary);
 
     private RedisPrimary CreatePrimary(ClusterShard shard)
-        => new(() => shard.Connection, () => shard.Options, owner: PrimaryOf, index: shard.Index) { Clock = Cluster.Clock };
+        => new(() => shard.Connection, () => shard.Options, owner: PrimaryOf, index: shard.Index) { Source = shard };
 
     private RedisConnectionException NoShard()
         => new(ConnectionFailureType.UnableToConnect, CommandFlags.None, ExplainMissingShard());

@@ -1,0 +1,265 @@
+using System.Diagnostics;
+using System.Runtime.CompilerServices;
+using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Connection;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Runs scripts and commands on a primary. A failed call is retried if it was not applied, or if it can safely run twice.
+/// In a region, each write also passes the write guard.
+/// </summary>
+internal static class CommandRunner
+{
+    private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(20);
+
+    /// <summary>
+    /// Runs a script by its hash, or by its text if it is not in the server's script cache. If the script was not
+    /// applied, it is retried for up to <see cref="RedisPrimary.RetryTimeout"/>. If the outcome is unknown, only a repeatable script
+    /// is retried.
+    /// </summary>
+    /// <inheritdoc cref="RedisDeployment.EvaluateAsync" path="/exception"/>
+    public static ValueTask<RedisResult> EvaluateAsync(
+        this RedisPrimary primary,
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        CancellationToken cancellationToken = default)
+        => primary.TraceAsync(script.Name, _ => primary.RunWithRetriesAsync(script, keys, arguments, durable: null, cancellationToken));
+
+    /// <summary>Runs a command that has no key, because it concerns the primary itself.</summary>
+    /// <inheritdoc cref="RedisDeployment.RunAsync"/>
+    public static Task<T> RunAsync<T>(
+        this RedisPrimary primary,
+        Func<IDatabase, Task<T>> command,
+        bool repeatable,
+        CancellationToken cancellationToken = default)
+        => primary.RunAsync(null, command, repeatable, cancellationToken);
+
+    /// <inheritdoc cref="RedisDeployment.RunAsync"/>
+    public static Task<T> RunAsync<T>(
+        this RedisPrimary primary,
+        RedisKey? key,
+        Func<IDatabase, Task<T>> command,
+        bool repeatable,
+        CancellationToken cancellationToken = default)
+    {
+        return primary.TraceAsync(script: null, RunInProfileAsync).AsTask();
+
+        async ValueTask<T> RunInProfileAsync(Activity? span)
+        {
+            var profile = span is null ? null : CommandTracing.BeginProfile(primary);
+            try
+            {
+                return await primary.RetryAsync(
+                    (target, _) => target.SendAsync(command, cancellationToken),
+                    key,
+                    repeatable,
+                    isGuarded: false,
+                    primary.RetryTimeout,
+                    cancellationToken).ConfigureAwait(false);
+            }
+            finally
+            {
+                span?.SetCommands(profile!.FinishProfiling().Select(profiled => profiled.Command));
+            }
+        }
+    }
+
+    /// <summary>Does the same as <see cref="EvaluateAsync"/>, but without a span, and optionally as a durable write.</summary>
+    public static async ValueTask<RedisResult> RunWithRetriesAsync(
+        this RedisPrimary primary,
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        IDurableCall? durable = null,
+        CancellationToken cancellationToken = default)
+    {
+        var guarded = primary.Guarded(script);
+
+        // The connection for durable writes leads to one node, which reports its role after each write.
+        var flags = durable is null ? CommandFlags.DemandMaster : CommandFlags.None;
+        try
+        {
+            await ValueLimit.CheckAsync(primary, arguments, cancellationToken).ConfigureAwait(false);
+            var isGuarded = !script.IsForAnyRegion;
+            var timeout = durable?.RetryTimeout ?? primary.RetryTimeout;
+            return await primary.RetryAsync(AttemptAsync, keys[0], script.Repeatable, isGuarded, timeout, cancellationToken)
+                .ConfigureAwait(false);
+        }
+        catch (Exception e) when (PermissionDenied.Explain(e, script.Name, guarded.Text, keys[0]) is { } explained)
+        {
+            throw explained;
+        }
+
+        ValueTask<RedisResult> AttemptAsync(RedisPrimary target, bool byText)
+        {
+            Func<IDatabase, Task<RedisResult>> sendAsync = byText
+                ? database => guarded.SendTextAsync(database, keys, arguments, flags)
+                : database => guarded.SendHashAsync(database, keys, arguments, flags);
+            return durable is null ? target.SendAsync(sendAsync, cancellationToken) : new(durable.AttemptAsync(target, sendAsync));
+        }
+    }
+
+    /// <summary>Sends a script or command until a primary accepts it, or until the timeout has expired.</summary>
+    /// <param name="primary">The primary.</param>
+    /// <param name="attemptAsync">
+    /// Sends exactly one command, so that nothing is sent after a cancellation. The second argument is true if the
+    /// server needs the text of the script.
+    /// </param>
+    /// <param name="key">The key that determines the shard of a retry; null to stay on this shard.</param>
+    /// <param name="repeatable">true to retry also after a lost reply.</param>
+    /// <param name="isGuarded">true if the result counts only while this region is active.</param>
+    /// <param name="timeout">The time for which failed attempts are retried.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private static async ValueTask<T> RetryAsync<T>(
+        this RedisPrimary primary,
+        Func<RedisPrimary, bool, ValueTask<T>> attemptAsync,
+        RedisKey? key,
+        bool repeatable,
+        bool isGuarded,
+        TimeSpan timeout,
+        CancellationToken cancellationToken)
+    {
+        var start = primary.Clock.GetTimestamp();
+        await primary.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
+
+        // The deployment may have turned out to be a cluster in the meantime.
+        var target = primary.Source is null ? primary.OwnerOf(key) : primary;
+        var guard = primary.Guard;
+        var byText = false;
+        var mayBeApplied = false;
+
+        // The Sentinels of a standby region report no primary. The guard then throws, instead of waiting for one.
+        var epoch = -1L;
+        if (guard is not null && (isGuarded || primary.Route is { Primary: null }))
+        {
+            epoch = await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
+        }
+
+        try
+        {
+            while (true)
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                try
+                {
+                    var result = await attemptAsync(target, byText).ConfigureAwait(false);
+                    target.Route?.Observer.OnCommandSucceeded(start);
+                    if (guard is not null && isGuarded)
+                    {
+                        await guard.ConfirmAsync(epoch, cancellationToken).ConfigureAwait(false);
+                    }
+
+                    return result;
+                }
+                catch (Exception e) when (guard?.Translate(e) is { } refused)
+                {
+                    throw refused;
+                }
+                catch (Exception e) when (!byText && RedisScript.IsUnknown(e))
+                {
+                    byText = true;
+                }
+                catch (Exception e) when (e is not CoordinationException && RedisFailure.Of(e) != RedisFailureKind.Final)
+                {
+                    mayBeApplied |= RedisFailure.Of(e) == RedisFailureKind.Unknown;
+                    await target.WaitForRetryAsync(e, repeatable, start, timeout, cancellationToken).ConfigureAwait(false);
+                    target = primary.OwnerOf(key);
+                    byText = false;
+                    if (guard is not null && RedisFailure.Of(e) == RedisFailureKind.NotApplied)
+                    {
+                        // Another region may have become active in the meantime.
+                        epoch = await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
+                    }
+                }
+            }
+        }
+        catch (Exception e) when (mayBeApplied && RedisFailure.ImpliesNotApplied(e))
+        {
+            throw new RedisOutcomeUnknownException(e);
+        }
+    }
+
+    /// <summary>
+    /// Sends a command on the shared connection. If a planned switchover is in progress, waits until it has finished.
+    /// </summary>
+    /// <exception cref="RedisUnavailableException">This process has not been able to connect to Redis yet.</exception>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private static async ValueTask<T> SendAsync<T>(
+        this RedisPrimary primary, Func<IDatabase, Task<T>> command, CancellationToken cancellationToken)
+    {
+        if (primary.Route?.Gate is { } gate)
+        {
+            await gate.WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+
+        var database = primary.GetDatabase();
+        try
+        {
+            // A cancellation only ends the wait. The command has already been sent and may still be applied.
+            return await command(database).WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (ObjectDisposedException e) when (e.ObjectName == database.Multiplexer.ToString())
+        {
+            throw new ObjectDisposedException(nameof(RedisDeployment));
+        }
+    }
+
+    private static IDatabase GetDatabase(this RedisPrimary primary)
+    {
+        try
+        {
+            var connection = primary.Connection;
+            if (primary.Source is null)
+            {
+                primary.Diagnosis.Refresh(connection);
+            }
+
+            return connection.GetDatabase();
+        }
+        catch (RedisConnectionException e)
+        {
+            // Do not wait for the connection: it is opened in the background, which may take a long time.
+            throw new RedisUnavailableException(e);
+        }
+    }
+
+    /// <summary>Waits before a failed command is retried.</summary>
+    /// <exception cref="RedisUnavailableException">
+    /// The command was not applied, and the timeout has expired.
+    /// </exception>
+    /// <exception cref="RedisOutcomeUnknownException">
+    /// The command may have been applied. It is not repeatable, or the timeout has expired.
+    /// </exception>
+    private static async Task WaitForRetryAsync(
+        this RedisPrimary primary,
+        Exception failed,
+        bool repeatable,
+        long start,
+        TimeSpan timeout,
+        CancellationToken cancellationToken)
+    {
+        var unknown = RedisFailure.Of(failed) == RedisFailureKind.Unknown;
+        primary.Route?.Observer.OnCommandFailed(start);
+        primary.ReportFailure(failed);
+
+        // The client's own timeout of 5 s can expire slightly early, because its clock is coarse. A retry would then
+        // take 5 s more.
+        var isOutOfTime = primary.Clock.GetElapsedTime(start) + s_retryInterval >= timeout;
+        if (unknown && (!repeatable || isOutOfTime))
+        {
+            throw new RedisOutcomeUnknownException(failed);
+        }
+
+        if (isOutOfTime)
+        {
+            var cause = primary.Source?.Refusal is null ? primary.Diagnosis.Error ?? failed : primary.NoPrimary();
+            throw new RedisUnavailableException(cause);
+        }
+
+        await Task.Delay(s_retryInterval, primary.Clock, cancellationToken).ConfigureAwait(false);
+    }
+}
