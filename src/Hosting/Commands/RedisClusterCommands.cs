@@ -1,7 +1,6 @@
 using System.Globalization;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
@@ -117,15 +116,9 @@ internal static class RedisClusterCommands
                 $"The shard of {shard.Primary.Name} has no slots, so it needs no switchover. Choose another shard.");
         }
 
-        var options = await SwitchoverCommand.GetOptionsAsync(cluster, context.CancellationToken);
-        var switchover = new PlannedSwitchover(options, context.Get<ILogger<PlannedSwitchover>>());
         var key = KeySlot.AnyKey(shard.Slots.ToHashSet().Contains);
-        var result = await switchover.RunForShardAsync(key, cancellationToken: context.CancellationToken);
-        return await SwitchoverCommand.ReportAsync(cluster, result, ShowsPrimary, context);
+        return await SwitchoverCommand.RunAsync(cluster, context, (switchover, token) => switchover.RunForShardAsync(key, token));
     }
-
-    private static bool ShowsPrimary(CustomResourceSnapshot snapshot, string name)
-        => snapshot.Properties.Any(p => p.Value is string text && text.StartsWith($"{name},", StringComparison.Ordinal));
 
     private static async Task<ExecuteCommandResult> MoveSlotsAsync(
         RedisClusterResource cluster,

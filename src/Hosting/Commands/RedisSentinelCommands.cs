@@ -1,7 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Coordination;
 using AspireRedis.Hosting.Resources;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Hosting.Commands;
 
@@ -36,18 +34,8 @@ internal static class RedisSentinelCommands
         return await RedisNodeCommands.CrashAsync(deployment.ResourceOf(primary), context);
     }
 
-    private static async Task<ExecuteCommandResult> SwitchOverAsync(
-        RedisSentinelResource deployment,
-        ExecuteCommandContext context)
-    {
-        var options = await SwitchoverCommand.GetOptionsAsync(deployment, context.CancellationToken);
-        var switchover = new PlannedSwitchover(options, context.Get<ILogger<PlannedSwitchover>>());
-        var result = await switchover.RunAsync(cancellationToken: context.CancellationToken);
-        return await SwitchoverCommand.ReportAsync(deployment, result, ShowsPrimary, context);
-    }
-
-    private static bool ShowsPrimary(CustomResourceSnapshot snapshot, string name)
-        => name.Equals(snapshot.Find(DashboardProperty.Primary));
+    private static Task<ExecuteCommandResult> SwitchOverAsync(RedisSentinelResource deployment, ExecuteCommandContext context)
+        => SwitchoverCommand.RunAsync(deployment, context, (switchover, token) => switchover.RunAsync(cancellationToken: token));
 
     private static bool HasPrimary(CustomResourceSnapshot snapshot)
         => snapshot.IsRunning()
