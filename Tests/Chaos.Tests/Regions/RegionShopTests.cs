@@ -137,7 +137,7 @@ public sealed class RegionShopTests : IDisposable
 
         // Switches back in a planned switch. A browser stays connected to the previously active region, which shows the replicated stock.
         await Eventually.TrueAsync(() => IsInSyncAsync("us"), "us is in sync", s_bound);
-        await using var browser = await EventStream.OpenAsync(_http, new Uri(eu.Inventory.Address, "/product-stream").ToString());
+        await using var browser = await LiveStream.OpenAsync(_http, new Uri(eu.Inventory.Address, "/product-stream").ToString());
         await browser.WaitForAsync(b => b.StocksOf("chair").Count > 0, "the browser receives the stock");
         (int Exit, JsonElement Json, string Progress) switched = default;
         await Eventually.TrueAsync(async () => (switched = await ToolAsync("switch", "--json")).Exit == ExitCode.Success, "the switch succeeds", s_bound);

@@ -16,7 +16,7 @@ public sealed class LiveUpdateTests(MemoryShopFixture fixture)
     public async Task Browser_gets_each_change_of_a_product_and_the_final_state_after_a_reconnect()
     {
         var sku = await _shop.NewProductAsync(stock: 5);
-        await using (var stream = await EventStream.OpenAsync(_shop.Inventory, "/product-stream"))
+        await using (var stream = await LiveStream.OpenAsync(_shop.Inventory, "/product-stream"))
         {
             await stream.WaitForAsync(s => s.StocksOf(sku) is [5], "the client receives the initial stock");
             await _shop.PlaceOrderAsync(OrderRequest.For(sku));
@@ -26,7 +26,7 @@ public sealed class LiveUpdateTests(MemoryShopFixture fixture)
         await _shop.PutProductAsync(sku, stock: 9, name: "Stool");
 
         // Uses Orders.Api because the web page does so, too: it is the page's own origin.
-        await using var again = await EventStream.OpenAsync(_shop.Orders, "/product-stream");
+        await using var again = await LiveStream.OpenAsync(_shop.Orders, "/product-stream");
         await again.WaitForAsync(s => s.StocksOf(sku) is [.., 9], "the client receives the latest stock");
         Assert.Equal("Stool", again.Data("product").Last(p => p.GetProperty("sku").GetString() == sku).GetProperty("name").GetString());
     }
@@ -38,18 +38,18 @@ public sealed class LiveUpdateTests(MemoryShopFixture fixture)
         var order = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
         var path = $"/orders/{order.OrderId}/stream";
 
-        await using (var stream = await EventStream.OpenAsync(_shop.Orders, path))
+        await using (var stream = await LiveStream.OpenAsync(_shop.Orders, path))
         {
             await stream.WaitForAsync(s => s.Reading.IsCompleted, "the server ends the stream");
             Assert.Equal(["placed", "confirmed", "mailed"], stream.Statuses());
             Assert.Equal("mailed", stream.LastEventId);
         }
-        await using (var resumed = await EventStream.OpenAsync(_shop.Orders, path, "placed"))
+        await using (var resumed = await LiveStream.OpenAsync(_shop.Orders, path, "placed"))
         {
             await resumed.WaitForAsync(s => s.Reading.IsCompleted, "the server ends the stream");
             Assert.Equal(["confirmed", "mailed"], resumed.Statuses());
         }
-        using var nothing = await EventStream.SendAsync(_shop.Orders, path, "mailed");
+        using var nothing = await LiveStream.SendAsync(_shop.Orders, path, "mailed");
         Assert.Equal(HttpStatusCode.NoContent, nothing.StatusCode);
     }
 
@@ -61,11 +61,11 @@ public sealed class LiveUpdateTests(MemoryShopFixture fixture)
         var order = new Order(ShopSystem.NewOrderId(), "88", [], [new(OrderStatus.Placed, now), new(OrderStatus.Refunded, now)]);
         var path = $"/orders/{order.OrderId}/stream";
         await store.WriteAsync(tx => tx.Set(order.OrderId, order));
-        await using var first = await EventStream.OpenAsync(_shop.Orders, path);
+        await using var first = await LiveStream.OpenAsync(_shop.Orders, path);
         await first.Reading.WaitAsync(ShopSystem.LongBound);
 
         await store.WriteAsync(tx => tx.Set(order.OrderId, order with { Steps = [order.Steps[0], new(OrderStatus.Rejected, now)] }));
-        await using var resumed = await EventStream.OpenAsync(_shop.Orders, path, first.LastEventId);
+        await using var resumed = await LiveStream.OpenAsync(_shop.Orders, path, first.LastEventId);
         await resumed.Reading.WaitAsync(ShopSystem.LongBound);
 
         Assert.Equal(["placed", "rejected"], resumed.Statuses());
@@ -78,14 +78,14 @@ public sealed class LiveUpdateTests(MemoryShopFixture fixture)
         var order = new Order(ShopSystem.NewOrderId(), "88", [], [new(OrderStatus.Placed, then), new(OrderStatus.Confirmed, then)]);
         await _shop.OrdersInstance.Get<IRedisStore>().WriteAsync(tx => tx.Set(order.OrderId, order));
 
-        using var ended = await EventStream.SendAsync(_shop.Orders, $"/orders/{order.OrderId}/stream", "confirmed");
+        using var ended = await LiveStream.SendAsync(_shop.Orders, $"/orders/{order.OrderId}/stream", "confirmed");
         Assert.Equal(HttpStatusCode.NoContent, ended.StatusCode);
     }
 
     [Fact]
     public async Task Unknown_order_has_no_live_stream()
     {
-        using var response = await EventStream.SendAsync(_shop.Orders, $"/orders/{new string('0', 32)}/stream", null);
+        using var response = await LiveStream.SendAsync(_shop.Orders, $"/orders/{new string('0', 32)}/stream", null);
         await response.AssertProblemAsync(HttpStatusCode.NotFound, ProblemTypes.UnknownOrder);
     }
 
@@ -93,7 +93,7 @@ public sealed class LiveUpdateTests(MemoryShopFixture fixture)
     public async Task Live_streams_end_when_the_service_stops()
     {
         await using var inventory = await _shop.StartAnotherAsync(ShopSystem.InventoryApi);
-        await using var stream = await EventStream.OpenAsync(inventory.Http, "/product-stream");
+        await using var stream = await LiveStream.OpenAsync(inventory.Http, "/product-stream");
         await inventory.StopAsync();
         await stream.Reading.WaitAsync(ShopSystem.LongBound);
     }

@@ -1,5 +1,3 @@
-using System.Security.Cryptography;
-using System.Text;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Orders;
@@ -27,8 +25,7 @@ public sealed class PaymentCrashTests(ManualShopFixture fixture)
         await _shop.OrdersInstance.StopAsync();
         await using var doomed = await _shop.StartProcessAsync(ShopSystem.OrdersApi);
         // A handler cannot change a locked order. The second one requests its refund, and then has to wait as well.
-        var hashes = Array.ConvertAll(orderIds, id => Convert.ToHexStringLower(SHA256.HashData(Encoding.Unicode.GetBytes(id)))[..24]);
-        var locks = Array.ConvertAll(hashes, hash => new StackExchange.Redis.RedisKey($"lock:order:{{orders:0}}:{hash}:record"));
+        var locks = Array.ConvertAll(orderIds, id => new StackExchange.Redis.RedisKey(RecordType.LockOf($"order:{{orders:0}}:{id}")));
         foreach (var (orderId, key) in orderIds.Zip(locks))
         {
             await _shop.Database.StringSetAsync(key, "a test", TimeSpan.FromMinutes(5));

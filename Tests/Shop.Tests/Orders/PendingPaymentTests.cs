@@ -27,7 +27,7 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
     public async Task Unpaid_order_is_cancelled_and_its_late_payment_is_refunded()
     {
         var orderId = await _shop.PlaceUnpaidAsync(OrderRequest.For(_sku, email: "late@example.org"));
-        await using var stream = await EventStream.OpenAsync(_shop.Orders, $"/orders/{orderId}/stream");
+        await using var stream = await LiveStream.OpenAsync(_shop.Orders, $"/orders/{orderId}/stream");
 
         await CancelAsync(orderId);
         await _shop.AssertItemsAsync(_sku, available: 5);

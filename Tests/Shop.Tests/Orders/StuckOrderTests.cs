@@ -96,7 +96,7 @@ public sealed class StuckOrderTests(ManualMemoryShopFixture fixture) : IClassFix
     {
         await _shop.ChangeStockAsync($"{_sku}/deliveries/more", 4);
         var orderId = await _shop.PlaceUnpaidAsync(OrderRequest.For(_sku));
-        await using var stream = await EventStream.OpenAsync(_shop.Inventory, "/product-stream");
+        await using var stream = await LiveStream.OpenAsync(_shop.Inventory, "/product-stream");
         await stream.WaitForAsync(s => s.StocksOf(_sku).Count > 0, "the browser shows the product");
 
         using var withdrawn = await _shop.Inventory.DeleteAsync($"/products/{_sku}");

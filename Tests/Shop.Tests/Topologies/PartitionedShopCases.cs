@@ -195,7 +195,7 @@ public abstract class PartitionedShopCases(ShopSystem shop)
         Assert.Contains(page!.Products, p => p.Sku == sku);
         var order = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
 
-        await using var stream = await EventStream.OpenAsync(_shop.Orders, $"/orders/{order.OrderId}/stream");
+        await using var stream = await LiveStream.OpenAsync(_shop.Orders, $"/orders/{order.OrderId}/stream");
 
         await stream.WaitForAsync(s => s.Reading.IsCompleted, "the server ends the stream");
         // Only the shop on a cluster delays its payments.

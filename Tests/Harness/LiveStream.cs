@@ -6,7 +6,7 @@ using Xunit;
 namespace AspireRedis.Harness;
 
 /// <summary>A Server-Sent Events client that records all received events.</summary>
-public sealed class EventStream : IAsyncDisposable
+public sealed class LiveStream : IAsyncDisposable
 {
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(90);
 
@@ -15,7 +15,7 @@ public sealed class EventStream : IAsyncDisposable
     private readonly CancellationTokenSource _closing = new();
     private readonly HttpResponseMessage _response;
 
-    private EventStream(HttpResponseMessage response)
+    private LiveStream(HttpResponseMessage response)
     {
         _response = response;
         Reading = Task.Run(ReadAsync);
@@ -41,7 +41,7 @@ public sealed class EventStream : IAsyncDisposable
     /// <summary>Gets the last received event ID, which a browser sends when it reconnects.</summary>
     public string? LastEventId => Events.LastOrDefault(e => e.EventId is not null).EventId;
 
-    public static async Task<EventStream> OpenAsync(HttpClient http, string path, string? lastEventId = null)
+    public static async Task<LiveStream> OpenAsync(HttpClient http, string path, string? lastEventId = null)
     {
         HttpResponseMessage response = null!;
         // The service returns 503 until it is connected to Redis, which can take a while on a busy machine.
@@ -55,7 +55,7 @@ public sealed class EventStream : IAsyncDisposable
             $"{path} answers", s_bound);
         Assert.True(response.StatusCode == HttpStatusCode.OK, $"{(int)response.StatusCode}");
         Assert.Equal("text/event-stream", response.Content.Headers.ContentType?.MediaType);
-        return new EventStream(response);
+        return new LiveStream(response);
     }
 
     public static Task<HttpResponseMessage> SendAsync(HttpClient http, string path, string? lastEventId)
@@ -82,7 +82,7 @@ public sealed class EventStream : IAsyncDisposable
 
     public IReadOnlyList<string?> Statuses() => [.. Data("order").Select(d => d.GetProperty("status").GetString())];
 
-    public Task WaitForAsync(Func<EventStream, bool> condition, string what)
+    public Task WaitForAsync(Func<LiveStream, bool> condition, string what)
         => Eventually.HoldsAsync(
             () =>
             {
