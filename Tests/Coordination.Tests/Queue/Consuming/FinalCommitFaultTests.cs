@@ -12,13 +12,13 @@ public sealed class FinalCommitFaultTests
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         var replica = own.Redis[own.Redis.Topology.Replicas[0]];
-        Exception? first = null;
+        var first = new TaskCompletionSource<Exception?>(TaskCreationOptions.RunContinuationsAsynchronously);
         await using var host = await StartAsync(own, async (_, context) =>
         {
-            if (first is null)
+            if (!first.Task.IsCompleted)
             {
                 replica.Freeze();
-                first = await Record.ExceptionAsync(() => context.CommitAsync(tx => tx.CreditAsync("a", 100)));
+                first.SetResult(await Record.ExceptionAsync(() => context.CommitAsync(tx => tx.CreditAsync("a", 100))));
                 replica.Thaw();
                 return;
             }
@@ -27,8 +27,9 @@ public sealed class FinalCommitFaultTests
 
         await PublishAsync(host, 1);
 
+        // The group can look idle while it exists in only one of its partitions.
+        Assert.IsType<NotDurableException>(await first.Task.WaitAsync(Eventually.DefaultBound));
         await UntilHandledAsync(host);
-        Assert.IsType<NotDurableException>(first);
         Assert.Equal(100, await host.Store.BalanceAsync("a"));
     }
 
