@@ -24,7 +24,7 @@ internal sealed class LocksSuite : ISuite
         var spread = await ContendedAsync("4 processes", 4);
         var local = await ContendedAsync("one process", 1);
         measurements.AddRange(spread.Measurements("lease.contended50", "at least 0.90", "below 0.5", "at most 1.1"));
-        measurements.AddRange(local.Measurements("lease.contended50.local", "at least 0.90", "below 0.5", "at most 1.1"));
+        measurements.AddRange(local.Measurements("lease.contended50.local", "at least 0.98", "below 0.1", "at most 1.1"));
         measurements.Add(await RedlockRounds.RunAsync(round));
         List<ContendedResult> contended = [spread, local];
         foreach (var dotNet in DotNetPeer.All)

@@ -7,27 +7,23 @@ namespace AspireRedis.LocalServers;
 /// <summary>Lets a test replace the storage or the job clock of a host, for example to inject faults.</summary>
 internal static class BackendFaults
 {
-    /// <summary>Changes the backend of the first deployment before any feature uses it.</summary>
-    public static void ChangeBackend(this IServiceCollection services, Action<IBackend> change)
+    /// <summary>Replaces a service of the first deployment with one that may wrap it.</summary>
+    public static void Decorate<T>(this IServiceCollection services, Func<T, T> decorate)
+        where T : class
     {
-        var name = services.DeploymentNames()[0];
-        var original = services.Last(service => service.ServiceType == typeof(DeploymentRoot) && !service.IsKeyedService);
-        services.AddSingleton(provider =>
-        {
-            change(provider.GetRequiredKeyedService<IBackend>(name));
-            return (DeploymentRoot)original.ImplementationFactory!(provider);
-        });
+        var original = services.Last(service => service.ServiceType == typeof(T) && !service.IsKeyedService);
+        services.AddSingleton(provider => decorate((T)original.ImplementationFactory!(provider)));
     }
 
     /// <summary>Passes each commit to a function, together with the storage that would have received it.</summary>
     public static void InterceptCommits(this IServiceCollection services, Func<Commit, IStorage, Task<CommitOutcome>> intercept)
     {
-        services.ChangeBackend(backend =>
+        services.Decorate<IStorage>(inner =>
         {
             var proxy = (InterceptedStorage)DispatchProxy.Create<IStorage, InterceptedStorage>();
-            proxy.Storage = backend.Storage;
+            proxy.Storage = inner;
             proxy.Intercept = intercept;
-            backend.Storage = (IStorage)proxy;
+            return (IStorage)proxy;
         });
     }
 }

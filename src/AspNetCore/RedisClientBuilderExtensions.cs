@@ -48,7 +48,7 @@ public static class RedisClientBuilderExtensions
     /// <para>
     /// To use several deployments, call this method once for each. From the second deployment on, the services are
     /// keyed services, with the connection name as the key. The names of their health checks end with the connection
-    /// name, such as <c>redis:other</c>.
+    /// name, such as <c>redis:other</c>. The settings of their groups are in <c>Consumer:other:GROUP</c>.
     /// </para>
     /// </remarks>
     /// <param name="builder">The host builder.</param>

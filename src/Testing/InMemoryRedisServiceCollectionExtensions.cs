@@ -1,7 +1,6 @@
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
-using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
@@ -70,7 +69,9 @@ public static class InMemoryRedisServiceCollectionExtensions
     private static void Replace(IServiceCollection services, string name, Func<IServiceProvider, InMemoryRedis> create)
     {
         var key = services.KeyOf(name);
-        RemoveServerServices(services, name, key);
+
+        // A request for the connection now throws an exception that explains why there is none.
+        services.Replace(ServiceDescriptor.KeyedSingleton(key, (provider, _) => provider.Deployment(name).Redis.Deployment));
 
         services.Replace(ServiceDescriptor.KeyedSingleton(key, (provider, _) => create(provider)));
         if (key is null)
@@ -98,27 +99,5 @@ public static class InMemoryRedisServiceCollectionExtensions
             Outboxes = [.. provider.GetServices<IOutbox>()],
             Migrations = root.Migrations,
         };
-    }
-
-    private static void RemoveServerServices(IServiceCollection services, string name, string? key)
-    {
-        var monitors = services.OfType<ServerServiceDescriptor>().Where(service => service.ConnectionName == name);
-        foreach (var monitor in monitors.ToList())
-        {
-            services.Remove(monitor);
-        }
-
-        // A request for the connection now throws an exception that explains why there is none.
-        services.Replace(ServiceDescriptor.KeyedSingleton(key, (provider, _) => provider.Deployment(name).Redis.Deployment));
-
-        // The checks of consumers and jobs stay, because they also apply in memory.
-        string[] serverChecks = key is null ? ["redis", "redis-server"] : [$"redis:{key}", $"redis-server:{key}"];
-        services.PostConfigure<HealthCheckServiceOptions>(health =>
-        {
-            foreach (var check in health.Registrations.Where(check => serverChecks.Contains(check.Name)))
-            {
-                check.Factory = _ => new MemoryDeploymentInspector();
-            }
-        });
     }
 }

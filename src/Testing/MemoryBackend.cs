@@ -22,9 +22,9 @@ internal sealed class MemoryBackend(
 
     public RegionRole Region { get; } = new(deployment: null);
 
-    public IStorage Storage { get; set; } = new MemoryStorage(state, types.Records, types.Events, types.Options);
+    public IStorage Storage { get; } = new MemoryStorage(state, types.Records, types.Events, types.Options);
 
-    public IJobClock JobClock { get; set; } = new MemoryJobClock(state);
+    public IJobClock JobClock { get; } = new MemoryJobClock(state);
 
     public ILeaseProvider Leases => _leases;
 

@@ -1,10 +1,9 @@
 using AspireRedis.Coordination;
-using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Testing;
 
 /// <summary>Describes memory as a primary that has no replicas and cannot fail.</summary>
-internal sealed class MemoryDeploymentInspector : IDeploymentInspector, IHealthCheck
+internal sealed class MemoryDeploymentInspector : IDeploymentInspector
 {
     private static readonly DeploymentStatus s_status = new("memory", [], null, null);
 
@@ -18,12 +17,5 @@ internal sealed class MemoryDeploymentInspector : IDeploymentInspector, IHealthC
     public Task<IReadOnlyList<ShardStatus>> DescribeShardsAsync(CancellationToken cancellationToken = default)
     {
         return Task.FromResult<IReadOnlyList<ShardStatus>>([new(0, null, s_status)]);
-    }
-
-    public Task<HealthCheckResult> CheckHealthAsync(
-        HealthCheckContext context,
-        CancellationToken cancellationToken = default)
-    {
-        return Task.FromResult(HealthCheckResult.Healthy("The data is in memory."));
     }
 }

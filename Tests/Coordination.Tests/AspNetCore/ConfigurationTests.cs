@@ -20,6 +20,21 @@ public sealed class ConfigurationTests
     }
 
     [Fact]
+    public void Groups_with_the_same_name_in_two_deployments_have_their_own_options()
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration["Consumer:other:mailers:BatchSize"] = "3";
+        builder.AddRedisCoordination().AddHandler<Numbered, Mailer>("mailers", group => group.MaxDeliveries = 1);
+        builder.AddRedisCoordination("other").AddHandler<Numbered, Mailer>("mailers", group => group.MaxDeliveries = 2);
+        using var host = builder.Build();
+
+        var options = host.Services.GetRequiredService<IOptionsMonitor<ConsumerGroupOptions>>();
+
+        Assert.Equal((1, 100), (options.Get("mailers").MaxDeliveries, options.Get("mailers").BatchSize));
+        Assert.Equal((2, 3), (options.Get("other:mailers").MaxDeliveries, options.Get("other:mailers").BatchSize));
+    }
+
+    [Fact]
     public void Options_keep_their_defaults_when_nothing_is_configured()
     {
         var options = Read<ConsumerGroupOptions>("mailers");

@@ -27,7 +27,7 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
         options.Validate();
         _handle = handle;
         var scopes = new ServiceCollection().AddSingleton(this).BuildServiceProvider().GetRequiredService<IServiceScopeFactory>();
-        var routes = new EventRoutes([EventRoute.To<T, RunningGroup<T>>(topic.Type, scopes)], options);
+        var routes = new EventRoutes([new EventHandlerRoute<T, RunningGroup<T>>(topic.Type, scopes)], options);
         var group = new GroupContext(topic.Type.Stream, routes, options, client.MarksOf(topic), client.Clock, NullLogger.Instance)
         {
             OnSettled = outcome => _signals[outcome].Raise(),

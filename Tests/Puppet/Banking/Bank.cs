@@ -32,7 +32,7 @@ public sealed class Bank(IHost host, HistoryLog log) : IAsyncDisposable
         });
         if (defect != StorageDefect.None)
         {
-            builder.Services.ChangeBackend(backend => backend.Storage = new BrokenStorage(backend.Storage, defect));
+            builder.Services.Decorate<IStorage>(inner => new BrokenStorage(inner, defect));
         }
         var host = builder.Build();
         await host.StartAsync();

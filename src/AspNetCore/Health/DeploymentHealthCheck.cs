@@ -68,6 +68,7 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
 
     private async Task<HealthCheckResult> CheckAsync(CancellationToken deadline) => name switch
     {
+        "redis" or "redis-server" when root.Backend is not RedisBackend => HealthCheckResult.Healthy("The data is in memory."),
         "redis" when root.Redis.Deployment.IsCluster => await ClusterHealthCheck.CheckAsync(root, deadline).ConfigureAwait(false),
         "redis" => await RedisHealthCheck.CheckAsync(root.Redis.Deployment.Primaries[0], deadline).ConfigureAwait(false),
         "redis-server" => new ServerHealthCheck(root, Get<ServerHealthOptions>()).Check(),

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
@@ -27,6 +28,8 @@ internal sealed class DeploymentRegistration(IServiceCollection services, string
 
         services.AddKeyedSingleton(name, (provider, _) => CreateTypes(provider));
         services.AddKeyedSingleton<IBackend>(name, (provider, _) => CreateBackend(provider));
+        Add(provider => BackendOf(provider).Storage);
+        Add(provider => BackendOf(provider).JobClock);
         Add(CreateRoot);
     }
 
@@ -41,6 +44,7 @@ internal sealed class DeploymentRegistration(IServiceCollection services, string
         Add(provider => BackendOf(provider).RateLimiters);
         Add(provider => BackendOf(provider).Channels);
         Add<IRedisStore>(provider => RootOf(provider).Store);
+        Add(provider => RootOf(provider).Migrations);
         Add<IRecordMigrations>(provider => RootOf(provider).Migrations);
         Add(provider => RootOf(provider).Publisher);
         Add(provider => RootOf(provider).ConsumerGroups);
@@ -52,19 +56,10 @@ internal sealed class DeploymentRegistration(IServiceCollection services, string
 
     private void AddHostedServices()
     {
-        // The connection monitor comes first, because the other services need the connection when they start.
-        AddServerService(root => root.CreateConnectionMonitor());
-        AddServerService(root => root.CreateServerMonitor(_key));
-        AddServerService(root => root.CreateServerRequirements());
-
         // Services stop in reverse order. The jobs stop after the consumers, because their runs may take a while.
+        services.AddSingleton<IHostedService>(provider => new HostedServiceGroup(RootOf(provider).CreateServerServices()));
         services.AddSingleton<IHostedService>(provider => RootOf(provider).JobService);
         services.AddSingleton<IHostedService>(provider => RootOf(provider).Consumers);
-
-        AddServerService(root => root.CreateStreamMaintenance());
-        AddServerService(root => root.Reporter);
-        AddServerService(root => root.CreateIndexSweeper());
-        AddServerService(root => root.Migrations);
     }
 
     private DeploymentTypes CreateTypes(IServiceProvider provider)
@@ -83,15 +78,12 @@ internal sealed class DeploymentRegistration(IServiceCollection services, string
 
         // The container disposes services in reverse order. Resolved here, the leases outlive all users of the root.
         var leases = provider.GetRequiredKeyedService<ILeaseProvider>(_key);
-        return new DeploymentRoot(name, types, BackendOf(provider), leases, provider);
+        return new DeploymentRoot(name, _key, types, BackendOf(provider), leases, provider);
     }
 
     private IBackend BackendOf(IServiceProvider provider) => provider.GetRequiredKeyedService<IBackend>(name);
 
     private DeploymentRoot RootOf(IServiceProvider provider) => provider.Deployment(name);
-
-    private void AddServerService(Func<DeploymentRoot, IHostedService> create)
-        => services.Add(new ServerServiceDescriptor(name, provider => create(RootOf(provider))));
 
     private void Add<T>(Func<IServiceProvider, T> create)
         where T : class

@@ -15,6 +15,7 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class DeploymentRoot
 {
+    private readonly string? _key;
     private readonly IServiceProvider _application;
     private readonly IServiceScopeFactory _scopes;
     private readonly JobEnvironment _jobEnvironment;
@@ -24,17 +25,20 @@ internal sealed class DeploymentRoot
     private readonly Lazy<InstanceReporter> _reporter;
 
     /// <param name="name">The connection name.</param>
+    /// <param name="key">The key of the public services; null for the first deployment.</param>
     /// <param name="types">The types of the deployment.</param>
     /// <param name="backend">The backend of the deployment.</param>
     /// <param name="leases">The leases that transactions and jobs acquire.</param>
     /// <param name="application">The services that all deployments share, such as the clock and the loggers.</param>
     public DeploymentRoot(
         string name,
+        string? key,
         DeploymentTypes types,
         IBackend backend,
         ILeaseProvider leases,
         IServiceProvider application)
     {
+        _key = key;
         _application = application;
         _scopes = application.GetRequiredService<IServiceScopeFactory>();
         _consumers = new(CreateConsumers);
@@ -46,7 +50,7 @@ internal sealed class DeploymentRoot
         Clock = application.GetRequiredService<TimeProvider>();
 
         Store = new RedisStore(
-            backend.Storage,
+            application.GetRequiredKeyedService<IStorage>(name),
             leases,
             types.Records,
             types.Events,
@@ -58,21 +62,20 @@ internal sealed class DeploymentRoot
         ConsumerGroups = backend.CreateConsumerGroups(types.Events);
         DeadLetters = backend.CreateDeadLetters(types.Events);
 
-        Migrations = new RecordMigrations(
-            Store,
-            application.GetService<IHostEnvironment>(),
-            backend.Region,
-            backend.ListWritersAsync,
-            new(() => Jobs!),
-            Logger<RecordMigrations>());
-
-        var jobs = application.GetKeyedServices<JobDefinition>(name).Concat(Migrations.JobDefinitions).ToList();
-        JobStore = new JobStore(Store, backend.JobClock, jobs, Logger<JobStore>());
+        var jobs = application.GetKeyedServices<JobDefinition>(name).Concat(RecordMigrations.DefineJobs(types.Records, name)).ToList();
+        JobStore = new JobStore(Store, application.GetRequiredKeyedService<IJobClock>(name), jobs, Logger<JobStore>());
         var alarms = new JobAlarms(Clock, Logger<JobAlarms>());
         _jobEnvironment = new JobEnvironment(
             JobStore, alarms, backend.Region, leases, Store, ConsumerGroups, _scopes, Clock, Logger<JobHandler>());
         JobService = new JobService(_jobEnvironment, backend.CreateQueue);
         Jobs = new RecurringJobs(JobService, JobStore);
+        Migrations = new RecordMigrations(
+            Store,
+            application.GetService<IHostEnvironment>(),
+            backend.Region,
+            backend.ListWritersAsync,
+            Jobs,
+            Logger<RecordMigrations>());
     }
 
     public string Name { get; }
@@ -111,19 +114,27 @@ internal sealed class DeploymentRoot
 
     public InstanceReporter Reporter => _reporter.Value;
 
-    public ConnectionMonitor CreateConnectionMonitor() => new(Redis.Deployment, Logger<ConnectionMonitor>());
+    /// <summary>Creates the background work that monitors and maintains the servers. A deployment in memory has none.</summary>
+    public IHostedService[] CreateServerServices()
+    {
+        if (Backend is not RedisBackend redis)
+        {
+            return [];
+        }
 
-    /// <param name="key">The service key of the deployment; null for the first deployment.</param>
-    public ServerMonitor CreateServerMonitor(string? key)
-        => new(Redis.Deployment, Redis.Readings, Redis.Durability, Clock, Logger<ServerMonitor>(), key);
-
-    public ServerRequirements CreateServerRequirements()
-        => new(Redis.Deployment, Types.Options.Durability ?? Durability.Memory, Logger<ServerRequirements>());
-
-    public StreamMaintenance CreateStreamMaintenance()
-        => new(Redis.Deployment, Types.Events, Redis.CreateDeadLetters(Types.Events), Clock, Logger<StreamMaintenance>());
-
-    public IndexSweeper CreateIndexSweeper() => new(Redis.Deployment, Store, Logger<IndexSweeper>());
+        // The connection monitor comes first, because the other services need the connection when they start.
+        var deployment = redis.Deployment;
+        return
+        [
+            new ConnectionMonitor(deployment, Logger<ConnectionMonitor>()),
+            new ServerMonitor(deployment, redis.Readings, redis.Durability, Clock, Logger<ServerMonitor>(), _key),
+            new ServerRequirements(deployment, Types.Options.Durability ?? Durability.Memory, Logger<ServerRequirements>()),
+            new StreamMaintenance(deployment, Types.Events, redis.CreateDeadLetters(Types.Events), Clock, Logger<StreamMaintenance>()),
+            new IndexSweeper(deployment, Store, Logger<IndexSweeper>()),
+            Reporter,
+            Migrations,
+        ];
+    }
 
     public ChannelHandlerService<TMessage, THandler> CreateChannelHandlerService<TMessage, THandler>()
         where TMessage : class
@@ -143,7 +154,7 @@ internal sealed class DeploymentRoot
         Store,
         Clock,
         Logger<Consumer>(),
-        _application.GetRequiredService<IOptionsMonitor<ConsumerGroupOptions>>(),
+        OptionsOf,
         _scopes,
         _application.GetService<IHostApplicationLifetime>());
 
@@ -157,6 +168,9 @@ internal sealed class DeploymentRoot
         Clock,
         _application.GetService<IHostEnvironment>(),
         _application.GetService<HealthProbe>());
+
+    private ConsumerGroupOptions OptionsOf(string group)
+        => _application.GetRequiredService<IOptionsMonitor<ConsumerGroupOptions>>().Get(DeploymentServices.OptionsNameOf(_key, group));
 
     private ILogger<T> Logger<T>() => _application.GetRequiredService<ILogger<T>>();
 }

@@ -25,6 +25,9 @@ internal static class DeploymentServices
         return connectionName == names[0] ? null : connectionName;
     }
 
+    /// <summary>Returns the name of a group's options, which differs between deployments.</summary>
+    public static string OptionsNameOf(string? key, string group) => key is null ? group : $"{key}:{group}";
+
     /// <summary>Returns the root of a deployment.</summary>
     /// <param name="provider">The services of the application.</param>
     /// <param name="connectionName">The connection name; null for the first deployment.</param>

@@ -3,14 +3,13 @@ using AspireRedis.Coordination.Queue;
 namespace AspireRedis.Coordination;
 
 /// <summary>The parts of a deployment that depend on where its data is: in Redis or, in tests, in memory.</summary>
-/// <remarks>The setters let a test inject faults before the <see cref="DeploymentRoot"/> is created.</remarks>
 internal interface IBackend
 {
     RegionRole Region { get; }
 
-    IStorage Storage { get; set; }
+    IStorage Storage { get; }
 
-    IJobClock JobClock { get; set; }
+    IJobClock JobClock { get; }
 
     ILeaseProvider Leases { get; }
 

@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Queue;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Coordination;
@@ -13,7 +12,7 @@ internal sealed class ProcessRegistration<T>(RedisCoordinationBuilder redis, Pro
     {
         redis.Record<T>(record => record.Options.Name ??= builder.ConfiguredName);
         redis.Services.AddKeyedSingleton(redis.ConnectionName, _process);
-        redis.Services.Configure(ProcessLayout.GroupOf(_process.Name), _process.ConfigureGroup);
+        redis.ConfigureGroup(ProcessLayout.GroupOf(_process.Name), _process.ConfigureGroup);
 
         // The application may declare the partitions of the record after the process.
         redis.Services.PostConfigure<RedisCoordinationOptions>(redis.ConnectionName, AddMessages);
@@ -28,23 +27,10 @@ internal sealed class ProcessRegistration<T>(RedisCoordinationBuilder redis, Pro
         }
     }
 
-    private EventRoute CreateRoute(EventType type, IServiceScopeFactory scopes)
+    private ProcessRoute<T> CreateRoute(EventType type, IServiceScopeFactory scopes)
     {
-        return new EventRoute(
-            type,
-            (delivery, token) => RunAsync(delivery, handler => handler.HandleAsync(token)),
-            (delivery, reason, token) => RunAsync(delivery, handler => handler.GiveUpAsync(reason, token)))
-        {
-            HasCode = format => StepFormat.IsKnown(_process, format),
-        };
-
-        Task RunAsync(Delivery delivery, Func<ProcessDelivery<T>, Task> handleAsync)
-        {
-            return EventRoute.RunAsync<IServiceProvider>(scopes, delivery, scope =>
-            {
-                var writer = ProcessWriter.Of<T>(scope.Deployment(redis.ConnectionName).Store);
-                return handleAsync(new ProcessDelivery<T>(writer, delivery, scope));
-            });
-        }
+        using var scope = scopes.CreateScope();
+        var store = scope.ServiceProvider.Deployment(redis.ConnectionName).Store;
+        return new ProcessRoute<T>(type, scopes, ProcessWriter.Of<T>(store));
     }
 }

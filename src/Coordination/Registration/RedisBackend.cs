@@ -51,9 +51,9 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
 
     public RegionRole Region { get; }
 
-    public IStorage Storage { get; set; }
+    public IStorage Storage { get; }
 
-    public IJobClock JobClock { get; set; }
+    public IJobClock JobClock { get; }
 
     public ILeaseProvider Leases => _leases;
 

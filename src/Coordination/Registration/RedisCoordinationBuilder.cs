@@ -93,7 +93,7 @@ public sealed class RedisCoordinationBuilder
         Action<ConsumerGroupOptions>? configure = null)
         where TEvent : class
         where THandler : class, IEventHandler<TEvent>
-        => Add<THandler>(new(typeof(TEvent), group, EventRoute.To<TEvent, THandler>), group, configure);
+        => Add<THandler>(new(typeof(TEvent), group, (type, scopes) => new EventHandlerRoute<TEvent, THandler>(type, scopes)), configure);
 
     /// <summary>
     /// Runs a handler that takes batches of events. The handler is a scoped service, unless you have registered it.
@@ -106,7 +106,7 @@ public sealed class RedisCoordinationBuilder
         Action<ConsumerGroupOptions>? configure = null)
         where TEvent : class
         where THandler : class, IBatchHandler<TEvent>
-        => Add<THandler>(new(typeof(TEvent), group, EventRoute.ToBatches<TEvent, THandler>), group, configure);
+        => Add<THandler>(new(typeof(TEvent), group, (type, scopes) => new BatchHandlerRoute<TEvent, THandler>(type, scopes)), configure);
 
     /// <summary>Adds a process: steps that run in order, and are undone in reverse if one fails. See docs/guides/processes.md.</summary>
     /// <typeparam name="T">The state of the process. It is a record, and its partitions are those of the process.</typeparam>
@@ -220,17 +220,19 @@ public sealed class RedisCoordinationBuilder
         return this;
     }
 
+    internal void ConfigureGroup(string group, Action<ConsumerGroupOptions> configure)
+        => Services.Configure(DeploymentServices.OptionsNameOf(Services.KeyOf(ConnectionName), group), configure);
+
     private RedisCoordinationBuilder Add<[DynamicallyAccessedMembers(Constructors)] THandler>(
         HandlerRegistration handler,
-        string group,
         Action<ConsumerGroupOptions>? configure)
         where THandler : class
     {
-        ArgumentException.ThrowIfNullOrWhiteSpace(group);
+        ArgumentException.ThrowIfNullOrWhiteSpace(handler.Group, "group");
         Services.TryAddScoped<THandler>();
         if (configure is not null)
         {
-            Services.Configure(group, configure);
+            ConfigureGroup(handler.Group, configure);
         }
 
         return Configure(options => options.Handlers.Add(handler));

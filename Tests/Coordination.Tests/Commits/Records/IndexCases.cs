@@ -357,13 +357,13 @@ public abstract class IndexCases : TestHosts
         private IStorage _storage = null!;
         private string _key = "";
 
-        internal static void Install(IServiceCollection services, string key) => services.ChangeBackend(backend =>
+        internal static void Install(IServiceCollection services, string key) => services.Decorate<IStorage>(inner =>
         {
             var proxy = Create<IStorage, ForgetfulStorage>();
             var forgetful = (ForgetfulStorage)proxy;
-            forgetful._storage = backend.Storage;
+            forgetful._storage = inner;
             forgetful._key = key;
-            backend.Storage = proxy;
+            return proxy;
         });
 
         protected override object? Invoke(MethodInfo? targetMethod, object?[]? args)

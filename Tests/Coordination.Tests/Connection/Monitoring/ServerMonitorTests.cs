@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Common;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -15,7 +16,8 @@ public sealed class ServerMonitorTests(SentinelFixture redis) : IClassFixture<Se
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
         builder.Services.AddRedisCoordinationCore();
         using var host = builder.Build();
-        host.Services.GetServices<IHostedService>().OfType<ServerMonitor>().Single().Interval = TimeSpan.FromMilliseconds(200);
+        var group = host.Services.GetServices<IHostedService>().OfType<HostedServiceGroup>().Single();
+        group.Services.OfType<ServerMonitor>().Single().Interval = TimeSpan.FromMilliseconds(200);
         await host.StartAsync();
 
         await Eventually.TrueAsync(

@@ -77,10 +77,10 @@ public sealed class JobRecoveryTests(RedisFixture redis) : IClassFixture<RedisFi
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         await using var scene = new JobScene(own.ConnectionString, Before)
         {
-            Configure = app => app.Configure(options => options.Durability = Durability.Replica).Services.ChangeBackend(backend =>
+            Configure = app => app.Configure(options => options.Durability = Durability.Replica).Services.Decorate<IStorage>(inner =>
             {
-                former.Successor = backend.Storage;
-                backend.Storage = storage;
+                former.Successor = inner;
+                return storage;
             }),
         };
         var instance = await scene.StartAsync(cron: null);

@@ -326,7 +326,7 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
 
     private GroupContext CreateGroup(Action<EntryOutcome>? onSettled = null)
     {
-        var routes = new EventRoutes([new EventRoute(_plain.Type, (_, _) => Task.CompletedTask)], _options);
+        var routes = new EventRoutes([new EventHandlerRoute<object, IEventHandler<object>>(_plain.Type, scopes: null!)], _options);
         return new(_plain.Type.Stream, routes, _options, _client.MarksOf(_plain), _client.Clock, NullLogger.Instance)
         {
             OnSettled = onSettled,

@@ -35,7 +35,7 @@ internal sealed class JobAttempt(
         var watching = WatchForCancellationAsync(ending, ended.Token);
         DescribeSpan();
 
-        var run = delivery.CallAsync(CallAsync, ending.Token);
+        var run = delivery.CallAsync(environment.Scopes, scope => CallAsync(scope, ending.Token), ending.Token);
         await environment.Alarms.WatchAsync(run, job.Name, $"The job {_id}", ending.Token).ConfigureAwait(false);
         var result = new AttemptResult(RecurringJobOutcome.Succeeded);
         try
@@ -55,16 +55,13 @@ internal sealed class JobAttempt(
         return result with { Duration = duration };
     }
 
-    private async Task CallAsync(Delivery _, CancellationToken cancellationToken)
+    private async Task CallAsync(IServiceProvider scope, CancellationToken cancellationToken)
     {
         // Leave the caller's thread, so that the caller can report a job that blocks and ignores cancellation.
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        await EventRoute.RunAsync<IServiceProvider>(environment.Scopes, delivery, scope =>
-        {
-            scope.GetRequiredService<ScopedLease>().Lease = lease;
-            var instance = job.Instance ?? (IRecurringJob)scope.GetRequiredService(job.Class);
-            return instance.RunAsync(_context, cancellationToken);
-        }).ConfigureAwait(false);
+        scope.GetRequiredService<ScopedLease>().Lease = lease;
+        var instance = (IRecurringJob)scope.GetRequiredKeyedService(job.Class, job.ServiceKey);
+        await instance.RunAsync(_context, cancellationToken).ConfigureAwait(false);
     }
 
     private AttemptResult Classify(

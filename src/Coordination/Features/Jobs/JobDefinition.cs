@@ -1,13 +1,13 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>The arguments of one call to <c>AddRecurringJob</c>.</summary>
-/// <remarks>The library's own jobs set <c>Instance</c>. Each run then uses that object instead of creating one.</remarks>
+/// <remarks>The library's own jobs are keyed services, because each deployment has its own.</remarks>
 internal sealed record JobDefinition(
     string Name,
     Type Class,
     string? Cron,
     RecurringJobOptions Options,
-    IRecurringJob? Instance = null)
+    string? ServiceKey = null)
 {
     /// <summary>Gets the definition as other instances see it.</summary>
     public RecurringJobDeclaration Declaration { get; }

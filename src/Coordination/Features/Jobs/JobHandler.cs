@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Handles the <see cref="JobEvent"/> of all jobs that share a name: calls the job, and records its history.</summary>
 /// <remarks>The queue decides when and where a run starts, whether it is repeated, and when it is given up.</remarks>
-internal sealed class JobHandler : IAttemptRecorder
+internal sealed class JobHandler : EventRoute
 {
     private const string Work = "start or record a run";
 
@@ -20,6 +20,7 @@ internal sealed class JobHandler : IAttemptRecorder
     /// <param name="environment">The shared services.</param>
     /// <param name="outOfTime">The token that is cancelled when the host does not wait any longer.</param>
     public JobHandler(JobDefinition job, JobEnvironment environment, CancellationToken outOfTime)
+        : base(new EventType(typeof(JobEvent), new EventOptions(), job.Stream, JobJson.Default.Options))
     {
         _job = job;
         _environment = environment;
@@ -31,8 +32,7 @@ internal sealed class JobHandler : IAttemptRecorder
             options.CommitPartitions[typeof(JobEvent)] = declared;
         }
 
-        var type = new EventType(typeof(JobEvent), new EventOptions(), job.Stream, JobJson.Default.Options);
-        var routes = new EventRoutes([new EventRoute(type, HandleAsync) { Recorder = this }], options);
+        var routes = new EventRoutes([this], options);
         Group = new GroupContext(job.Stream, routes, options, environment.Marks, environment.Clock, environment.Logger);
         Monitor = new JobMonitor(job, Group, environment);
     }
@@ -43,13 +43,17 @@ internal sealed class JobHandler : IAttemptRecorder
 
     private JobStore Store => _environment.Store;
 
-    public Task RecordEarlierCommitAsync(Delivery delivery, CancellationToken cancellationToken)
+    public override Task OnAlreadyCommittedAsync(Delivery delivery, CancellationToken cancellationToken)
         => EndOccurrenceAsync(delivery, RecurringJobOutcome.Succeeded, cancellationToken);
 
-    public Task RecordGiveUpAsync(Delivery delivery, CancellationToken cancellationToken)
-        => EndOccurrenceAsync(delivery, RecurringJobOutcome.GivenUp, cancellationToken);
+    public override async Task<EntryOutcome> GiveUpAsync(Delivery delivery, CancellationToken cancellationToken)
+    {
+        // The job's history records the failure, so there is no dead letter.
+        await EndOccurrenceAsync(delivery, RecurringJobOutcome.GivenUp, cancellationToken).ConfigureAwait(false);
+        return EntryOutcome.Skipped;
+    }
 
-    private async Task HandleAsync(Delivery delivery, CancellationToken cancellationToken)
+    public override async Task HandleAsync(Delivery delivery, CancellationToken cancellationToken)
     {
         using var interrupted = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _outOfTime);
         Exception? failure;

@@ -9,14 +9,14 @@ namespace AspireRedis.Coordination;
 /// <param name="host">The host, which has the name of this service.</param>
 /// <param name="region">The role of this region.</param>
 /// <param name="listWritersAsync">Returns the running instances of all services.</param>
-/// <param name="jobs">The jobs, which are created later, because they include the <see cref="JobDefinitions"/>.</param>
+/// <param name="jobs">The jobs, which must include those of <see cref="DefineJobs"/>.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class RecordMigrations(
     RedisStore store,
     IHostEnvironment? host,
     RegionRole region,
     Func<CancellationToken, Task<List<RecordWriter>>> listWritersAsync,
-    Lazy<IRecurringJobs> jobs,
+    IRecurringJobs jobs,
     ILogger<RecordMigrations> logger) : BackgroundService, IRecordMigrations, IRecurringJob
 {
     public const string JobArgument = "all";
@@ -32,15 +32,12 @@ internal sealed class RecordMigrations(
     /// <summary>Gets the result of the last <see cref="CheckAsync"/>.</summary>
     public IReadOnlyList<MigrationStatus> Unfinished => _unfinished;
 
-    /// <summary>Gets a job without a schedule for each type that can need a migration.</summary>
-    public IEnumerable<JobDefinition> JobDefinitions => Types
-        .Where(type => type.Changes.Count > 0)
-        .Select(type => new JobDefinition(JobNameOf(type.Name), GetType(), Cron: null, new(), Instance: this));
+    private IEnumerable<RecordType> Types => TypesIn(store.Records);
 
-    // The Redis user may have no access to a type that is declared but unused. The types of this library never change.
-    private IEnumerable<RecordType> Types => store.Records.All
-        .Where(type => type.IsUsed || type.IsWriter)
-        .Where(type => type.Schema.Json.Type.Assembly != GetType().Assembly);
+    /// <summary>Returns a job without a schedule for each type that can need a migration.</summary>
+    public static IEnumerable<JobDefinition> DefineJobs(RecordTypes records, string serviceKey) => TypesIn(records)
+        .Where(type => type.Changes.Count > 0)
+        .Select(type => new JobDefinition(JobNameOf(type.Name), typeof(RecordMigrations), Cron: null, new(), serviceKey));
 
     public static string JobNameOf(string record) => $"migrate-{record.Replace(':', '.')}";
 
@@ -86,9 +83,9 @@ internal sealed class RecordMigrations(
         foreach (var status in statuses.Where(MayRun))
         {
             var name = JobNameOf(status.RecordName);
-            if (await jobs.Value.GetAsync(name, JobArgument, cancellationToken).ConfigureAwait(false) is null)
+            if (await jobs.GetAsync(name, JobArgument, cancellationToken).ConfigureAwait(false) is null)
             {
-                await jobs.Value.SetAsync(name, JobArgument, EveryFiveSeconds, null, cancellationToken).ConfigureAwait(false);
+                await jobs.SetAsync(name, JobArgument, EveryFiveSeconds, null, cancellationToken).ConfigureAwait(false);
             }
         }
     }
@@ -104,7 +101,7 @@ internal sealed class RecordMigrations(
             return;
         }
 
-        await jobs.Value.RemoveAsync(context.Name, JobArgument, cancellationToken).ConfigureAwait(false);
+        await jobs.RemoveAsync(context.Name, JobArgument, cancellationToken).ConfigureAwait(false);
     }
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken)
@@ -118,6 +115,11 @@ internal sealed class RecordMigrations(
             logger.Log(level, "Starting the migrations of records failed and will be retried: {Reason}", e.Message);
         }
     }
+
+    // The Redis user may have no access to a type that is declared but unused. The types of this library never change.
+    private static IEnumerable<RecordType> TypesIn(RecordTypes records) => records.All
+        .Where(type => type.IsUsed || type.IsWriter)
+        .Where(type => type.Schema.Json.Type.Assembly != typeof(RecordMigrations).Assembly);
 
     private static bool MayRun(MigrationStatus? status) => status?.State is MigrationState.Running or MigrationState.Blocked;
 
@@ -176,7 +178,7 @@ internal sealed class RecordMigrations(
         }
 
         var progress = await new Migration(store, type).ReadProgressAsync(cancellationToken).ConfigureAwait(false);
-        var job = await jobs.Value.GetAsync(JobNameOf(type.Name), JobArgument, cancellationToken).ConfigureAwait(false);
+        var job = await jobs.GetAsync(JobNameOf(type.Name), JobArgument, cancellationToken).ConfigureAwait(false);
         var obstacle = FindObstacle(progress, job);
         var state = obstacle is null ? MigrationState.Running : MigrationState.Blocked;
         var count = progress?.CheckedRecords ?? 0;

@@ -18,7 +18,7 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
     /// <param name="all">The events, which may include duplicates.</param>
     /// <param name="route">The route of the events.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    public static async Task<bool> RunAsync(List<Delivery> all, EventRoute route, CancellationToken cancellationToken)
+    public static async Task<bool> RunAsync(List<Delivery> all, IBatchRoute route, CancellationToken cancellationToken)
     {
         var distinct = all.DistinctBy(delivery => delivery.Context.EventId).ToList();
         var resuming = distinct.Select(delivery => delivery.TryResumeAsync(cancellationToken));
@@ -37,8 +37,7 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
 
         try
         {
-            await batch.First.CallAsync((_, token) => route.HandleBatchAsync!(batch, token), cancellationToken)
-                .ConfigureAwait(false);
+            await route.HandleAsync(batch, cancellationToken).ConfigureAwait(false);
         }
         catch (BatchConflictException)
         {

@@ -2,7 +2,6 @@ using AspireRedis.Coordination.Queue;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Coordination;
 
@@ -27,14 +26,14 @@ internal sealed class ConsumerGroupService : BackgroundService
         RedisStore marks,
         TimeProvider clock,
         ILogger logger,
-        IOptionsMonitor<ConsumerGroupOptions> groupOptions,
+        Func<string, ConsumerGroupOptions> optionsOf,
         IServiceScopeFactory scopes,
         IHostApplicationLifetime? host)
     {
         _host = host;
         foreach (var group in handlers.GroupBy(handler => handler.Group))
         {
-            var options = groupOptions.Get(group.Key);
+            var options = optionsOf(group.Key);
             options.Group = group.Key;
             options.Validate();
 

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Queue;
@@ -43,6 +44,12 @@ internal sealed class Delivery : UnitOfWork
     /// <summary>Gets a value indicating whether this is a call of an <see cref="IGiveUpHandler{T}"/>.</summary>
     public bool IsGivingUp => _queued.Attempts.GivenUp is not null;
 
+    /// <summary>Gets the reason why the group has given up; null if it has not.</summary>
+    public string? GiveUpReason => _queued.Attempts.GivenUp?.Text;
+
+    /// <summary>Gets a value indicating whether so many deliveries have crashed that no give-up handler may run again.</summary>
+    public bool KeepsCrashing => _group.Options.SuspectsCrashes(_queued.Attempts);
+
     /// <inheritdoc cref="QueuedEvent.IsRepeated"/>
     public bool IsRepeated => _queued.IsRepeated;
 
@@ -74,13 +81,16 @@ internal sealed class Delivery : UnitOfWork
         => new(group, run, queued, ContextOf(group, run, queued, StreamFields.NoHeaders));
 
     /// <summary>Calls a handler. Throws if the event needs another delivery.</summary>
-    public async Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, CancellationToken cancellationToken)
+    public async Task CallAsync(
+        IServiceScopeFactory scopes,
+        Func<IServiceProvider, Task> handlerAsync,
+        CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
         HandlerToken = cancellationToken;
         try
         {
-            await handlerAsync(this, cancellationToken).ConfigureAwait(false);
+            await HandlerScope.RunAsync(scopes, this, handlerAsync).ConfigureAwait(false);
             CommitFailure?.Throw();
         }
         catch (Exception e) when (HasCommitted)

@@ -139,10 +139,7 @@ internal sealed class Worker(GroupContext group, Action wake)
         }
 
         _telemetry.RecordDelay(run.Part, delivery, group.Clock.GetUtcNow());
-        var handling = route!.Recorder is null
-            ? delivery.CallAsync(route.HandleAsync, run.Token)
-            : route.HandleAsync(delivery, run.Token);
-        await handling.ConfigureAwait(false);
+        await route!.HandleAsync(delivery, run.Token).ConfigureAwait(false);
         return Handled(delivery);
     }
 
@@ -150,9 +147,9 @@ internal sealed class Worker(GroupContext group, Action wake)
     private static async Task<bool> TryResumeAsync(Delivery delivery, EventRoute? route)
     {
         var hasCommitted = await delivery.TryResumeAsync(delivery.Run.Token).ConfigureAwait(false);
-        if (hasCommitted && route?.Recorder is { } recorder)
+        if (hasCommitted && route is not null)
         {
-            await recorder.RecordEarlierCommitAsync(delivery, delivery.Run.Token).ConfigureAwait(false);
+            await route.OnAlreadyCommittedAsync(delivery, delivery.Run.Token).ConfigureAwait(false);
         }
 
         return hasCommitted;
@@ -190,20 +187,12 @@ internal sealed class Worker(GroupContext group, Action wake)
             return Handled(delivery);
         }
 
-        if (route?.Recorder is { } recorder)
+        if (route is not null && await route.GiveUpAsync(delivery, run.Token).ConfigureAwait(false) == EntryOutcome.Skipped)
         {
-            await recorder.RecordGiveUpAsync(delivery, run.Token).ConfigureAwait(false);
             return new DeliveryDecision(EntryOutcome.Skipped);
         }
 
-        // Without the limit on crashes, a give-up handler that crashes its process would run for ever.
         var reason = attempts.GivenUp!;
-        if (route?.GiveUpAsync is { } giveUpAsync && !group.Options.SuspectsCrashes(attempts))
-        {
-            await delivery.CallAsync((_, token) => giveUpAsync(delivery, reason.Text, token), run.Token)
-                .ConfigureAwait(false);
-        }
-
         var producer = HandlerTelemetry.ProducerOf(queued);
         if (producer != default)
         {
@@ -223,7 +212,7 @@ internal sealed class Worker(GroupContext group, Action wake)
         {
             var route = group.Routes.Of(events[0].Fields)!;
             var deliveries = events.Select(queued => Delivery.Decode(group, run, queued, route)).ToList();
-            if (await BatchDelivery.RunAsync(deliveries, route, run.Token).ConfigureAwait(false))
+            if (await BatchDelivery.RunAsync(deliveries, (IBatchRoute)route, run.Token).ConfigureAwait(false))
             {
                 group.Failures.Clear(run.Part, Work);
                 _telemetry.Record(run.Part, EntryOutcome.Handled, events.Count, started, activity);

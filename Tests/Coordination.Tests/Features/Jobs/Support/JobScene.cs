@@ -12,7 +12,7 @@ namespace AspireRedis.Coordination.Tests.Support;
 /// The time of a clock that only the test advances; null for the clock of the server. It must be in the future, so that
 /// only this class fires the timers. Retries always follow the clock of the server.
 /// </param>
-internal sealed class JobScene(string connectionString, string? start = null) : IJobClock, IAsyncDisposable
+internal sealed class JobScene(string connectionString, string? start = null) : IAsyncDisposable
 {
     public const string EachSecond = "* * * * * *";
 
@@ -59,7 +59,7 @@ internal sealed class JobScene(string connectionString, string? start = null) : 
             Configure?.Invoke(app);
             if (start is not null)
             {
-                app.Services.ChangeBackend(backend => backend.JobClock = this);
+                app.Services.Decorate<IJobClock>(_ => new SceneClock(this));
             }
         }, clock);
         _instances.Add(instance);
@@ -84,8 +84,6 @@ internal sealed class JobScene(string connectionString, string? start = null) : 
 
     public Task UntilHistoryAsync(params RecurringJobOutcome[] outcomes)
         => Eventually.TrueAsync(() => HasHistoryAsync(outcomes), $"the history is {string.Join(", ", outcomes)}");
-
-    public Task<DateTimeOffset> NowAsync(CancellationToken cancellationToken) => Task.FromResult(Now);
 
     public async ValueTask DisposeAsync()
     {
@@ -118,4 +116,10 @@ internal sealed class JobScene(string connectionString, string? start = null) : 
     public sealed class OtherJob(Place place, ILease lease) : Job(place, lease);
 
     public sealed record Place(JobScene Scene, int Instance);
+
+    // The container disposes its services, so the scene itself must not be one.
+    private sealed class SceneClock(JobScene scene) : IJobClock
+    {
+        public Task<DateTimeOffset> NowAsync(CancellationToken cancellationToken) => Task.FromResult(scene.Now);
+    }
 }

@@ -19,14 +19,14 @@ internal class FaultyStorage : DispatchProxy
     /// <param name="onClaim">Receives the key of each claim that a request tries to write.</param>
     public static void AddTo(IServiceCollection services, bool hasPlantedFault, Action<string>? onClaim = null)
     {
-        services.ChangeBackend(backend =>
+        services.Decorate<IStorage>(inner =>
         {
             var proxy = Create<IStorage, FaultyStorage>();
             var faulty = (FaultyStorage)proxy;
-            faulty._storage = backend.Storage;
+            faulty._storage = inner;
             faulty._hasPlantedFault = hasPlantedFault;
             faulty._onClaim = onClaim;
-            backend.Storage = proxy;
+            return proxy;
         });
     }
 

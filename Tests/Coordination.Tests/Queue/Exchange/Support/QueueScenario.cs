@@ -175,9 +175,9 @@ internal sealed class QueueScenario(QueueFeatures features, int seed, PlantedFau
         var root = program.Services.GetRequiredService<DeploymentRoot>();
         var scopes = program.Services.GetRequiredService<IServiceScopeFactory>();
         var type = root.Types.Events.Of(typeof(Step));
-        var route = features.HasFlag(QueueFeatures.Batches)
-            ? EventRoute.ToBatches<Step, QueueScenario>(type, scopes)
-            : EventRoute.To<Step, QueueScenario>(type, scopes);
+        EventRoute route = features.HasFlag(QueueFeatures.Batches)
+            ? new BatchHandlerRoute<Step, QueueScenario>(type, scopes)
+            : new EventHandlerRoute<Step, QueueScenario>(type, scopes);
         var group = new GroupContext(type.Stream, new([route], options), options, root.Store, TimeProvider.System, NullLogger.Instance)
         {
             OnSettled = outcome => _ = outcome == EntryOutcome.Unreadable && _hasMetUnreadable.TrySetResult(),

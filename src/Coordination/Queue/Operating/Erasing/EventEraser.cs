@@ -59,7 +59,8 @@ internal sealed class EventEraser(RedisDeployment deployment, EventTypes events,
             {
                 if (state == EventState.Waiting)
                 {
-                    erased += (long)await commands.EvaluateAsync(s_erase, keys, ids, options: null, cancellationToken).ConfigureAwait(false);
+                    erased += (long)await commands.EvaluateAsync(s_erase, keys, ids, options: null, cancellationToken)
+                        .ConfigureAwait(false);
                 }
             }
         }
