@@ -49,18 +49,6 @@ internal sealed class ClusterSuite : ISuite
         ];
         measurements.AddRange(await OrdersAsync(rounds, TimeSpan.FromSeconds(quick ? 4 : 10)));
         var others = new List<double>();
-        var forced = new List<double>();
-        await using (var forcing = await RedisDeployment.ConnectAsync($"{topology.ConnectionString},failover=forced"))
-        {
-            // Uses each shard only once, because clients do not force a failover in a shard that has just had one.
-            for (var shard = 0; shard < topology.Primaries.Count; shard++)
-            {
-                var (blackout, _) = await FailOverAsync(
-                    cluster, forcing, shard, others, primary => cluster[primary].Kill(), primary => cluster[primary].StartAsync());
-                forced.Add(blackout);
-            }
-        }
-        measurements.Add(new("cluster.blackout_forced.p50.ms", Statistics.Median(forced), "ms", "at most 300"));
         var killed = new List<double>();
         var frozen = new List<double>();
         for (var round = 0; round < rounds; round++)

@@ -68,11 +68,11 @@ internal sealed class TestClient : IAsyncDisposable
     public static async Task<TestClient> ConnectAsync(
         string connectionString, TimeProvider? clock = null, Action<ConfigurationOptions>? configure = null, ILoggerFactory? loggers = null)
     {
-        var isCluster = RedisConnectionString.IsOfCluster(connectionString, out _, out var forcesFailover);
+        var isCluster = RedisConnectionString.IsOfCluster(connectionString, out _);
         var options = RedisConnectionString.Parse(connectionString);
         options.AsyncTimeout = connectionString.Contains("asyncTimeout", StringComparison.Ordinal) ? options.AsyncTimeout : PatientTimeout;
         configure?.Invoke(options);
-        var deployment = isCluster ? await RedisDeployment.ConnectClusterAsync(options, loggers, forcesFailover)
+        var deployment = isCluster ? await RedisDeployment.ConnectClusterAsync(options, loggers)
             : await RedisDeployment.ConnectAsync(options, loggers);
         // On a busy machine, the client may report a timeout before a node has answered, and connect a moment later.
         await Task.WhenAny(deployment.Connected, Task.Delay(TimeSpan.FromSeconds(10)));

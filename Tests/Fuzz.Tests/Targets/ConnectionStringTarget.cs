@@ -16,7 +16,7 @@ internal sealed class ConnectionStringTarget : IFuzzTarget
         var lines = Fields.Text(input).Split('\n', 3);
         try
         {
-            RedisConnectionString.IsOfCluster(lines[0], out var rest, out _);
+            RedisConnectionString.IsOfCluster(lines[0], out var rest);
             RedisConnectionDefaults.Apply(ConfigurationOptions.Parse(rest));
         }
         catch (ArgumentException)

@@ -35,7 +35,7 @@ internal static class DeploymentFactory
             () => RedisConnectionString.Find(key => configuration[key], connectionName, out _),
             options);
 
-        var isCluster = RedisConnectionString.IsOfCluster(text, out _, out var forcesFailover);
+        var isCluster = RedisConnectionString.IsOfCluster(text, out _);
         IWriteGuardProvider? guard = null;
         if (guarded is not null)
         {
@@ -45,7 +45,7 @@ internal static class DeploymentFactory
 
         var loggers = provider.GetRequiredService<ILoggerFactory>();
         return isCluster
-            ? RedisDeployment.ForCluster(options, loggers, forcesFailover)
+            ? RedisDeployment.ForCluster(options, loggers)
             : RedisDeployment.Open(options, loggers, guard);
     }
 

@@ -6,6 +6,14 @@ namespace AspireRedis.Coordination.Tests.Connection.Deployment;
 [Trait("Speed", "Fast")]
 public sealed class ConnectionStringTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
+    [Fact]
+    public void Error_names_an_unsupported_topology()
+    {
+        var e = Assert.Throws<ArgumentException>(() => RedisConnectionString.Parse("a:1,Topology = ring"));
+
+        Assert.Contains("'ring' for 'topology'", e.Message, StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData("redis://host", "host:6379")]
     [InlineData("rediss://host", "host:6379,ssl=True")]

@@ -38,16 +38,12 @@ internal sealed class ClusterFollower : IAsyncDisposable
 
     private readonly ConfigurationOptions _options;
     private readonly ILogger<ClusterFollower> _logger;
-    private readonly ForcedFailover? _forcedFailover;
     private readonly HashSet<EndPoint> _seeds;
     private readonly Lock _lock = new();
     private readonly long _startedAt;
     private readonly Dictionary<EndPoint, ClusterNodeMonitor> _monitors = [];
     private readonly Dictionary<EndPoint, long> _lastListedAt = [];
     private readonly Dictionary<string, EndPoint> _addresses = new(StringComparer.Ordinal);
-
-    // Maps the ID of each replica to its primary, and to whether the replica is considered down.
-    private readonly Dictionary<string, (string PrimaryId, bool IsFailed)> _following = new(StringComparer.Ordinal);
     private readonly HashSet<string> _reporters = new(StringComparer.Ordinal);
     private readonly SlotClaims _claims;
 
@@ -68,11 +64,9 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// <summary>Initializes a new instance, and starts to poll the nodes.</summary>
     /// <param name="options">The addresses of some nodes, and the credentials.</param>
     /// <param name="logger">The logger.</param>
-    /// <param name="forcesFailover">true to use <see cref="ForcedFailover"/>.</param>
     public ClusterFollower(
         ConfigurationOptions options,
         ILogger<ClusterFollower> logger,
-        bool forcesFailover,
         TimeProvider clock)
     {
         Clock = clock;
@@ -80,7 +74,6 @@ internal sealed class ClusterFollower : IAsyncDisposable
         _claims = new SlotClaims(clock);
         _options = options;
         _logger = logger;
-        _forcedFailover = forcesFailover ? new ForcedFailover(this, logger) : null;
         _seeds = [.. options.EndPoints];
         lock (_lock)
         {
@@ -211,27 +204,6 @@ internal sealed class ClusterFollower : IAsyncDisposable
         }
     }
 
-    /// <summary>Returns the replicas of a primary that the latest report does not consider down.</summary>
-    internal IReadOnlyList<ClusterNodeMonitor> LivingReplicasOf(string primaryId)
-    {
-        lock (_lock)
-        {
-            var replicas = new List<ClusterNodeMonitor>();
-            foreach (var (id, replica) in _following)
-            {
-                if (replica.PrimaryId == primaryId
-                    && !replica.IsFailed
-                    && _addresses.TryGetValue(id, out var address)
-                    && _monitors.TryGetValue(address, out var monitor))
-                {
-                    replicas.Add(monitor);
-                }
-            }
-
-            return replicas;
-        }
-    }
-
     /// <summary>Called when a node has sent a report.</summary>
     internal void Apply(ClusterNodeMonitor monitor, ClusterView view)
     {
@@ -300,17 +272,6 @@ internal sealed class ClusterFollower : IAsyncDisposable
                 EndPointCollection.ToString(monitor.Node));
             Refresh();
         }
-
-        if (_forcedFailover is null || !ForcedFailover.IsRefused(failure))
-        {
-            return;
-        }
-
-        var shard = Shards.FirstOrDefault(candidate => monitor.Node.Equals(candidate.Route.Primary));
-        if (shard is not null)
-        {
-            _forcedFailover.Begin(shard, monitor.Node);
-        }
     }
 
     public async ValueTask DisposeAsync()
@@ -370,15 +331,6 @@ internal sealed class ClusterFollower : IAsyncDisposable
         }
 
         _lastListedAt[address] = now;
-        if (node.PrimaryId is null)
-        {
-            _following.Remove(node.Id);
-        }
-        else
-        {
-            _following[node.Id] = (node.PrimaryId, node.IsFailed);
-        }
-
         if (!_monitors.ContainsKey(address))
         {
             _monitors.Add(address, new ClusterNodeMonitor(this, address, _options));

@@ -10,14 +10,13 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Parses connection strings, including options that StackExchange.Redis does not support.</summary>
 /// <remarks>
-/// The additional options are <c>topology=cluster</c> and <c>failover=forced</c> for a Redis Cluster, and
+/// The additional options are <c>topology=cluster</c> for a Redis Cluster, and
 /// <c>sslCaFile</c>, <c>sslCertificateFile</c> and <c>sslKeyFile</c> for TLS. A server can also be a URL:
 /// <c>redis://user:password@host:port/database</c>, or <c>rediss://</c> for TLS.
 /// </remarks>
 public static class RedisConnectionString
 {
     private const string Topology = "topology";
-    private const string Failover = "failover";
     private const string CaFile = "sslCaFile";
     private const string CertificateFile = "sslCertificateFile";
     private const string KeyFile = "sslKeyFile";
@@ -28,8 +27,7 @@ public static class RedisConnectionString
     private const string MapVariable = "NAME_ENDPOINTMAP";
 
     /// <summary>
-    /// Converts a connection string to StackExchange.Redis options. The options do not include <c>topology</c> and
-    /// <c>failover</c>.
+    /// Converts a connection string to StackExchange.Redis options. The options do not include <c>topology</c>.
     /// </summary>
     /// <remarks>
     /// <c>sslCaFile=PATH</c> enables TLS. The PEM file contains the certificate authorities that the client trusts. A
@@ -43,7 +41,7 @@ public static class RedisConnectionString
     /// </exception>
     public static ConfigurationOptions Parse(string connectionString)
     {
-        IsOfCluster(connectionString, out var others, out _);
+        IsOfCluster(connectionString, out var others);
         var tls = TakeTls(others, out var rest);
         var url = TakeUrls(rest, out rest);
         var options = ConfigurationOptions.Parse(rest);
@@ -240,46 +238,23 @@ public static class RedisConnectionString
         };
     }
 
-    /// <inheritdoc cref="IsOfCluster(string, out string, out bool)"/>
-    internal static bool IsOfCluster(string connectionString, out string rest)
-        => IsOfCluster(connectionString, out rest, out _);
-
     /// <summary>Returns true if a connection string is for a Redis Cluster.</summary>
     /// <param name="connectionString">The connection string.</param>
-    /// <param name="rest">The connection string without the cluster options.</param>
-    /// <param name="forcesFailover">
-    /// The value for the parameter of the same name in <see cref="RedisDeployment.ConnectClusterAsync"/>.
-    /// </param>
-    /// <exception cref="ArgumentException">
-    /// The value of <c>topology</c> or <c>failover</c> is not supported, or <c>failover</c> is used without a cluster.
-    /// </exception>
-    internal static bool IsOfCluster(string connectionString, out string rest, out bool forcesFailover)
+    /// <param name="rest">The connection string without the option <c>topology</c>.</param>
+    /// <exception cref="ArgumentException">The value of <c>topology</c> is not supported.</exception>
+    internal static bool IsOfCluster(string connectionString, out string rest)
     {
         ArgumentNullException.ThrowIfNull(connectionString);
 
-        var words = Take(connectionString, [Topology, Failover], out rest);
-        foreach (var (word, value) in words)
-        {
-            var known = word.Equals(Topology, StringComparison.OrdinalIgnoreCase) ? "cluster" : "forced";
-            if (!value.Equals(known, StringComparison.OrdinalIgnoreCase))
-            {
-                throw new ArgumentException(
-                    $"Unsupported value '{value}' for '{word}'. Use '{word.ToLowerInvariant()}={known}', "
-                    + "or 'serviceName' for Sentinel.",
-                    nameof(connectionString));
-            }
-        }
-
-        forcesFailover = words.ContainsKey(Failover);
-        var isCluster = words.ContainsKey(Topology);
-        if (forcesFailover && !isCluster)
+        var topology = Take(connectionString, [Topology], out rest).GetValueOrDefault(Topology);
+        if (topology is not null && !topology.Equals("cluster", StringComparison.OrdinalIgnoreCase))
         {
             throw new ArgumentException(
-                $"'{Failover}=forced' requires '{Topology}=cluster'. Sentinels decide themselves when to fail over.",
+                $"Unsupported value '{topology}' for '{Topology}'. Use '{Topology}=cluster', or 'serviceName' for Sentinel.",
                 nameof(connectionString));
         }
 
-        return isCluster;
+        return topology is not null;
     }
 
     /// <summary>Removes the given options from a connection string, and returns them with their values.</summary>

@@ -209,21 +209,15 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// password in them later, new connections use the new values.
     /// </param>
     /// <param name="loggers">The factory that creates the loggers; null to disable logging.</param>
-    /// <param name="forcesFailover">
-    /// true to promote a replica as soon as the process of its primary has ended (<c>CLUSTER FAILOVER FORCE</c>),
-    /// instead of after the node timeout. If the primary is in fact still running, writes that no replica has received
-    /// are lost. Writes with <see cref="Durability.Replica"/> are safe. The default is false. See docs/guides/cluster.md.
-    /// </param>
     /// <returns>The deployment. Dispose it to close its connections.</returns>
     /// <exception cref="ArgumentException">
     /// The options do not contain a server, or they contain a service name, a proxy, or a database other than 0.
     /// </exception>
     public static async Task<RedisDeployment> ConnectClusterAsync(
         ConfigurationOptions options,
-        ILoggerFactory? loggers = null,
-        bool forcesFailover = false)
+        ILoggerFactory? loggers = null)
     {
-        var deployment = ForCluster(options, loggers ?? NullLoggerFactory.Instance, forcesFailover);
+        var deployment = ForCluster(options, loggers ?? NullLoggerFactory.Instance);
         var timeout = Task.Delay(RedisPrimary.DefaultRetryTimeout, deployment.Clock);
         await Task.WhenAny(deployment.Connected, timeout).ConfigureAwait(false);
         return deployment;
@@ -232,10 +226,10 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>
     /// Does the same as <see cref="ConnectClusterAsync"/>, but returns immediately and connects in the background.
     /// </summary>
-    internal static RedisDeployment ForCluster(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
+    internal static RedisDeployment ForCluster(ConfigurationOptions options, ILoggerFactory loggers)
     {
         var own = OwnOptions(options);
-        return new(own, new ClusterTopology(own, loggers, forcesFailover));
+        return new(own, new ClusterTopology(own, loggers));
     }
 
     private static ConfigurationOptions OwnOptions(ConfigurationOptions options)
@@ -254,8 +248,7 @@ public sealed class RedisDeployment : IAsyncDisposable
 
     /// <param name="connectionString">
     /// A StackExchange.Redis connection string: <c>localhost:6379</c>, or <c>host:port,...,serviceName=NAME</c> for
-    /// Sentinels. A Redis Cluster is detected. Adding <c>topology=cluster,failover=forced</c> sets the parameter
-    /// <c>forcesFailover</c> of <see cref="ConnectClusterAsync"/> to true. A server can also be a URL:
+    /// Sentinels. A Redis Cluster is detected. A server can also be a URL:
     /// <c>redis://user:password@host:port/database</c>. For TLS, see <see cref="RedisConnectionString"/>.
     /// </param>
     /// <param name="loggers">The factory that creates the loggers; null to disable logging.</param>
@@ -266,8 +259,8 @@ public sealed class RedisDeployment : IAsyncDisposable
         ArgumentException.ThrowIfNullOrWhiteSpace(connectionString);
 
         var options = RedisConnectionString.Parse(connectionString);
-        return RedisConnectionString.IsOfCluster(connectionString, out _, out var forcesFailover)
-            ? ConnectClusterAsync(options, loggers, forcesFailover)
+        return RedisConnectionString.IsOfCluster(connectionString, out _)
+            ? ConnectClusterAsync(options, loggers)
             : ConnectAsync(options, loggers);
     }
 

@@ -79,7 +79,7 @@ internal sealed class AddressTopology : OwnConnectionTopology
         await NodeTls.UseSeedNameIfNeededAsync(options, _stopping.Token).ConfigureAwait(false);
         try
         {
-            _cluster = new ClusterTopology(options, loggers, forcesFailover: false);
+            _cluster = new ClusterTopology(options, loggers);
             var timeout = Task.Delay(RedisPrimary.DefaultRetryTimeout, Any.Clock, _stopping.Token);
             await Task.WhenAny(_cluster.WaitUntilConnectedAsync(), timeout).ConfigureAwait(false);
         }

@@ -11,7 +11,7 @@ internal sealed class ClusterTopology : DeploymentTopology
     private readonly RedisPrimary _unknownShard;
     private readonly ConcurrentDictionary<ClusterShard, RedisPrimary> _primaries = new();
 
-    public ClusterTopology(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
+    public ClusterTopology(ConfigurationOptions options, ILoggerFactory loggers)
     {
         if (!string.IsNullOrEmpty(options.ServiceName) || options.Proxy != Proxy.None || options.DefaultDatabase is not (null or 0))
         {
@@ -21,7 +21,7 @@ internal sealed class ClusterTopology : DeploymentTopology
                 nameof(options));
         }
 
-        Cluster = new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), forcesFailover, TimeProvider.System);
+        Cluster = new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), TimeProvider.System);
         _unknownShard = new RedisPrimary(() => throw NoShard(), () => options, owner: PrimaryOf, index: -1);
     }
 
