@@ -130,12 +130,7 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events) : 
 
     private bool Matches(DeadLetter letter, DeadLetterFilter filter)
     {
-        var age = state.Now - letter.At;
-        if (age < filter.OlderThan || age > filter.YoungerThan)
-        {
-            return false;
-        }
-
-        return filter.Matches(letter);
+        var isTooYoung = state.Now - letter.At < filter.OlderThan;
+        return !isTooYoung && filter.Matches(letter);
     }
 }

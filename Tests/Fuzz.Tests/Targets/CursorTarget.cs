@@ -13,8 +13,6 @@ internal sealed class CursorTarget : IFuzzTarget
         if (StreamEntryId.IsValid(text))
         {
             FindingException.ThrowUnlessSame(StreamEntryId.Parse(text), StreamEntryId.Parse(StreamEntryId.Normalise(text)));
-            StartPosition.From(text);
-            StartPosition.After(text);
         }
         try
         {

@@ -124,13 +124,13 @@ public abstract class DeadLettersCases(IRedisFixture redis)
         DeadLetterFilter[] none =
         [
             late with { Reason = "timeout" }, late with { EventType = "other" }, late with { Groups = ["i"] },
-            late with { OlderThan = TimeSpan.FromHours(1) }, late with { YoungerThan = TimeSpan.Zero },
+            late with { OlderThan = TimeSpan.FromHours(1) },
         ];
         foreach (var filter in none)
         {
             Assert.Equal(new(0, null), await letters.CountAsync("{filtered}", filter));
         }
-        Assert.Equal(new(5, null), await letters.CountAsync("{filtered}", late with { YoungerThan = TimeSpan.FromHours(1), OlderThan = TimeSpan.Zero }));
+        Assert.Equal(new(5, null), await letters.CountAsync("{filtered}", late with { OlderThan = TimeSpan.Zero }));
         Assert.Equal(10, (await letters.ListAsync("{filtered}")).Items.Count);
 
         var first = await letters.RequeueAllAsync("{filtered}", late, count: 3);

@@ -90,7 +90,7 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
 
     [Fact]
     [Trait("Speed", "Fast")]
-    public async Task New_consumer_group_can_start_from_a_given_time_or_entry_id()
+    public async Task New_consumer_group_can_start_from_a_given_time()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var groups = client.Groups;
@@ -99,18 +99,14 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
             await client.Database.StreamAddAsync("{replay}", [new("schema_version", 1), new("number", i)], $"{1_000_000 + (i / 2)}-{i % 2}");
         }
         Assert.True(await groups.CreateAsync("{replay}", "from-time", StartPosition.At(DateTimeOffset.FromUnixTimeMilliseconds(1_000_002))));
-        Assert.True(await groups.CreateAsync("{replay}", "from-id", StartPosition.From("1000003-1")));
-        Assert.True(await groups.CreateAsync("{replay}", "after-id", StartPosition.After("1000003-1")));
         Assert.True(await groups.CreateAsync("{replay}", "end", StartPosition.End));
-        Assert.False(await groups.CreateAsync("{replay}", "from-id", StartPosition.Beginning));
+        Assert.False(await groups.CreateAsync("{replay}", "from-time", StartPosition.Beginning));
 
         await AssertReplayedAsync("from-time", 4, 5, 6, 7, 8, 9);
-        await AssertReplayedAsync("from-id", 7, 8, 9);
-        await AssertReplayedAsync("after-id", 8, 9);
         await AssertReplayedAsync("end");
-        Assert.True(await groups.DeleteAsync("{replay}", "from-id"));
-        Assert.False(await groups.DeleteAsync("{replay}", "from-id"));
-        Assert.False(await groups.DeleteAsync("no-such-stream", "from-id"));
+        Assert.True(await groups.DeleteAsync("{replay}", "from-time"));
+        Assert.False(await groups.DeleteAsync("{replay}", "from-time"));
+        Assert.False(await groups.DeleteAsync("no-such-stream", "from-time"));
 
         async Task AssertReplayedAsync(string name, params int[] numbers)
         {
@@ -169,7 +165,7 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     public void Malformed_entry_id_is_rejected(string id)
     {
         Assert.False(StreamEntryId.IsValid(id));
-        Assert.Throws<ArgumentException>("entryId", () => StartPosition.From(id));
+        Assert.Throws<ArgumentException>("entryId", () => StreamEntryId.Parse(id));
     }
 
     [Fact]
@@ -178,9 +174,6 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     {
         Assert.Equal("0-0", StartPosition.Beginning.AfterId);
         Assert.Equal("$", StartPosition.End.AfterId);
-        Assert.Equal("5-6", StartPosition.From("5-7").AfterId);
-        Assert.Equal("4-18446744073709551615", StartPosition.From("5-0").AfterId);
-        Assert.Equal("0-0", StartPosition.From("0-0").AfterId);
         Assert.Equal("4-18446744073709551615", StartPosition.At(DateTimeOffset.FromUnixTimeMilliseconds(5)).AfterId);
         Assert.Throws<ArgumentOutOfRangeException>("time", () => StartPosition.At(DateTimeOffset.MinValue));
     }

@@ -28,8 +28,6 @@ internal sealed partial class EventEncoding
     /// </summary>
     private const int MaxReadableFields = 500;
 
-    private static readonly SearchValues<byte> s_numeric = SearchValues.Create("0123456789.-+eE"u8);
-
     // System.Text.Json does not distinguish these types from strings, but their JSON is usually a number, an object or an array.
     private static readonly HashSet<Type> s_json =
     [
@@ -37,17 +35,11 @@ internal sealed partial class EventEncoding
         typeof(JsonObject), typeof(JsonArray), typeof(JsonValue),
     ];
 
-    [ThreadStatic]
-    private static ArrayBufferWriter<byte>? t_buffer;
-
-    [ThreadStatic]
-    private static Utf8JsonWriter? t_writer;
-
     private readonly string _eventType;
     private readonly int _version;
     private readonly HashSet<string> _subtypes = [""];
     private readonly JsonTypeInfo _json;
-    private readonly Property[] _properties;
+    private readonly Dictionary<string, Property> _properties;
 
     /// <exception cref="ArgumentException">
     /// The JSON contract describes an array, or a property has the name of a metadata field.
@@ -72,18 +64,10 @@ internal sealed partial class EventEncoding
         _json = json;
         CollectSubtypes(json, []);
 
-        // The serializer writes properties in this order, so IndexOf usually finds them at the first attempt.
-        var ordered = json.Properties.Where(property => !property.IsExtensionData).OrderBy(property => property.Order);
-        _properties = [.. ordered.Select(Describe)];
-
-        Property Describe(JsonPropertyInfo property)
-        {
-            return new(
-                property.Name,
-                StreamFields.Raw(property.Name),
-                JsonEncodedText.Encode(property.Name, json.Options.Encoder),
-                FormOf(property.PropertyType));
-        }
+        _properties = json.Properties
+            .Where(property => !property.IsExtensionData)
+            .Select(property => new Property(property.Name, StreamFields.Raw(property.Name), FormOf(property.PropertyType)))
+            .ToDictionary(property => property.Name);
     }
 
     /// <summary>Specifies how a property is written as text.</summary>
@@ -98,40 +82,30 @@ internal sealed partial class EventEncoding
     /// <exception cref="InvalidOperationException">The event is not written as a JSON object.</exception>
     public void Encode(ReadOnlySpan<byte> json, List<RedisValue> fields)
     {
-        var reader = new Utf8JsonReader(json, new JsonReaderOptions { MaxDepth = int.MaxValue });
-        if (!reader.Read() || reader.TokenType != JsonTokenType.StartObject)
+        var root = JsonElement.Parse(json, new JsonDocumentOptions { MaxDepth = int.MaxValue });
+        if (root.ValueKind != JsonValueKind.Object)
         {
             throw new InvalidOperationException($"The event '{_eventType}' is not a JSON object.");
         }
 
-        ArrayBufferWriter<byte>? others = null;
+        List<JsonProperty> others = [];
         var maxCount = fields.Count + (2 * MaxReadableFields);
-        var expected = 0;
-        while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
+        foreach (var member in root.EnumerateObject())
         {
-            var start = (int)reader.TokenStartIndex;
-            var index = IndexOf(ref reader, expected);
-            expected = index + 1;
-            reader.Read();
-            var mayBeReadable = index >= 0 && fields.Count < maxCount;
-            if (mayBeReadable && ReadableText(ref reader, json, _properties[index].Form) is { } text)
+            if (fields.Count < maxCount
+                && _properties.TryGetValue(member.Name, out var property)
+                && ReadableText(member.Value, property.Form) is { } text)
             {
-                fields.Add(_properties[index].Raw);
-                fields.Add(text);
+                fields.AddRange(property.Raw, text);
                 continue;
             }
 
-            reader.Skip();
-            others ??= new ArrayBufferWriter<byte>(64);
-            others.Write(others.WrittenCount == 0 ? "{"u8 : ","u8);
-            others.Write(json[start..(int)reader.BytesConsumed]);
+            others.Add(member);
         }
 
-        if (others is not null)
+        if (others.Count > 0)
         {
-            others.Write("}"u8);
-            fields.Add(StreamFields.RawJson);
-            fields.Add(others.WrittenSpan.ToArray());
+            fields.AddRange(StreamFields.RawJson, $"{{{string.Join(',', others)}}}");
         }
     }
 
@@ -140,13 +114,14 @@ internal sealed partial class EventEncoding
     {
         try
         {
-            var (buffer, writer) = Rent();
+            var buffer = new ArrayBufferWriter<byte>();
+            using var writer = new Utf8JsonWriter(buffer);
             writer.WriteStartObject();
 
             // The properties in StreamFields.Json come first. The field may include the type discriminator of a derived type, which
             // System.Text.Json expects before all other properties.
             WriteProperties(writer, StreamFields.Find(fields, StreamFields.RawJson));
-            foreach (var property in _properties)
+            foreach (var property in _properties.Values)
             {
                 WriteReadable(writer, property, StreamFields.Find(fields, property.Raw));
             }
@@ -241,34 +216,17 @@ internal sealed partial class EventEncoding
         }
     }
 
-    /// <summary>
-    /// Returns the text for a readable field and moves the reader to the end of the value. Returns null if <see cref="WriteReadable"/>
-    /// would restore a different value from this text.
-    /// </summary>
-    private static byte[]? ReadableText(ref Utf8JsonReader reader, ReadOnlySpan<byte> json, Form form)
+    /// <summary>Returns the text for a readable field; null if <see cref="WriteReadable"/> would restore a different value.</summary>
+    private static byte[]? ReadableText(JsonElement value, Form form)
     {
-        if (reader.TokenType == JsonTokenType.Null)
+        if (value.ValueKind == JsonValueKind.Null)
         {
             return null;
         }
 
-        if (reader.TokenType == JsonTokenType.String)
-        {
-            var text = reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!) : reader.ValueSpan.ToArray();
-            return IsString(form, text) ? text : null;
-        }
-
-        var start = (int)reader.TokenStartIndex;
-        var end = reader;
-        end.Skip();
-        var raw = json[start..(int)end.BytesConsumed];
-        if (IsString(form, raw))
-        {
-            return null;
-        }
-
-        reader = end;
-        return raw.ToArray();
+        var isString = value.ValueKind == JsonValueKind.String;
+        var text = Encoding.UTF8.GetBytes(isString ? value.GetString()! : value.GetRawText());
+        return IsString(form, text) == isString ? text : null;
     }
 
     private static void WriteReadable(Utf8JsonWriter writer, Property property, RedisValue field)
@@ -278,22 +236,16 @@ internal sealed partial class EventEncoding
             return;
         }
 
-        writer.WritePropertyName(property.Encoded);
+        writer.WritePropertyName(property.Name);
         var text = ((ReadOnlyMemory<byte>)field).Span;
-        if (!IsString(property.Form, text))
+        if (IsString(property.Form, text))
         {
-            // Text that consists only of these characters is either a number or invalid. The deserializer rejects invalid numbers.
-            writer.WriteRawValue(text, skipInputValidation: text.Length > 0 && text.IndexOfAnyExcept(s_numeric) < 0);
-        }
-        // The JSON writer rejects invalid UTF-8. Converting the text to a string first replaces the invalid bytes.
-        else if (System.Text.Unicode.Utf8.IsValid(text))
-        {
-            writer.WriteStringValue(text);
-        }
-        else
-        {
+            // The JSON writer rejects invalid UTF-8. Converting the text to a string first replaces the invalid bytes.
             writer.WriteStringValue(Encoding.UTF8.GetString(text));
+            return;
         }
+
+        writer.WriteRawValue(text);
     }
 
     /// <summary>Returns whether the text of a readable field represents a JSON string.</summary>
@@ -305,33 +257,6 @@ internal sealed partial class EventEncoding
         }
 
         return !long.TryParse(text, NumberStyles.Integer, CultureInfo.InvariantCulture, out _);
-    }
-
-    /// <summary>
-    /// Returns the index of the property in the contract, or -1. Comparing the UTF-8 text avoids allocating a string for the name.
-    /// </summary>
-    private int IndexOf(ref Utf8JsonReader reader, int expected)
-    {
-        for (var i = 0; i < _properties.Length; i++)
-        {
-            var index = (expected + i) % _properties.Length;
-            if (reader.ValueTextEquals(_properties[index].Name))
-            {
-                return index;
-            }
-        }
-
-        return -1;
-    }
-
-    private static (ArrayBufferWriter<byte> Buffer, Utf8JsonWriter Writer) Rent()
-    {
-        var buffer = t_buffer ??= new ArrayBufferWriter<byte>(1024);
-        buffer.ResetWrittenCount();
-        // The escaping options of the contract do not matter, because the text is unescaped again immediately.
-        var writer = t_writer ??= new Utf8JsonWriter(buffer, new JsonWriterOptions { SkipValidation = true });
-        writer.Reset(buffer);
-        return (buffer, writer);
     }
 
     /// <summary>Returns how to store a type: as plain text if its JSON is usually a string, and otherwise as JSON.</summary>
@@ -357,5 +282,5 @@ internal sealed partial class EventEncoding
         return _json.Options.GetTypeInfo(type).Kind == JsonTypeInfoKind.None ? Form.Text : Form.Json;
     }
 
-    private sealed record Property(string Name, RedisValue Raw, JsonEncodedText Encoded, Form Form);
+    private sealed record Property(string Name, RedisValue Raw, Form Form);
 }

@@ -47,7 +47,7 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
         return batch._isApplied || !batch.First.HasCommitted;
     }
 
-    /// <inheritdoc cref="EventBatch{T}.CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
+    /// <inheritdoc cref="AttemptContext.CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public async Task<bool> CommitAsync(
         Func<IRedisTransaction, Task> function,
         TransactionOptions? options,

@@ -3,7 +3,7 @@ using AspireRedis.Coordination.Queue;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Describes one attempt to handle an event or to run a job. Immutable and safe for concurrent use.</summary>
+/// <summary>Describes one attempt to handle an event or a batch, or to run a job. Immutable and safe for concurrent use.</summary>
 public abstract record AttemptContext
 {
     private protected AttemptContext()
@@ -38,7 +38,7 @@ public abstract record AttemptContext
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
     {
-        return Attempt.CommitAsync(transaction, options, cancellationToken);
+        return CommitCoreAsync(transaction, options, cancellationToken);
     }
 
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
@@ -72,4 +72,10 @@ public abstract record AttemptContext
 
     /// <inheritdoc/>
     public override int GetHashCode() => EqualityContract.GetHashCode();
+
+    private protected virtual Task<bool> CommitCoreAsync(
+        Func<IRedisTransaction, Task> transaction,
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
+        => Attempt.CommitAsync(transaction, options, cancellationToken);
 }

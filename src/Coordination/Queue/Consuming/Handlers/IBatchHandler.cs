@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Queue;
 
 namespace AspireRedis.Coordination;
@@ -29,8 +28,12 @@ public interface IBatchHandler<T>
 public sealed record BatchedEvent<T>(T Message, EventContext Context);
 
 /// <summary>The events for one call of an <see cref="IBatchHandler{T}"/>. Safe for concurrent use.</summary>
+/// <remarks>
+/// The final commit marks all events as handled. It returns false if one of them was handled in the meantime. Nothing
+/// has then changed, and the other events are delivered again.
+/// </remarks>
 /// <typeparam name="T">The event type.</typeparam>
-public sealed class EventBatch<T>
+public sealed record EventBatch<T> : AttemptContext
     where T : class
 {
     private readonly BatchDelivery _batch;
@@ -51,50 +54,9 @@ public sealed class EventBatch<T>
     /// <remarks>All event ids are different, and none had a final commit when the batch began.</remarks>
     public IReadOnlyList<BatchedEvent<T>> Events { get; }
 
-    /// <summary>Runs the final commit: a transaction in the events' partition that also marks all events as handled.</summary>
-    /// <remarks>The rules and exceptions of <c>IRedisStore.TransactAsync</c> apply too.</remarks>
-    /// <param name="transaction">The function. If it throws, nothing is committed.</param>
-    /// <param name="options">The locks, the durability and the timeout; null for the defaults.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests. A cancelled call may still take effect.</param>
-    /// <returns>
-    /// true if this call has committed; false if one of the events was handled in the meantime. In that case, nothing has changed, and the
-    /// other events are delivered again.
-    /// </returns>
-    /// <exception cref="PartitionException">The function has used another partition than that of the events.</exception>
-    /// <exception cref="InvalidOperationException">The handler has ended, or has already made its final commit.</exception>
-    [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
-    public Task<bool> CommitAsync(
+    private protected override Task<bool> CommitCoreAsync(
         Func<IRedisTransaction, Task> transaction,
-        TransactionOptions? options = null,
-        CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(transaction);
-        return _batch.CommitAsync(transaction, options, cancellationToken);
-    }
-
-    /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
-    public Task<bool> CommitAsync(Func<IRedisTransaction, Task> transaction, CancellationToken cancellationToken)
-        => CommitAsync(transaction, null, cancellationToken);
-
-    /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
-    [OverloadResolutionPriority(1)]
-    public Task<bool> CommitAsync(
-        Action<IRedisTransaction> transaction,
-        TransactionOptions? options = null,
-        CancellationToken cancellationToken = default)
-    {
-        return CommitAsync(TransactionFunction.From(transaction), options, cancellationToken);
-    }
-
-    /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
-    public Task<bool> CommitAsync(Action<IRedisTransaction> transaction, CancellationToken cancellationToken)
-        => CommitAsync(transaction, null, cancellationToken);
-
-    /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
-    [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
-    public Task<bool> CommitAsync<TValue>(
-        Func<IRedisTransaction, TValue> transaction,
-        object? options = null,
-        CancellationToken cancellationToken = default)
-        where TValue : struct => throw new NotSupportedException(TransactionFunction.NotAwaited);
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
+        => _batch.CommitAsync(transaction, options, cancellationToken);
 }

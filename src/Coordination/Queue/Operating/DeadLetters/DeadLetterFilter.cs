@@ -19,11 +19,6 @@ public sealed record DeadLetterFilter
     /// </summary>
     public TimeSpan? OlderThan { get; set; }
 
-    /// <summary>
-    /// Gets or sets the maximum time since the event became a dead letter, by the server's clock. Null, the default, means no maximum.
-    /// </summary>
-    public TimeSpan? YoungerThan { get; set; }
-
     /// <summary>Gets the condition that an operator's search adds; null for none.</summary>
     internal Func<DeadLetter, bool>? Search { get; init; }
 

@@ -287,12 +287,6 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         DeadLetterFilter filter,
         CancellationToken cancellationToken)
     {
-        var after = "0-0";
-        if (filter.YoungerThan is { } youngest)
-        {
-            after = await IdBeforeAsync(part, youngest, cancellationToken).ConfigureAwait(false);
-        }
-
         var until = filter.Until?[part.Number ?? 0];
         if (filter.OlderThan is { } oldest)
         {
@@ -300,7 +294,7 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         }
 
         until ??= await NewestAsync(part, cancellationToken).ConfigureAwait(false);
-        return new ScanRange(part, after, until);
+        return new ScanRange(part, "0-0", until);
     }
 
     private async Task<string> NewestAsync(StreamPart part, CancellationToken cancellationToken)
