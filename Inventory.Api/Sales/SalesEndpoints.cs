@@ -7,9 +7,9 @@ using Microsoft.AspNetCore.Http.HttpResults;
 namespace AspireRedis.Inventory.Sales;
 
 /// <summary>
-/// The number of items of a product that were sold. <c>Epoch</c> increases each time the figures are rebuilt.
+/// The number of items of a product that were sold. <c>Generation</c> increases each time the figures are rebuilt.
 /// </summary>
-internal sealed record SalesView(string Sku, long UnitsSold, long Epoch);
+internal sealed record SalesView(string Sku, long UnitsSold, long Generation);
 
 /// <summary>Maps the endpoints for the sales figures.</summary>
 internal static class SalesEndpoints
@@ -36,8 +36,8 @@ internal static class SalesEndpoints
             return ProductEndpoints.UnknownSku(sku);
         }
         var sales = await store.GetAsync<ProductSales>(sku, cancellationToken);
-        sales ??= ProductSales.None(epoch: 0);
-        return TypedResults.Ok(new SalesView(sku, sales.UnitsSold, sales.Epoch));
+        sales ??= ProductSales.None(generation: 0);
+        return TypedResults.Ok(new SalesView(sku, sales.UnitsSold, sales.Generation));
     }
 
     private static async Task<Results<Accepted, ProblemHttpResult>> RebuildAsync(

@@ -4,15 +4,15 @@ using AspireRedis.Coordination;
 namespace AspireRedis.Inventory.Sales;
 
 /// <summary>The sales figures of a product. The id is the SKU.</summary>
-/// <param name="Epoch">How often the figures have been rebuilt.</param>
+/// <param name="Generation">How often the figures have been rebuilt.</param>
 /// <param name="UnitsSold">The number of sold items.</param>
 /// <param name="LastNumber">The highest <see cref="ItemsSold.Number"/> that has been counted.</param>
 /// <param name="Missing">The event numbers below <c>LastNumber</c> that have not arrived yet.</param>
-internal sealed record ProductSales(long Epoch, long UnitsSold, long LastNumber, IReadOnlyList<long> Missing)
+internal sealed record ProductSales(long Generation, long UnitsSold, long LastNumber, IReadOnlyList<long> Missing)
 {
-    public static ProductSales None(long epoch)
+    public static ProductSales None(long generation)
     {
-        return new ProductSales(epoch, UnitsSold: 0, LastNumber: 0, Missing: []);
+        return new ProductSales(generation, UnitsSold: 0, LastNumber: 0, Missing: []);
     }
 
     /// <summary>Counts an event, unless it has been counted before. Events can arrive twice and in any order.</summary>
@@ -48,29 +48,29 @@ internal sealed class SalesProjection(IRedisStore store) : IBatchHandler<ItemsSo
 
     public Task HandleAsync(EventBatch<ItemsSold> batch, CancellationToken cancellationToken)
     {
-        var epoch = batch.Events[0].Context.Epoch;
+        var generation = batch.Events[0].Context.Generation;
         var byProduct = batch.Events
             .Select(sold => sold.Message)
             .GroupBy(sold => sold.Sku)
             .ToList();
         return store.TransactAsync(
-            tx => Task.WhenAll(byProduct.Select(events => CountAsync(tx, events, epoch))),
+            tx => Task.WhenAll(byProduct.Select(events => CountAsync(tx, events, generation))),
             new() { IsRepeatable = true },
             cancellationToken);
     }
 
-    private static async Task CountAsync(IRedisTransaction tx, IGrouping<string, ItemsSold> events, long epoch)
+    private static async Task CountAsync(IRedisTransaction tx, IGrouping<string, ItemsSold> events, long generation)
     {
         var sku = events.Key;
         var sales = await tx.GetAsync<ProductSales>(sku);
-        if (sales?.Epoch > epoch)
+        if (sales?.Generation > generation)
         {
             // This handler started before a rebuild, which replays the same events.
             return;
         }
-        if (sales?.Epoch != epoch)
+        if (sales?.Generation != generation)
         {
-            sales = ProductSales.None(epoch);
+            sales = ProductSales.None(generation);
         }
         foreach (var sold in events)
         {

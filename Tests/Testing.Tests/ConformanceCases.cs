@@ -232,7 +232,7 @@ public abstract class ConformanceCases : TestHosts
         Assert.Equal(1, await Groups.RestartAsync(Stream, "bank", StartPosition.Beginning));
 
         await SoonAsync(async () => Assert.Equal(2, await BalanceAsync()));
-        Assert.Equal([0, 1], Deliveries.Select(delivery => delivery.Context.Epoch));
+        Assert.Equal([0, 1], Deliveries.Select(delivery => delivery.Context.Generation));
     }
 
     [Fact]

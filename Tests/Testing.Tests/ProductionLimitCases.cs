@@ -269,7 +269,7 @@ public abstract class ProductionLimitCases : TestHosts
         await Groups.DeleteAsync(Stream, "bank");
         await StartHandlerAsync();
 
-        await SoonAsync(() => Assert.Equal(2, Assert.Single(Deliveries).Context.Epoch));
+        await SoonAsync(() => Assert.Equal(2, Assert.Single(Deliveries).Context.Generation));
     }
 
     [Fact]

@@ -55,7 +55,7 @@ public static class RedisClientBuilderExtensions
     /// <param name="connectionName">
     /// The name of the connection string in <c>ConnectionStrings</c>. The host fails to start if the connection string
     /// is missing. A Redis Cluster is detected. The optional setting <c>NAME_ENDPOINTMAP</c> maps addresses that
-    /// Sentinels report to addresses that this process can reach: <c>10.0.0.10:6379=127.0.0.1:31001,...</c>. In this
+    /// Sentinels report to addresses that this instance can reach: <c>10.0.0.10:6379=127.0.0.1:31001,...</c>. In this
     /// setting's name, use capital letters, and underscores instead of hyphens. The AppHost provides the setting if
     /// Redis runs in containers.
     /// </param>

@@ -57,7 +57,7 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     /// </summary>
     /// <param name="write">The function that makes the call.</param>
     /// <param name="published">The event that the function publishes; null if it publishes none.</param>
-    /// <param name="processId">The id of the process that the function starts, signals or cancels; null if there is none.</param>
+    /// <param name="processId">The id of the instance that the function starts, signals or cancels; null if there is none.</param>
     public OutboxEvent CreateRow(Action<IRedisTransaction> write, object? published, string? processId)
     {
         var transaction = new Transaction(Store, new Commit(), new ReadCache(Store.Storage));

@@ -54,7 +54,7 @@ public static class OutboxExtensions
         => Add(database, tx => tx.Schedule(message, dueAt, key, headers), isRepeatable);
 
     /// <summary>
-    /// Adds a timer that publishes an event after a delay, measured from now on this process's clock.
+    /// Adds a timer that publishes an event after a delay, measured from now on this instance's clock.
     /// </summary>
     /// <param name="database">The context.</param>
     /// <param name="message">The event. It is serialized at once.</param>

@@ -53,7 +53,7 @@ public class OutboxLock
 public class InboxMark
 {
     /// <summary>
-    /// Gets a hash computed from the stream, the group, the event's type and id, and the group's epoch. The epoch
+    /// Gets a hash computed from the stream, the group, the event's type and id, and the group's generation. The generation
     /// changes when the group is restarted.
     /// </summary>
     public Guid Id { get; internal set; }

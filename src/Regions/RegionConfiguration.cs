@@ -15,7 +15,7 @@ public static class RegionConfiguration
     /// <summary>The name of the configuration section: <c>Regions</c>. An AppHost with regions provides these settings.</summary>
     public const string Section = "Regions";
 
-    /// <summary>Returns true if <c>Regions:Name</c> is set, which means that this process belongs to a region; otherwise, false.</summary>
+    /// <summary>Returns true if <c>Regions:Name</c> is set, which means that this instance belongs to a region; otherwise, false.</summary>
     /// <param name="configuration">The configuration of the host.</param>
     public static bool HasRegion(this IConfiguration configuration)
     {
@@ -57,8 +57,8 @@ public static class RegionConfiguration
     }
 
     /// <summary>
-    /// Adds this process to the region in <c>Regions:Name</c>, and adds the health check <c>region</c>. While that region is a standby,
-    /// Redis rejects the writes of this process, and its consumer groups read nothing. Does nothing if the
+    /// Adds this instance to the region in <c>Regions:Name</c>, and adds the health check <c>region</c>. While that region is a standby,
+    /// Redis rejects the writes of this instance, and its consumer groups read nothing. Does nothing if the
     /// setting is missing. Call this method before <c>AddRedisCoordination</c>.
     /// </summary>
     /// <typeparam name="TBuilder">The type of the host builder.</typeparam>

@@ -56,7 +56,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
             }
 
             var stored = state.StreamOf(stream);
-            stored.Epochs[group] = found.Epoch + 1;
+            stored.Generations[group] = found.Generation + 1;
             stored.Groups.Remove(group);
         }
     }
@@ -87,9 +87,9 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
                 throw new InvalidOperationException($"The stream '{stream}' has no group '{group}'.");
             }
 
-            state.StreamOf(stream).Epochs[group] = found.Epoch + 1;
+            state.StreamOf(stream).Generations[group] = found.Generation + 1;
             found.StartAt(from);
-            return found.Epoch;
+            return found.Generation;
         }
     }
 

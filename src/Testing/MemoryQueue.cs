@@ -249,7 +249,7 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
         }
 
         var work = new RunningWork(state, group.Options.HandlerTimeout);
-        var run = new EventRun(group, part, $"{state.RunCount}", Stored.Epoch, [.. entries.Select(Deliver)])
+        var run = new EventRun(group, part, $"{state.RunCount}", Stored.Generation, [.. entries.Select(Deliver)])
         {
             OnStart = () => RunningWork.Current = work,
         };

@@ -21,7 +21,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 {
     public string Name => name;
 
-    public long Epoch => stream.Epochs.GetValueOrDefault(name);
+    public long Generation => stream.Generations.GetValueOrDefault(name);
 
     public bool IsPaused { get; set; }
 

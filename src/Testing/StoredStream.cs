@@ -39,8 +39,8 @@ internal sealed class StoredStream(MemoryState state, string name)
 
     public SortedDictionary<string, StoredGroup> Groups { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>Gets the epoch of each group that was restarted or deleted.</summary>
-    public Dictionary<string, long> Epochs { get; } = [];
+    /// <summary>Gets the generation of each group that was restarted or deleted.</summary>
+    public Dictionary<string, long> Generations { get; } = [];
 
     public List<StoredDeadLetter> DeadLetters { get; } = [];
 

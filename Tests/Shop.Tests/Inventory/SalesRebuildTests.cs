@@ -27,7 +27,7 @@ public sealed class SalesRebuildTests
         Assert.Equal(HttpStatusCode.Accepted, rebuilding.StatusCode);
         await shop.AssertItemsAsync(quiet, available: 90, sold: 10);
         await shop.AssertItemsAsync(busy, available: 920, sold: 80);
-        Assert.Equal(1, (await shop.Inventory.GetFromJsonAsync<JsonElement>($"/products/{quiet}/sales")).GetProperty("epoch").GetInt32());
+        Assert.Equal(1, (await shop.Inventory.GetFromJsonAsync<JsonElement>($"/products/{quiet}/sales")).GetProperty("generation").GetInt32());
         // A rebuild of a long history would otherwise fill Redis.
         Assert.Empty(await shop.KeysAsync("handled:*sales*"));
 

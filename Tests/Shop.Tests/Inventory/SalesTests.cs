@@ -15,7 +15,7 @@ public sealed class SalesTests
     public void Sales_figures_count_each_event_once_in_any_order(string arrivals, long sold, string missing)
     {
         long[] quantities = [1, 10, 100, 1000];
-        var sales = ProductSales.None(epoch: 0);
+        var sales = ProductSales.None(generation: 0);
 
         foreach (var number in arrivals.Split(' ').Select(int.Parse))
         {

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination;
 /// The library renews the lease in the background. If it cannot renew the lease in time, it cancels
 /// <see cref="LostToken"/> before another client can acquire the lease. Safe for concurrent use.
 /// <para>
-/// A process can pause just before a write and resume after its lease has expired. To reject such late writes, pass
+/// An instance can pause just before a write and resume after its lease has expired. To reject such late writes, pass
 /// <see cref="FencingToken"/> to your data store. The store must reject any token that is lower than the highest one it
 /// has seen. For data in Redis, <c>fencing.lua</c> does this.
 /// </para>
@@ -37,7 +37,7 @@ public interface ILease : IAsyncDisposable
     /// not cancel the token.
     /// </summary>
     /// <remarks>
-    /// The library tracks the expiry with a local clock, which keeps running while the process is paused. The token is
+    /// The library tracks the expiry with a local clock, which keeps running while the instance is paused. The token is
     /// therefore also cancelled after a long pause, or when Redis is unavailable for too long.
     /// </remarks>
     CancellationToken LostToken { get; }

@@ -52,8 +52,8 @@ public sealed record LeaseOptions
     internal TimeSpan Wait => WaitTimeout == Timeout.InfiniteTimeSpan ? s_endless : WaitTimeout ?? TimeSpan.Zero;
 
     /// <summary>
-    /// Gets or sets the time within which a waiter must confirm a lease that was handed to it. If the waiter's process
-    /// has died, the next waiter gets the lease after this time. A dead process causes this delay only once, even if it
+    /// Gets or sets the time within which a waiter must confirm a lease that was handed to it. If the waiter's instance
+    /// has died, the next waiter gets the lease after this time. A dead instance causes this delay only once, even if it
     /// had several waiters. A waiter that confirms too late moves to the end of the queue.
     /// The default is 1 s, and the range is 10 ms to 1 minute.
     /// </summary>

@@ -7,8 +7,8 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Acquires exclusive leases on the primary of a <see cref="RedisDeployment"/>.</summary>
 /// <remarks>
-/// Callers in all processes get the lease in FIFO order. Pub/sub messages wake waiting callers, so nothing polls. If a
-/// message is lost, the waiter tries again when the previous lease expires. If a process dies, its waiters delay the
+/// Callers in all instances get the lease in FIFO order. Pub/sub messages wake waiting callers, so nothing polls. If a
+/// message is lost, the waiter tries again when the previous lease expires. If an instance dies, its waiters delay the
 /// others only once, by <see cref="LeaseOptions.HandoffTimeout"/>.
 /// <para>
 /// Other clients can acquire the same key, with <c>SET key token NX PX ttl</c> and compare-and-delete. They do not join

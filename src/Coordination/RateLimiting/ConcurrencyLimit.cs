@@ -4,9 +4,9 @@ using AspireRedis.Coordination.Common;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Limits the number of permits that are in use at the same time, in all processes together. Dispose the lease to
-/// return its permits. Until then, the library renews them; if the process fails, they expire. Callers from all
-/// processes share one queue, and the oldest caller is served first.
+/// Limits the number of permits that are in use at the same time, in all instances together. Dispose the lease to
+/// return its permits. Until then, the library renews them; if the instance fails, they expire. Callers from all
+/// instances share one queue, and the oldest caller is served first.
 /// </summary>
 public sealed record ConcurrencyLimit : RedisRateLimit
 {
@@ -17,7 +17,7 @@ public sealed record ConcurrencyLimit : RedisRateLimit
     public required int PermitLimit { get; init; }
 
     /// <summary>
-    /// Gets the time after which a failed process's permits expire, from 100 ms to one hour. Default 10 s.
+    /// Gets the time after which a failed instance's permits expire, from 100 ms to one hour. Default 10 s.
     /// </summary>
     public TimeSpan LeaseTtl { get; init; } = TimeSpan.FromSeconds(10);
 

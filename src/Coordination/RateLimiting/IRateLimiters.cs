@@ -3,7 +3,7 @@ using System.Threading.RateLimiting;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Creates rate limiters that all processes share. The limiters derive from <see cref="RateLimiter"/>, so you can use
+/// Creates rate limiters that all instances share. The limiters derive from <see cref="RateLimiter"/>, so you can use
 /// them with the ASP.NET Core rate limiting middleware. This service and its limiters are safe for concurrent use.
 /// </summary>
 /// <remarks>

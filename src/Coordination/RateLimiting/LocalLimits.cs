@@ -3,7 +3,7 @@ using System.Threading.RateLimiting;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// The limits that this process enforces while Redis is unavailable. Local limits outlive the limiters that use them,
+/// The limits that this instance enforces while Redis is unavailable. Local limits outlive the limiters that use them,
 /// because .NET disposes idle limiters. If each new limiter had its own local limit, callers could use all their
 /// permits again. Safe for concurrent use.
 /// </summary>

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 /// The state of a limit after a decision. It provides the values for the HTTP headers RateLimit-Policy and RateLimit.
 /// </summary>
 /// <param name="Policy">The policy name; see <see cref="RedisRateLimit.Policy"/>.</param>
-/// <param name="Limit">The maximum number of permits. For a local decision, this is the process's own maximum.</param>
+/// <param name="Limit">The maximum number of permits. For a local decision, this is the instance's own maximum.</param>
 /// <param name="Window">The time it takes to replenish all permits; null for a concurrency limit.</param>
 /// <param name="Remaining">The number of permits that are still available.</param>
 /// <param name="Reset">
@@ -24,11 +24,11 @@ public sealed record RateLimitStatus(
 /// <summary>Specifies where a decision was made.</summary>
 public enum RateLimitSource
 {
-    /// <summary>Redis made the decision. The limit applies to all processes together.</summary>
+    /// <summary>Redis made the decision. The limit applies to all instances together.</summary>
     Redis = 0,
 
     /// <summary>
-    /// This process made the decision, because Redis is unavailable. See <see cref="UnavailableBehavior.LocalLimit"/>.
+    /// This instance made the decision, because Redis is unavailable. See <see cref="UnavailableBehavior.LocalLimit"/>.
     /// </summary>
     Local,
 

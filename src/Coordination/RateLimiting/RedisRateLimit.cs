@@ -4,13 +4,13 @@ using AspireRedis.Coordination.Common;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// A limit that all processes with the same <see cref="Policy"/> share: a <see cref="TokenBucketLimit"/>,
+/// A limit that all instances with the same <see cref="Policy"/> share: a <see cref="TokenBucketLimit"/>,
 /// <see cref="FixedWindowLimit"/>, <see cref="SlidingWindowLimit"/> or <see cref="ConcurrencyLimit"/>. A policy can
 /// have many partitions, for example one per customer. The limit applies to each partition separately.
 /// </summary>
 /// <remarks>
-/// Redis stores only the permits in use, not the limit. If processes configure different limits for the same policy,
-/// each process enforces its own. Instances are immutable.
+/// Redis stores only the permits in use, not the limit. If instances configure different limits for the same policy,
+/// each instance enforces its own. Instances are immutable.
 /// </remarks>
 public abstract record RedisRateLimit
 {
@@ -27,7 +27,7 @@ public abstract record RedisRateLimit
     public required string Policy { get; init; }
 
     /// <summary>
-    /// Gets the maximum total number of permits that queued callers can wait for, in each partition and process. The
+    /// Gets the maximum total number of permits that queued callers can wait for, in each partition and instance. The
     /// oldest caller is served first. If the queue is full, new callers are rejected. Default 0: callers are never
     /// queued.
     /// </summary>
@@ -48,8 +48,8 @@ public abstract record RedisRateLimit
     public UnavailableBehavior WhenUnavailable { get; init; } = UnavailableBehavior.LocalLimit;
 
     /// <summary>
-    /// Gets the fraction of the limit that each process enforces on its own while Redis is unavailable, above 0 and at
-    /// most 1. Each process allows at least one permit. Default 0.5, which suits two processes. For N processes, use
+    /// Gets the fraction of the limit that each instance enforces on its own while Redis is unavailable, above 0 and at
+    /// most 1. Each instance allows at least one permit. Default 0.5, which suits two instances. For N instances, use
     /// 1/N.
     /// </summary>
     public double LocalShare { get; init; } = 0.5;
@@ -66,11 +66,11 @@ public abstract record RedisRateLimit
     /// </summary>
     internal bool EvenIfFull { get; init; }
 
-    /// <summary>Gets the number of permits that this process allows while Redis is unavailable.</summary>
+    /// <summary>Gets the number of permits that this instance allows while Redis is unavailable.</summary>
     internal int LocalPermits => Math.Max(1, (int)(MaxPermits * LocalShare));
 
     /// <summary>
-    /// Creates the limiter that this process uses while Redis is unavailable. This limiter has no timer of its own,
+    /// Creates the limiter that this instance uses while Redis is unavailable. This limiter has no timer of its own,
     /// because .NET timers cannot run for the longest allowed periods. <see cref="LocalLimits"/> replenishes its
     /// permits every 100 ms instead.
     /// </summary>

@@ -27,7 +27,7 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
 
     /// <summary>Initializes the factory. It connects to Redis on first use.</summary>
     /// <param name="deployment">The deployment that stores the permits in use.</param>
-    /// <param name="clock">The clock for timeouts and delays in this process; null for the system clock.</param>
+    /// <param name="clock">The clock for timeouts and delays in this instance; null for the system clock.</param>
     /// <param name="logger">The logger; null to disable logging.</param>
     public RedisRateLimiters(
         RedisDeployment deployment,

@@ -21,9 +21,9 @@ public abstract record TimedRateLimit : RedisRateLimit
     /// permits, and each request goes to Redis. The limiter returns unused permits to Redis after a second.
     /// </para>
     /// <para>
-    /// With a larger block size, the limit is approximate. Each process can exceed it by up to <c>BlockSize - 1</c>
+    /// With a larger block size, the limit is approximate. Each instance can exceed it by up to <c>BlockSize - 1</c>
     /// permits per window, by using permits from the previous window. Callers can also be rejected while other
-    /// processes still hold unused permits. If a process crashes, its unused permits count as used.
+    /// instances still hold unused permits. If an instance crashes, its unused permits count as used.
     /// </para>
     /// </remarks>
     public int BlockSize { get; init; } = 1;

@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 public enum UnavailableBehavior
 {
     /// <summary>
-    /// Each process enforces its own limit with <see cref="RedisRateLimit.LocalShare"/> of the permits. Callers are not
+    /// Each instance enforces its own limit with <see cref="RedisRateLimit.LocalShare"/> of the permits. Callers are not
     /// queued.
     /// </summary>
     LocalLimit = 0,

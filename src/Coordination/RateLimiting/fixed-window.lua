@@ -3,7 +3,7 @@
 --   the start time in µs of the server's clock;
 --   the number of used permits;
 --   the window length in µs;
---   the time when a process last took extra permits for later callers.
+--   the time when an instance last took extra permits for later callers.
 -- ARGV for each request: permits, extra permits, limit, window length in µs, an unused value.
 -- To return permits, pass their negative number, and the ticket from the reply that granted them as the last value.
 -- For each request, returns these doubles packed into a binary string: outcome, remaining permits, µs until the request can succeed,

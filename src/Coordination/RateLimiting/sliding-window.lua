@@ -7,7 +7,7 @@
 --   0 to slots - 1: the permits used in each recent segment, by the segment number modulo 'slots';
 --   slots: the maximum number of these counts;
 --   size: the segment length in µs;
---   taken: the time when a process last took extra permits for later callers.
+--   taken: the time when an instance last took extra permits for later callers.
 -- ARGV for each request: permits, extra permits, limit, window length in µs, number of segments, an unused value.
 -- To return permits, pass their negative number, and the ticket from the reply that granted them as the last value.
 -- For each request, returns these doubles packed into a binary string: outcome, remaining permits, µs until the request can succeed,

@@ -5,7 +5,7 @@
 --   the debt at that time;
 --   the limit;
 --   the period;
---   the time when a process last took extra permits for later callers;
+--   the time when an instance last took extra permits for later callers;
 --   the surplus: the debt of used permits above the limit, which were permitted while the limit was higher.
 -- ARGV for each request: permits, extra permits, limit, tokens per period, period in µs, and '1' if permits can be reserved.
 -- To return permits, pass a negative count, and replace the '1' with the ticket from the reply that granted them.
@@ -24,7 +24,7 @@ local function take(key, permits, wanted, limit, tokens, period, last)
     at, debt, old_limit, old_period, taken, surplus = struct.unpack('<dddddd', state)
     if old_limit ~= limit or old_period ~= period then
       -- The limit has changed. Keep the number of used permits, and the reservations, which are the debt above the old capacity. Callers do
-      -- not wait for the surplus, because that could take hours. Processes that still have the higher limit count the
+      -- not wait for the surplus, because that could take hours. Instances that still have the higher limit count the
       -- surplus as used permits.
       local full = old_limit * old_period
       local used = (math.min(debt, full) + surplus) * period / old_period

@@ -13,11 +13,11 @@ public sealed class RedisCoordinationOptions
 {
     /// <summary>
     /// Gets or sets the default durability of transactions, scripts and handlers. The default is null, which means
-    /// <see cref="Coordination.Durability.Replica"/> if there are Sentinels, or this process knows of a replica, and
+    /// <see cref="Coordination.Durability.Replica"/> if there are Sentinels, or this instance knows of a replica, and
     /// otherwise <see cref="Coordination.Durability.Memory"/>.
     /// </summary>
     /// <remarks>
-    /// Behind a single address, set it in production. A process that starts while all replicas are down cannot know
+    /// Behind a single address, set it in production. An instance that starts while all replicas are down cannot know
     /// of them.
     /// </remarks>
     public Durability? Durability { get; set; }

@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Regions;
 
 /// <summary>
-/// Takes a backup of a region. Like a new replica, this class requests a full copy from a server (<c>PSYNC</c>). This process needs no
+/// Takes a backup of a region. Like a new replica, this class requests a full copy from a server (<c>PSYNC</c>). This instance needs no
 /// access to the server's files, and the reply includes the replication offset. See
 /// https://redis.io/docs/latest/operate/oss_and_stack/management/replication/.
 /// </summary>
@@ -67,7 +67,7 @@ internal sealed class RegionSnapshot(RegionServers region, TimeProvider clock, I
 
     /// <summary>
     /// Returns the server to copy from; null if none is in sync. Prefers replicas, because the primary has more work. Sentinels would also
-    /// mistake this process for a replica if it connected to the primary. Among the replicas, prefers the one with the fewest replicas of
+    /// mistake this instance for a replica if it connected to the primary. Among the replicas, prefers the one with the fewest replicas of
     /// its own.
     /// </summary>
     private static ServerState? SourceOf(IReadOnlyList<ServerState> servers)

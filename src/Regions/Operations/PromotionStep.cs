@@ -1,6 +1,9 @@
 namespace AspireRedis.Regions;
 
-/// <summary>The steps of a promotion, in order. If a process dies after a step, the next agent or operator continues from there.</summary>
+/// <summary>
+/// The steps of a promotion, in order. If an instance dies after a step, the next agent or operator continues from
+/// there.
+/// </summary>
 internal static class PromotionStep
 {
     /// <summary>The witnesses have promised the region a new epoch.</summary>

@@ -9,7 +9,7 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Regions;
 
 /// <summary>
-/// Returns the directory where this process finds a server's append-only file, given the path that the server reports. The server
+/// Returns the directory where this instance finds a server's append-only file, given the path that the server reports. The server
 /// has stopped accepting writes before this call, so the file can be copied.
 /// </summary>
 internal delegate Task<string> AppendOnlyFileLocator(EndPoint server, string path, CancellationToken cancellationToken);

@@ -4,7 +4,7 @@ using AspireRedis.Coordination;
 namespace AspireRedis.Regions;
 
 /// <summary>A running switch, promotion or failback.</summary>
-/// <param name="lease">The lease that allows this process to change the regions.</param>
+/// <param name="lease">The lease that allows this instance to change the regions.</param>
 /// <param name="activity">The trace of the operation; null if there is none.</param>
 /// <param name="stepDone">A callback for tests, which receives the name of each step.</param>
 internal sealed class RegionOperation(ILease lease, Activity? activity, Action<string>? stepDone)

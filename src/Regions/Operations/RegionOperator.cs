@@ -7,10 +7,10 @@ namespace AspireRedis.Regions;
 
 /// <summary>
 /// Performs operations on regions: status, planned switch, promotion and failback. Only one operation that changes a
-/// region can run at a time, across all processes.
+/// region can run at a time, across all instances.
 /// </summary>
 /// <remarks>
-/// An operation can run in any process that can connect to the witnesses and the necessary regions. If the process dies, the agents
+/// An operation can run in any instance that can connect to the witnesses and the necessary regions. If the instance dies, the agents
 /// complete or undo the operation, depending on whether the witnesses have already recorded a new active region. Safe for concurrent use.
 /// </remarks>
 public sealed class RegionOperator : IAsyncDisposable
@@ -24,7 +24,7 @@ public sealed class RegionOperator : IAsyncDisposable
 
     /// <summary>Initializes a new instance of the <see cref="RegionOperator"/> class, and starts connecting to the witnesses.</summary>
     /// <param name="options">
-    /// The options, with both regions and the witnesses. <see cref="RegionOptions.Name"/> is the region from which this process connects.
+    /// The options, with both regions and the witnesses. <see cref="RegionOptions.Name"/> is the region from which this instance connects.
     /// Do not change the options later.
     /// </param>
     /// <param name="clock">The clock that measures lease times; null for the system clock.</param>
@@ -135,7 +135,7 @@ public sealed class RegionOperator : IAsyncDisposable
     /// <param name="region">The region that was lost.</param>
     /// <param name="file">The path of the file to create. The file must not exist.</param>
     /// <param name="appendOnlyDirectory">
-    /// The directory where this process finds the server's append-only file; null for the path that the server reports. Used only if the
+    /// The directory where this instance finds the server's append-only file; null for the path that the server reports. Used only if the
     /// server's replication backlog no longer has the writes, for example after a restart.
     /// </param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
@@ -321,7 +321,7 @@ public sealed class RegionOperator : IAsyncDisposable
         return result;
     }
 
-    /// <summary>Runs an operation, unless another one is already running in any process.</summary>
+    /// <summary>Runs an operation, unless another one is already running in any instance.</summary>
     private async Task<T> OperateAsync<T>(
         string name,
         string region,

@@ -156,7 +156,7 @@ internal sealed class RegionPromotion(
             }
             catch (RedisServerException e) when (e.Message.Contains("Duplicate", StringComparison.Ordinal))
             {
-                // Another process has already configured this Sentinel.
+                // Another instance has already configured this Sentinel.
             }
             catch (Exception e) when (e.IsNodeFailure(cancellationToken))
             {

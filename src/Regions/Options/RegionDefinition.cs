@@ -39,7 +39,7 @@ public sealed class RegionDefinition
         new Dictionary<string, string>(StringComparer.OrdinalIgnoreCase);
 
     /// <summary>
-    /// Gets or sets the addresses at which this process reaches the nodes, if it runs outside their network:
+    /// Gets or sets the addresses at which this instance reaches the nodes, if it runs outside their network:
     /// <c>10.0.0.1:6379=127.0.0.1:31001,...</c>. The left side is a node's own address, or the one from <see cref="Links"/>. The right side
     /// is the address to connect to. Default empty.
     /// </summary>
@@ -88,9 +88,9 @@ public sealed class RegionDefinition
         return node;
     }
 
-    /// <summary>Returns the address at which this process reaches a node in this region.</summary>
+    /// <summary>Returns the address at which this instance reaches a node in this region.</summary>
     /// <param name="node">The node's own address.</param>
-    /// <param name="fromOutside">Whether this process runs in the other region.</param>
+    /// <param name="fromOutside">Whether this instance runs in the other region.</param>
     internal EndPoint ReachedAt(EndPoint node, bool fromOutside)
     {
         var address = fromOutside ? FromOutside(node) : node;

@@ -3,14 +3,14 @@ using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Regions;
 
-/// <summary>Options for a process that uses two regions, of which only the active one accepts writes.</summary>
+/// <summary>Options for an instance that uses two regions, of which only the active one accepts writes.</summary>
 /// <remarks>
 /// The clocks of servers, witnesses and agents must run at the same speed, within 1%. If the standby's clock is behind, its promotion
 /// is refused for that much longer. Do not set a server's clock back while its region is active.
 /// </remarks>
 public sealed class RegionOptions
 {
-    /// <summary>Gets or sets the name of the region in which this process runs. The region must be one of <see cref="Regions"/>.</summary>
+    /// <summary>Gets or sets the name of the region in which this instance runs. The region must be one of <see cref="Regions"/>.</summary>
     public string Name { get; set; } = "";
 
     /// <summary>
@@ -92,7 +92,7 @@ public sealed class RegionOptions
             ?? throw new ArgumentException(
                 $"There is no region '{name}'. Use {string.Join(" or ", Regions.Select(r => r.Name))}.");
 
-    /// <param name="isService">Whether the process is a service, which needs only its own region.</param>
+    /// <param name="isService">Whether the instance is a service, which needs only its own region.</param>
     internal void Validate(bool isService)
     {
         foreach (var region in Regions)

@@ -245,7 +245,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
             }
             catch (RedisServerException e) when (SentinelView.MonitorsNothing(e))
             {
-                // Another process has already done this.
+                // Another instance has already done this.
             }
         }
     }

@@ -13,7 +13,7 @@ internal sealed class RegionServers : IAsyncDisposable
     private const int MaxAttempts = 100;
 
     /// <param name="region">The region.</param>
-    /// <param name="fromOutside">Whether this process runs in the other region.</param>
+    /// <param name="fromOutside">Whether this instance runs in the other region.</param>
     /// <param name="timeout">The maximum time to wait for a response.</param>
     public RegionServers(RegionDefinition region, bool fromOutside, TimeSpan timeout)
     {

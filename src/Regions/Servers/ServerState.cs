@@ -46,7 +46,7 @@ internal sealed record ServerState(NodeLink Link, NodeFields Fields, NodeFields 
     public long Epoch => Stamp.Epoch;
 
     /// <summary>
-    /// Returns true if this process is the primary of the current epoch. Its data was checked before its first permit.
+    /// Returns true if this instance is the primary of the current epoch. Its data was checked before its first permit.
     /// </summary>
     public bool IsPrimaryOf(WitnessRecord record)
         => IsPrimary && Last == record.Last && Stamp.RunId == RunId && !Stamp.IsClosed && !Stamp.IsBefore(record.Stamp);

@@ -5,7 +5,7 @@ namespace AspireRedis.Regions;
 
 /// <summary>Grants a write permit by setting its keys on a primary.</summary>
 /// <remarks>
-/// The permit expires together with the region's lease. The clocks of this process and the server may differ, so this class reads the
+/// The permit expires together with the region's lease. The clocks of this instance and the server may differ, so this class reads the
 /// server's time and calculates an absolute expiry time. If a server freezes and runs the command late, the permit has therefore already
 /// expired.
 /// </remarks>

@@ -11,7 +11,7 @@ namespace AspireRedis.Regions;
 /// region cannot become active again just because the lease has expired. Safe for concurrent use.
 /// </summary>
 /// <remarks>
-/// The lease belongs to a region, not to a process, so a new agent can renew its predecessor's lease under the same
+/// The lease belongs to a region, not to an instance, so a new agent can renew its predecessor's lease under the same
 /// epoch. <c>witness.lua</c> has the rules, and <c>Tests/Models/region.pml</c> checks them.
 /// </remarks>
 internal sealed class RegionWitnesses : IAsyncDisposable
@@ -51,7 +51,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
     private int Majority => (Count / 2) + 1;
 
     /// <summary>
-    /// Acquires a lease for this process, for example to manage a region. Returns null if another process holds the lease.
+    /// Acquires a lease for this instance, for example to manage a region. Returns null if another instance holds the lease.
     /// </summary>
     public Task<ILease?> TryLockAsync(string name, TimeSpan ttl, TimeSpan wait, CancellationToken cancellationToken)
         => _provider.TryAcquireAsync(name, new LeaseOptions { Ttl = ttl, WaitTimeout = wait }, cancellationToken);

@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace AspireRedis.Regions;
 
 /// <summary>
-/// Monitors which region is active, and whether the region of this process accepts writes. Pass the monitor to a
+/// Monitors which region is active, and whether the region of this instance accepts writes. Pass the monitor to a
 /// <see cref="RedisDeployment"/>, which then rejects writes in a standby. In the active region, the deployment confirms a write only if the
 /// write permit was still valid.
 /// </summary>
@@ -57,7 +57,7 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
         _watching = new(this, WatchAsync);
     }
 
-    /// <summary>Gets the name of the region in which this process runs.</summary>
+    /// <summary>Gets the name of the region in which this instance runs.</summary>
     public string Region => _options.Name;
 
     /// <summary>Gets the last known state; null before the first query.</summary>

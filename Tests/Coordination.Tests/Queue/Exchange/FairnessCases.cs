@@ -249,7 +249,7 @@ public abstract class FairnessCases : TestHosts
         await Groups.ResumeKeyAsync(Stream, "bank", "ann");
 
         await HasStatusAsync(lag: 0, pending: 0);
-        Assert.Equal(Enumerable.Repeat(1L, 10), Deliveries.Select(delivery => delivery.Context.Epoch));
+        Assert.Equal(Enumerable.Repeat(1L, 10), Deliveries.Select(delivery => delivery.Context.Generation));
     }
 
     [Fact]

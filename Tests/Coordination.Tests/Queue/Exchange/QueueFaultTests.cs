@@ -188,7 +188,7 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
         _options.MaxKeyConcurrency = 1;
         await _client.PublishAsync(Fair, Webhooks(1));
         await using var group = new RunningGroup<Webhook>(
-            _client, Fair, _options, (call, token) => Task.Delay(call.Context.Epoch == 0 ? -1 : 0, token));
+            _client, Fair, _options, (call, token) => Task.Delay(call.Context.Generation == 0 ? -1 : 0, token));
         await group.ReceivedAsync(1);
 
         await _client.Groups.RestartAsync(Fair.Name, _options.Group, StartPosition.Beginning);

@@ -24,21 +24,21 @@ public sealed class GroupRestartTests(RedisFixture redis) : IClassFixture<RedisF
             await client.PublishAsync(topic, Enumerable.Range(first, 20).Select(n => new Numbered(n)));
             if (first is 200 or 400)
             {
-                await Eventually.TrueAsync(async () => await CountAsync((first / 200) - 1) > 0, "events have taken effect in this epoch");
+                await Eventually.TrueAsync(async () => await CountAsync((first / 200) - 1) > 0, "events have taken effect in this generation");
                 Assert.Equal(first / 200, await groups.RestartAsync(topic.Name, "g", StartPosition.Beginning));
             }
         }
 
         await Eventually.TrueAsync(async () => await groups.ListAsync() is [{ Group: "g", Lag: 0, Pending: 0 }], "all events are handled");
-        Assert.Equal(Events, await CountAsync(epoch: 2));
+        Assert.Equal(Events, await CountAsync(generation: 2));
 
-        async Task<int> CountAsync(long epoch)
-            => (await Task.WhenAll(Enumerable.Range(0, 10).Select(digit => store.GetAsync<Progress>($"{digit}/{epoch}")))).Sum(p => p?.Count ?? 0);
+        async Task<int> CountAsync(long generation)
+            => (await Task.WhenAll(Enumerable.Range(0, 10).Select(digit => store.GetAsync<Progress>($"{digit}/{generation}")))).Sum(p => p?.Count ?? 0);
 
         RunningGroup<Numbered> Run() => new(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(5) },
             (message, token) => message.Context.CommitAsync(async tx =>
             {
-                var id = $"{message.Value.Number % 10}/{message.Context.Epoch}";
+                var id = $"{message.Value.Number % 10}/{message.Context.Generation}";
                 tx.Set(id, new Progress(1 + ((await tx.GetAsync<Progress>(id))?.Count ?? 0)));
             }, token));
     }

@@ -37,7 +37,7 @@ internal sealed record ChannelType(string Name, bool IsSharded, int Capacity, Js
     }
 }
 
-/// <summary>The message types that a process uses on one deployment. Safe for concurrent use.</summary>
+/// <summary>The message types that an instance uses on one deployment. Safe for concurrent use.</summary>
 internal sealed class ChannelTypes(IReadOnlyDictionary<Type, ChannelOptions> configured, JsonSerializerOptions json)
 {
     private readonly ConcurrentDictionary<Type, ChannelType> _types = new();

@@ -33,7 +33,7 @@ internal sealed class EventStream
     public TimeSpan? DeadLetterRetentionPeriod { get; init; }
 
     /// <summary>
-    /// Gets or sets a value indicating whether this process publishes to the stream or sets its retention. Only then does it trim the
+    /// Gets or sets a value indicating whether this instance publishes to the stream or sets its retention. Only then does it trim the
     /// stream. Otherwise, a consumer with the default retention would delete events that the publisher wants to keep.
     /// </summary>
     public bool IsOwned

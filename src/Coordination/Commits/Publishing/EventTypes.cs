@@ -3,7 +3,7 @@ using System.Text.Json;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The event types and streams that a process uses on one deployment. Safe for concurrent use.</summary>
+/// <summary>The event types and streams that an instance uses on one deployment. Safe for concurrent use.</summary>
 internal sealed class EventTypes
 {
     private readonly Lock _lock = new();
@@ -40,17 +40,17 @@ internal sealed class EventTypes
     /// <summary>Returns the description of a type or, in a class hierarchy, that of its root class.</summary>
     public EventType Of(Type type) => _types.TryGetValue(type, out var known) ? known : Add(type);
 
-    /// <summary>Returns the description of a type; null if this process has not used it as an event.</summary>
+    /// <summary>Returns the description of a type; null if this instance has not used it as an event.</summary>
     public EventType? Find(Type type) => _types.GetValueOrDefault(type);
 
-    /// <summary>Returns a stream of this process. Any other stream is assumed to be in the default partition.</summary>
+    /// <summary>Returns a stream of this instance. Any other stream is assumed to be in the default partition.</summary>
     public EventStream StreamOf(string stream)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(stream);
         return _streams.GetValueOrDefault(stream) ?? new EventStream(stream, null);
     }
 
-    /// <summary>Returns a copy without event types that also contains the streams of other processes.</summary>
+    /// <summary>Returns a copy without event types that also contains the streams of other instances.</summary>
     public EventTypes With(IEnumerable<EventStream> others)
     {
         var all = new EventTypes(new Dictionary<Type, EventOptions>(), _json, _retentionPeriod, []);

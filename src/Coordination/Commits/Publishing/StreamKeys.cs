@@ -20,7 +20,7 @@ internal static class StreamKeys
     /// <summary>The sorted set whose member <c>bytes</c> has the size of the largest recent entry, if there was a large one.</summary>
     public static string LargestOf(string stream) => $"{stream}:largest";
 
-    /// <summary>The hash that records a group's <see cref="EventContext.Epoch"/>, and whether it is paused.</summary>
+    /// <summary>The hash that records a group's <see cref="EventContext.Generation"/>, and whether it is paused.</summary>
     public static string StateOf(string stream, string group) => $"{stream}:state:{Escape(group)}";
 
     /// <summary>The hash with the <see cref="Queue.EntryAttempts"/> of a group's unfinished entries.</summary>

@@ -3,7 +3,7 @@ using System.Text.Json;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The record types that a process uses on one deployment. Safe for concurrent use.</summary>
+/// <summary>The record types that an instance uses on one deployment. Safe for concurrent use.</summary>
 internal sealed class RecordTypes
 {
     private readonly ConcurrentDictionary<Type, RecordType> _types = new();
@@ -40,7 +40,7 @@ internal sealed class RecordTypes
         return type;
     }
 
-    /// <summary>Returns the description of a type; null if this process has not used it as a record.</summary>
+    /// <summary>Returns the description of a type; null if this instance has not used it as a record.</summary>
     public RecordType? Find(Type type) => _types.GetValueOrDefault(type);
 
     public RecordType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);

@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Preserves stored properties that this process's version of a record type does not declare.</summary>
+/// <summary>Preserves stored properties that this instance's version of a record type does not declare.</summary>
 /// <remarks>
 /// A nested object has no id, so the library cannot detect whether it was replaced or moved. Therefore, its unknown
 /// properties are never combined with new values.
@@ -12,7 +12,7 @@ internal static class UnknownProperties
 {
     /// <summary>Returns the new JSON of a record, together with the unknown properties of the stored JSON.</summary>
     /// <param name="stored">The stored JSON, which has unknown properties.</param>
-    /// <param name="known">The same JSON after this process has read it and written it again.</param>
+    /// <param name="known">The same JSON after this instance has read it and written it again.</param>
     /// <param name="target">The JSON that replaces it.</param>
     /// <exception cref="JsonException">The target has changed a value that contains unknown properties.</exception>
     public static JsonNode Keep(JsonNode stored, JsonNode known, JsonNode target)

@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Compares stored JSON with its copy, which is the same JSON after this process has read it and written it again.
+/// Compares stored JSON with its copy, which is the same JSON after this instance has read it and written it again.
 /// </summary>
 internal static class JsonComparison
 {
@@ -11,7 +11,7 @@ internal static class JsonComparison
     public static string? FindLoss(JsonNode? stored, JsonNode? copy) => Compare(stored, copy, ignoresUnknown: false);
 
     /// <summary>
-    /// Does the same as <see cref="FindLoss"/>, but ignores the properties that this process does not know.
+    /// Does the same as <see cref="FindLoss"/>, but ignores the properties that this instance does not know.
     /// </summary>
     public static string? FindChange(JsonNode? stored, JsonNode? copy) => Compare(stored, copy, ignoresUnknown: true);
 

@@ -120,7 +120,7 @@ internal sealed class CommitSender
         var receipt = _receipts.TryPop(out var free) ? free : new Receipt();
         try
         {
-            // A receipt must outlive the retries of its call, even if the process is paused between two of them.
+            // A receipt must outlive the retries of its call, even if the instance is paused between two of them.
             var lifetime = _writer.RetryTimeout + TimeSpan.FromHours(1);
             var sequence = needsReceipt ? ++receipt.Sequence : 0;
             List<RedisKey> keys = [$"{_deployment.UserKeys.ReceiptPrefix}{first.Partition}:{receipt.Id}"];

@@ -186,7 +186,7 @@ internal static class CommandRunner
     /// <summary>
     /// Sends a command on the shared connection. If a planned switchover is in progress, waits until it has finished.
     /// </summary>
-    /// <exception cref="RedisUnavailableException">This process has not been able to connect to Redis yet.</exception>
+    /// <exception cref="RedisUnavailableException">This instance has not been able to connect to Redis yet.</exception>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<T> SendAsync<T>(
         this RedisPrimary primary, Func<IDatabase, Task<T>> command, CancellationToken cancellationToken)

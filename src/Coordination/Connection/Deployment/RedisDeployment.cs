@@ -187,7 +187,7 @@ public sealed class RedisDeployment : IAsyncDisposable
         var own = OwnOptions(options);
         if (!string.IsNullOrEmpty(own.ServiceName))
         {
-            var follower = new PrimaryFollower(own, loggers.CreateLogger<PrimaryFollower>(), TimeProvider.System);
+            var follower = new SentinelFollower(own, loggers.CreateLogger<SentinelFollower>(), TimeProvider.System);
             return new(own, new SentinelTopology(own, follower, guard?.Guard));
         }
 
@@ -337,7 +337,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until the region of this deployment accepts writes, as far as this process knows. Completes immediately if
+    /// Waits until the region of this deployment accepts writes, as far as this instance knows. Completes immediately if
     /// the deployment has no regions.
     /// </summary>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>

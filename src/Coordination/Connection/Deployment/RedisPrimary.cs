@@ -121,7 +121,7 @@ internal sealed class RedisPrimary(
     public IPrimarySource? Source { get; init; }
 
     /// <summary>Gets the object that locates the primary through Sentinels; null if there are no Sentinels.</summary>
-    public PrimaryFollower? Follower => Source as PrimaryFollower;
+    public SentinelFollower? Follower => Source as SentinelFollower;
 
     /// <summary>Gets the guard that allows writes only in the active region; null if there are no regions.</summary>
     public IWriteGuard? Guard => guard;

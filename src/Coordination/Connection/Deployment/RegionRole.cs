@@ -1,6 +1,6 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>The role of this process's region, for services that need nothing else from the deployment.</summary>
+/// <summary>The role of this instance's region, for services that need nothing else from the deployment.</summary>
 /// <param name="deployment">
 /// The Redis deployment, or null if the data is in memory. If null, the region is always active.
 /// </param>

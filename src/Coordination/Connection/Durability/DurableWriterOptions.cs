@@ -7,7 +7,7 @@ public sealed class DurableWriterOptions
 {
     /// <summary>
     /// Gets or sets the number of replicas that the primary normally has. The default is 1, and the maximum is 100. Set
-    /// it if you connect through a single address: a new process otherwise knows only the replicas that are connected.
+    /// it if you connect through a single address: a new instance otherwise knows only the replicas that are connected.
     /// With Sentinels or in a cluster, the nodes report their replicas.
     /// </summary>
     public int Replicas { get; set; } = 1;

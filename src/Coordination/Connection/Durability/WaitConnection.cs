@@ -78,7 +78,7 @@ internal sealed class WaitConnection(
     }
 
     /// <summary>
-    /// Checks whether a missing replica has returned. Otherwise, an idle process would later rely on old evidence.
+    /// Checks whether a missing replica has returned. Otherwise, an idle instance would later rely on old evidence.
     /// </summary>
     /// <returns>false if the connection cannot be reused.</returns>
     public async Task<bool> TryObserveAsync()

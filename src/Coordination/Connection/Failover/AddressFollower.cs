@@ -160,7 +160,7 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan replyTimeout, ILog
             await ((Task)reply).WaitAsync(replyTimeout, stopping)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
-            // If this process was suspended, the reply has arrived, but has not been read yet.
+            // If this instance was suspended, the reply has arrived, but has not been read yet.
             var info = await reply.WaitAsync(s_minInterval, stopping).ConfigureAwait(false);
             var isPrimary = ReplicationInfo.Parse((string)info!).IsPrimary;
             return isPrimary && !_hasRejectedWrite ? null : Demoted;

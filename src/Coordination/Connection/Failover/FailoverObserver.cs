@@ -6,7 +6,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Measures how long a failover affects commands from this process: from the start of the first failed or delayed
+/// Measures how long a failover affects commands from this instance: from the start of the first failed or delayed
 /// command to the first success on the new primary. Creates one span for each failover.
 /// </summary>
 /// <remarks>
@@ -14,7 +14,7 @@ namespace AspireRedis.Coordination.Connection;
 /// </remarks>
 /// <param name="logger">The logger.</param>
 /// <param name="isAnnounced">
-/// true if Sentinels announce each change of the primary, possibly after this process has noticed it; false for a
+/// true if Sentinels announce each change of the primary, possibly after this instance has noticed it; false for a
 /// cluster, which does not announce changes.
 /// </param>
 internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool isAnnounced = true)
@@ -27,7 +27,7 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
     private static readonly TimeSpan s_settlePeriod = TimeSpan.FromMilliseconds(500);
 
     // The maximum time to wait for the Sentinels' announcement and for the first success, which can come late if the
-    // process sends few commands.
+    // instance sends few commands.
     private static readonly TimeSpan s_completionTimeout = TimeSpan.FromSeconds(30);
 
     // The maximum number of links in a failover's span. A failover can delay thousands of commands.

@@ -26,7 +26,7 @@ internal sealed record ReplicaEvidence(
 }
 
 /// <summary>One voter's report about a healthy primary.</summary>
-/// <param name="At">The time at which this process requested the report, as a timestamp of the clock.</param>
+/// <param name="At">The time at which this instance requested the report, as a timestamp of the clock.</param>
 /// <param name="SinceReply">The time since the primary last answered the voter.</param>
 /// <param name="Replicas">The replicas that the voter knows.</param>
 internal sealed record VoterReport(long At, TimeSpan SinceReply, IReadOnlyList<ReportedReplica> Replicas);

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 public interface IDeploymentInspector
 {
     /// <summary>
-    /// Gets the last failover or planned switchover that this process has noticed, in any shard; null if there was
+    /// Gets the last failover or planned switchover that this instance has noticed, in any shard; null if there was
     /// none, or for a single server. This property does not query Redis, so it also works while Redis is unavailable.
     /// </summary>
     FailoverReport? LastFailover { get; }
@@ -33,10 +33,10 @@ public interface IDeploymentInspector
 /// <param name="Primary">The address of the primary, as <c>host:port</c>.</param>
 /// <param name="Replicas">The replicas that are connected to the primary. Failed replicas are not included.</param>
 /// <param name="Sentinels">
-/// The number of Sentinels that answered this process within the last three seconds; null without Sentinels.
+/// The number of Sentinels that answered this instance within the last three seconds; null without Sentinels.
 /// </param>
 /// <param name="LastFailover">
-/// The last failover or planned switchover that this process has noticed; null if there was none.
+/// The last failover or planned switchover that this instance has noticed; null if there was none.
 /// </param>
 public sealed record DeploymentStatus(
     string Primary,
@@ -45,7 +45,7 @@ public sealed record DeploymentStatus(
     FailoverReport? LastFailover);
 
 /// <summary>The state of a shard. Immutable.</summary>
-/// <param name="Number">The number that this process gave the shard, starting at 1.</param>
+/// <param name="Number">The number that this instance gave the shard, starting at 1.</param>
 /// <param name="Slots">
 /// The slots of the shard in Redis notation, such as <c>0-5460,5462</c>; null without a cluster.
 /// </param>

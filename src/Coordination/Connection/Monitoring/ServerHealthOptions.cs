@@ -29,7 +29,7 @@ public sealed class ServerHealthOptions
     public TimeSpan MaxReplicaLag { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Gets or sets the minimum number of replicas in sync. Null, the default, means the highest number that this process has observed.
+    /// Gets or sets the minimum number of replicas in sync. Null, the default, means the highest number that this instance has observed.
     /// </summary>
     public int? MinReplicas { get; set; }
 

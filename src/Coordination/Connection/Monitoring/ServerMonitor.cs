@@ -194,7 +194,7 @@ internal sealed class ServerMonitor(
         }
     }
 
-    /// <summary>Returns a primary's setting <c>appendfsync</c>; null if this process cannot read it.</summary>
+    /// <summary>Returns a primary's setting <c>appendfsync</c>; null if this instance cannot read it.</summary>
     private async Task<string?> ReadAppendFsyncAsync(RedisPrimary primary)
     {
         // CONFIG GET reveals passwords, so the user of a service lacks it. An attempt would only fill the ACL log.
@@ -215,7 +215,7 @@ internal sealed class ServerMonitor(
         }
     }
 
-    private void CheckQuorum(PrimaryFollower follower)
+    private void CheckQuorum(SentinelFollower follower)
     {
         ServerMetrics.Sentinels.Record(follower.ReachableSentinels, _tags);
         var quorum = follower.HasQuorum() == true;

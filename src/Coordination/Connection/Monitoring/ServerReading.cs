@@ -99,7 +99,7 @@ internal sealed record ServerReading
     /// <summary>The setting <c>appendfsync</c>; null if it is not known.</summary>
     public string? AppendFsync { get; init; }
 
-    /// <summary>The highest number of in-sync replicas that this process has seen.</summary>
+    /// <summary>The highest number of in-sync replicas that this instance has seen.</summary>
     public int MostReplicas { get; }
 
     /// <summary>The number of keys that were evicted since the previous reading because the memory was full.</summary>
@@ -108,10 +108,10 @@ internal sealed record ServerReading
     /// <summary>The number of connections that were rejected since the previous reading because there were too many.</summary>
     public long NewlyRejected { get; }
 
-    /// <summary>The time at which this process last noticed evicted keys; null if it never has.</summary>
+    /// <summary>The time at which this instance last noticed evicted keys; null if it never has.</summary>
     public DateTimeOffset? LastEviction { get; }
 
-    /// <summary>The time at which this process last noticed rejected connections; null if it never has.</summary>
+    /// <summary>The time at which this instance last noticed rejected connections; null if it never has.</summary>
     public DateTimeOffset? LastRejection { get; }
 
     /// <summary>The ID of the server process; null if the server does not report it.</summary>

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Connection;
 /// <param name="Nodes">All nodes that the reporting node knows, including itself.</param>
 internal sealed record ClusterView(string ReporterId, IReadOnlyList<ClusterNodeState> Nodes)
 {
-    /// <summary>Gets the time at which this process requested the report, as a timestamp of its clock.</summary>
+    /// <summary>Gets the time at which this instance requested the report, as a timestamp of its clock.</summary>
     public long At { get; init; }
 
     /// <summary>Gets the time on the reporting node's clock, in milliseconds since 1970.</summary>

@@ -6,7 +6,7 @@ using StackExchange.Redis.Configuration;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Maps the addresses that Sentinels and nodes report to addresses that this process can reach. The two differ, for
+/// Maps the addresses that Sentinels and nodes report to addresses that this instance can reach. The two differ, for
 /// example, if only the nodes run in containers.
 /// </summary>
 /// <remarks>

@@ -28,7 +28,7 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
     public static Encoding Bytes => Encoding.Latin1;
 
     /// <summary>
-    /// Sends commands in a single write. If this process is killed, the server receives either all of them or none.
+    /// Sends commands in a single write. If this instance is killed, the server receives either all of them or none.
     /// </summary>
     public async Task WriteAsync(CancellationToken cancellationToken, params object[][] commands)
     {

@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
 /// Tracks which Sentinels belong to a deployment. A Sentinel counts as a member if it answers, or if the others list
-/// it, because it may be unreachable only from this process. After <c>SENTINEL RESET</c>, the others no longer list a
+/// it, because it may be unreachable only from this instance. After <c>SENTINEL RESET</c>, the others no longer list a
 /// removed Sentinel, and it soon stops counting.
 /// </summary>
 /// <remarks>
@@ -43,7 +43,7 @@ internal sealed class SentinelRoster
     {
         if (answers.Count == 0)
         {
-            // No Sentinel answered. The cause may be this process's own network, so keep the list unchanged.
+            // No Sentinel answered. The cause may be this instance's own network, so keep the list unchanged.
             return [];
         }
 

@@ -15,7 +15,7 @@ namespace AspireRedis.Coordination.Connection;
 /// <param name="Quorum">The number of Sentinels that must consider the primary down before a failover starts.</param>
 /// <param name="Replicas">All servers except the primary, including any that the Sentinel considers down.</param>
 /// <param name="Others">All other Sentinels that this one knows, including any that it considers down.</param>
-/// <param name="At">The time at which this process requested the report, as a timestamp of the clock.</param>
+/// <param name="At">The time at which this instance requested the report, as a timestamp of the clock.</param>
 internal sealed record SentinelView(
     string Id,
     EndPoint Primary,

@@ -18,7 +18,7 @@ internal sealed class SentinelSwitchover(
     ILogger logger,
     TimeProvider clock) : SwitchoverProcedure(options, logger, clock)
 {
-    private const string Key = PrimaryFollower.SwitchoverKey;
+    private const string Key = SentinelFollower.SwitchoverKey;
 
     private readonly SentinelRoster _roster = new();
     private readonly List<SentinelMonitor> _sentinels = [];
@@ -52,7 +52,7 @@ internal sealed class SentinelSwitchover(
         NodeLink? promoted = null;
         try
         {
-            // The pause ends automatically, even if this process fails. The promotion must happen before that.
+            // The pause ends automatically, even if this instance fails. The promotion must happen before that.
             // Otherwise, the old primary would accept writes and lose them.
             await primary.ExecuteAsync(CancellationToken.None, "CLIENT", "PAUSE", (long)maxPause.TotalMilliseconds, "WRITE")
                 .ConfigureAwait(false);

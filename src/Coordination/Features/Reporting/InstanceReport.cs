@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination;
 /// <summary>Runs the health checks of the application, and returns those that are not healthy.</summary>
 internal delegate Task<IReadOnlyList<FailedCheck>> HealthProbe(CancellationToken cancellationToken);
 
-/// <summary>Describes an instance of a service for the page for operators, which may run in another process.</summary>
+/// <summary>Describes an instance of a service for the page for operators, which may run in another instance.</summary>
 internal sealed record InstanceReport(
     string Id,
     string Service,
@@ -19,7 +19,7 @@ internal sealed record InstanceReport(
     IReadOnlyList<MigrationStatus> Migrations,
     IReadOnlyList<FailedCheck> FailedChecks)
 {
-    /// <summary>Gets the waiters for locks. Most of them wait inside the process, where Redis cannot see them.</summary>
+    /// <summary>Gets the waiters for locks. Most of them wait inside the instance, where Redis cannot see them.</summary>
     public LockContention[]? Locks { get; init; }
 
     /// <summary>Gets the time at which Redis stored the report, by the server's clock.</summary>
@@ -32,7 +32,7 @@ internal sealed record InstanceReport(
 
 internal sealed record StreamReport(string Name, Partitions? Partitions);
 
-/// <summary>The options that another process needs to change a job.</summary>
+/// <summary>The options that another instance needs to change a job.</summary>
 internal sealed record JobReport(string Name, TimeSpan OverdueAfter, bool FreesMemory);
 
 internal sealed record FailedCheck(string Name, string? Description, bool IsUnhealthy = false);

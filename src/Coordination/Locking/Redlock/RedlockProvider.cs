@@ -17,11 +17,11 @@ namespace AspireRedis.Coordination;
 /// <para>
 /// Redlock is safe under two conditions. First, the clocks of nodes and clients must run at the same speed, within 1%.
 /// Second, a node that has lost a lease must not vote: see <see cref="RedlockOptions.RestartedNodes"/>, and do not let
-/// nodes evict keys. Even then, a process can pause just before a write and resume after its lease has expired. Fencing
+/// nodes evict keys. Even then, an instance can pause just before a write and resume after its lease has expired. Fencing
 /// tokens increase with every acquisition, so that your data store can reject such a write.
 /// </para>
 /// <para>
-/// Callers in the same process get the lease in FIFO order. Different processes compete for the lease when it is
+/// Callers in the same instance get the lease in FIFO order. Different instances compete for the lease when it is
 /// released or expires. If none of them gets a majority, they try again after random delays.
 /// </para>
 /// <para>

@@ -29,7 +29,7 @@ internal sealed class RedlockTokens(TimeProvider clock)
     private readonly Lock _lock = new();
     private long _last;
 
-    /// <summary>Returns a token that this process has not proposed yet.</summary>
+    /// <summary>Returns a token that this instance has not proposed yet.</summary>
     /// <param name="above">The highest token that a node has reported for the lease.</param>
     public long Next(long above)
     {

@@ -63,7 +63,7 @@ internal sealed class Consumer
     private TimeSpan SinceDrained
         => _stoppingSince is { } since ? Stopwatch.GetElapsedTime(since) - _group.Options.DrainTimeout : TimeSpan.MinValue;
 
-    // Abandoned handlers free their workers only up to a bound, so that they cannot use up the process's memory.
+    // Abandoned handlers free their workers only up to a bound, so that they cannot use up the instance's memory.
     private int FreeWorkers
         => _group.Options.MaxConcurrency - _working.Count + Math.Min(_abandoned, _group.Options.MaxConcurrency);
 

@@ -59,7 +59,7 @@ internal sealed class ConsumerGroupService : BackgroundService
     public IReadOnlyList<ConsumerGroupRegistration> Registrations { get; }
 
     /// <summary>
-    /// Gets an error message for each kind of work that a group in this process keeps trying without success.
+    /// Gets an error message for each kind of work that a group in this instance keeps trying without success.
     /// </summary>
     public IEnumerable<string> Failures => _groups.SelectMany(group => group.Problems);
 

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Queue;
 /// <summary>A few events of one tenant, which one worker handles in order. Safe for concurrent use.</summary>
 /// <remarks>The worker records the outcomes here, and the consumer reports them to the queue.</remarks>
 [SuppressMessage("Design", "CA1001", Justification = "A handler that ignores its token may outlive the run.")]
-internal sealed class EventRun(GroupContext group, StreamPart part, string id, long epoch, QueuedEvent[] events)
+internal sealed class EventRun(GroupContext group, StreamPart part, string id, long generation, QueuedEvent[] events)
 {
     /// <summary>The version that <see cref="Fence"/> has while the run belongs to its consumer.</summary>
     public const string FenceVersion = "0000000000000000";
@@ -34,8 +34,8 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
 
     public StreamPart Part => part;
 
-    /// <inheritdoc cref="EventContext.Epoch"/>
-    public long Epoch => epoch;
+    /// <inheritdoc cref="EventContext.Generation"/>
+    public long Generation => generation;
 
     public IReadOnlyList<QueuedEvent> Events => events;
 

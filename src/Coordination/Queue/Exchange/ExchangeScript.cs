@@ -202,7 +202,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
 
     private ExchangeReply ReadReply(RedisResult result)
     {
-        if ((long[])result[0]! is not [var epoch, var hasMore, var backlog, var wait, var recovered, var retries, var skipped])
+        if ((long[])result[0]! is not [var generation, var hasMore, var backlog, var wait, var recovered, var retries, var skipped])
         {
             throw new InvalidDataException("The queue has sent an invalid reply.");
         }
@@ -212,7 +212,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         for (var i = 0; i < result[1].Length; i += 2)
         {
             var events = new PackedEntries((byte[])result[1][i + 1]!).Read();
-            runs.Add(new EventRun(group, part, (string)result[1][i]!, epoch, events));
+            runs.Add(new EventRun(group, part, (string)result[1][i]!, generation, events));
         }
 
         var unreadable = Array.ConvertAll((RedisResult[])result[3]!, ReadUnreadable);

@@ -68,12 +68,12 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
     public Task HoldAsync(TimeSpan duration, CancellationToken cancellationToken)
         => RunAsync(ChangeScript, ["hold", duration.TotalMilliseconds, Part.ChannelIn(Deployment)], cancellationToken);
 
-    public async Task<long> ReadEpochAsync(CancellationToken cancellationToken)
+    public async Task<long> ReadGenerationAsync(CancellationToken cancellationToken)
     {
         var key = StreamKeys.StateOf(Part.Key, Name);
         return (long)await Deployment.RunAsync(
             key,
-            database => database.HashGetAsync(key, "epoch", CommandFlags.DemandMaster),
+            database => database.HashGetAsync(key, "generation", CommandFlags.DemandMaster),
             repeatable: true,
             cancellationToken).ConfigureAwait(false);
     }

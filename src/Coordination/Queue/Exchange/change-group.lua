@@ -1,5 +1,5 @@
 -- KEYS: see queue-keys.lua. ARGV: group, operation, its argument, the channel that wakes consumers. The operations are
--- create (with the id after which the group reads), delete (with the next epoch), hold (with the ms), pause and resume.
+-- create (with the id after which the group reads), delete (with the next generation), hold (with the ms), pause and resume.
 -- Returns 0 if the group already exists (create) or does not exist (all others).
 --@include queue-keys
 local operation, argument = ARGV[2], ARGV[3]
@@ -17,10 +17,10 @@ elseif operation == 'hold' then
 else
   redis.call('HDEL', state, 'paused', 'held')
 end
-if operation == 'delete' and tonumber(argument) > tonumber(redis.call('HGET', state, 'epoch') or 0) then
+if operation == 'delete' and tonumber(argument) > tonumber(redis.call('HGET', state, 'generation') or 0) then
   if info then redis.call('XGROUP', 'DESTROY', stream, group) end
   clear_queue()
-  redis.call('HSET', state, 'epoch', argument)
+  redis.call('HSET', state, 'generation', argument)
 end
 wake_consumers(ARGV[4])
 return info and 1 or 0

@@ -10,7 +10,7 @@ local MAX_EVENTS, MAX_STEPS, MAX_BYTES, MAX_FORMATS = 1000, 200, 2097152, 100
 
 local settings, request = cjson.decode(ARGV[2]), cjson.decode(ARGV[3])
 local consumer = settings.consumer
-local epoch, is_paused, held_until = unpack(redis.call('HMGET', state, 'epoch', 'paused', 'held'))
+local generation, is_paused, held_until = unpack(redis.call('HMGET', state, 'generation', 'paused', 'held'))
 held_until = tonumber(held_until) or 0
 local reply = { runs = {}, lost = {}, refused = {}, formats = {}, recovered = 0, retries = 0, skipped = 0 }
 local has_new_unreadable = false
@@ -147,5 +147,5 @@ if (has_more and has_new_turns) or has_new_unreadable then wake_consumers(settin
 
 local wait = due < PAUSED and math.max(0, math.ceil(due - now)) or -1
 local backlog = redis.call('EXISTS', ready, blocked)
-local numbers = { tonumber(epoch) or 0, has_more and 1 or 0, backlog, wait, reply.recovered, reply.retries, reply.skipped }
+local numbers = { tonumber(generation) or 0, has_more and 1 or 0, backlog, wait, reply.recovered, reply.retries, reply.skipped }
 return { numbers, reply.runs, reply.lost, reply.formats, reply.refused, info['pending'] }

@@ -59,5 +59,5 @@ internal sealed class FaultyQueue(IEventQueue queue, GroupContext group, Planted
     }
 
     private EventRun Plant(EventRun run)
-        => planted == PlantedFault.ReversesRuns ? new EventRun(group, run.Part, run.Id, run.Epoch, [.. run.Events.Reverse()]) : run;
+        => planted == PlantedFault.ReversesRuns ? new EventRun(group, run.Part, run.Id, run.Generation, [.. run.Events.Reverse()]) : run;
 }

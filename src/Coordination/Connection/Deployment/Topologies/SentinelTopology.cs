@@ -6,9 +6,9 @@ namespace AspireRedis.Coordination;
 /// <summary>Connects to the primary that the Sentinels report.</summary>
 internal sealed class SentinelTopology : OwnConnectionTopology
 {
-    private readonly PrimaryFollower _follower;
+    private readonly SentinelFollower _follower;
 
-    public SentinelTopology(ConfigurationOptions options, PrimaryFollower follower, IWriteGuard? guard)
+    public SentinelTopology(ConfigurationOptions options, SentinelFollower follower, IWriteGuard? guard)
         : base(options, guard, follower)
     {
         _follower = follower;

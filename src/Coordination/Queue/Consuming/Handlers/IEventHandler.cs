@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 /// <typeparam name="T">The event type.</typeparam>
 /// <remarks>
 /// <para>
-/// An event is delivered again if the handler throws or its process crashes. Make its changes in the final commit,
+/// An event is delivered again if the handler throws or its instance crashes. Make its changes in the final commit,
 /// <c>context.CommitAsync</c>, which takes effect once; see docs/explanation/once.md. Everything outside Redis happens
 /// at least once, so pass
 /// <see cref="EventContext.EventId"/> to other systems as an idempotency key.
@@ -86,7 +86,7 @@ public sealed record EventContext(string EventId) : AttemptContext
     /// Gets the number of times that the group was restarted or deleted before this delivery. Store it with the data that you rebuild:
     /// start afresh if it is higher than the stored one, and ignore the event if it is lower.
     /// </summary>
-    public long Epoch { get; init; }
+    public long Generation { get; init; }
 
     /// <summary>Gets the Redis key of the stream or partition that the event was read from.</summary>
     public string Stream { get; init; } = "";

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 /// cursor with which the next call continues.
 /// </para>
 /// All methods throw a <see cref="PartitionException"/> if the stream is partitioned differently in Redis than in this
-/// process. They throw a <see cref="RedisUnavailableException"/> if no primary accepted a command in time, and a
+/// instance. They throw a <see cref="RedisUnavailableException"/> if no primary accepted a command in time, and a
 /// <see cref="RedisOutcomeUnknownException"/> if a reply was lost. In the last case, the change may have been made, and
 /// you can repeat the call. Safe for concurrent use.
 /// </remarks>

@@ -3,7 +3,7 @@ namespace AspireRedis.Coordination;
 /// <summary>Inspects and controls consumer groups, including those of other services.</summary>
 /// <remarks>
 /// All methods throw a <see cref="PartitionException"/> if the stream is partitioned differently in Redis than in this
-/// process. They throw a <see cref="RedisUnavailableException"/> if no primary accepted a command in time, and a
+/// instance. They throw a <see cref="RedisUnavailableException"/> if no primary accepted a command in time, and a
 /// <see cref="RedisOutcomeUnknownException"/> if a reply was lost. In the last case, the change may have been made, and
 /// you can repeat the call. The same holds for a <see cref="NotDurableException"/>, which means that the replicas have
 /// not acknowledged a change. Safe for concurrent use.
@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination;
 public interface IConsumerGroups
 {
     /// <summary>
-    /// Returns all groups of the streams that this process has configured, handles, or has published to. The list is ordered by stream and
+    /// Returns all groups of the streams that this instance has configured, handles, or has published to. The list is ordered by stream and
     /// group.
     /// </summary>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
@@ -39,7 +39,7 @@ public interface IConsumerGroups
         CancellationToken cancellationToken = default);
 
     /// <summary>Deletes a group. Stop its instances first, because a running instance creates the group again.</summary>
-    /// <remarks>A later group with the same name starts afresh, in a new <see cref="EventContext.Epoch"/>.</remarks>
+    /// <remarks>A later group with the same name starts afresh, in a new <see cref="EventContext.Generation"/>.</remarks>
     /// <inheritdoc cref="DescribeAsync" path="/param"/>
     /// <returns>true if the group existed; otherwise, false.</returns>
     Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default);
@@ -57,7 +57,7 @@ public interface IConsumerGroups
 
     /// <summary>Makes a group handle its events again, for example to rebuild data. Its instances keep running.</summary>
     /// <remarks>
-    /// The group begins a new <see cref="EventContext.Epoch"/>, in which its final commits take effect
+    /// The group begins a new <see cref="EventContext.Generation"/>, in which its final commits take effect
     /// again. This includes the events that they publish. Unfinished events before <paramref name="from"/> are dropped,
     /// and a paused group stays paused. If the call fails with an error of Redis, only some partitions may have
     /// restarted, so repeat it.
@@ -66,7 +66,7 @@ public interface IConsumerGroups
     /// <param name="group">The name of the group.</param>
     /// <param name="from">The position at which the group starts to read in each partition. A future time means the end.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <returns>The new epoch.</returns>
+    /// <returns>The new generation.</returns>
     /// <exception cref="InvalidOperationException">
     /// The group does not exist. Or events were trimmed, and <paramref name="from"/> is not after the oldest one that remains.
     /// </exception>

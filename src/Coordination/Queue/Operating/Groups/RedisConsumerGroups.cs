@@ -52,11 +52,11 @@ internal sealed class RedisConsumerGroups(
     public async Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken)
     {
         var exists = await ExistsAsync(stream, group, cancellationToken).ConfigureAwait(false);
-        var epochs = await InEachPartAsync(stream, group, part => part.ReadEpochAsync(cancellationToken), cancellationToken)
+        var generations = await InEachPartAsync(stream, group, part => part.ReadGenerationAsync(cancellationToken), cancellationToken)
             .ConfigureAwait(false);
 
-        // A later group with this name gets a new epoch, so it does not skip the events that this one handled.
-        var next = epochs.Max() + (exists ? 1 : 0);
+        // A later group with this name gets a new generation, so it does not skip the events that this one handled.
+        var next = generations.Max() + (exists ? 1 : 0);
         await ChangeAsync(RedisGroup.ChangeScript, stream, group, ["delete", next], cancellationToken).ConfigureAwait(false);
         return exists;
     }
@@ -83,22 +83,22 @@ internal sealed class RedisConsumerGroups(
         }
 
         // Check all partitions first, so that one that was trimmed does not leave the others restarted.
-        var current = await RunAsync(epoch: 0).ConfigureAwait(false);
+        var current = await RunAsync(generation: 0).ConfigureAwait(false);
         await RunAsync(current + 1).ConfigureAwait(false);
         return current + 1;
 
-        async Task<long> RunAsync(long epoch)
+        async Task<long> RunAsync(long generation)
         {
-            var epochs = await ChangeAsync(s_restart, stream, group, [from.AfterId, epoch], cancellationToken)
+            var generations = await ChangeAsync(s_restart, stream, group, [from.AfterId, generation], cancellationToken)
                 .ConfigureAwait(false);
-            if (epochs.Min() < 0)
+            if (generations.Min() < 0)
             {
                 throw new InvalidOperationException(
                     $"The group '{group}' cannot restart after entry {from}, because later events of '{stream}' "
                     + "may have been deleted. Start at a later position.");
             }
 
-            return epochs.Max();
+            return generations.Max();
         }
     }
 

@@ -1,8 +1,8 @@
--- Restarts a group with a higher epoch. KEYS: see queue-keys.lua. ARGV: group, the id after which the group reads, its
--- new epoch or 0 to change nothing, the channel that wakes consumers.
--- Returns the epoch before the call, or -1 if entries are missing.
+-- Restarts a group with a higher generation. KEYS: see queue-keys.lua. ARGV: group, the id after which the group reads, its
+-- new generation or 0 to change nothing, the channel that wakes consumers.
+-- Returns the generation before the call, or -1 if entries are missing.
 --@include queue-keys
-local epoch, after = tonumber(redis.call('HGET', state, 'epoch')) or 0, ARGV[2]
+local generation, after = tonumber(redis.call('HGET', state, 'generation')) or 0, ARGV[2]
 if after ~= '$' and redis.call('EXISTS', stream) == 1 then
   local facts = fields_of(redis.call('XINFO', 'STREAM', stream))
   -- Redis does not record the last trimmed id. It is known only to be lower than the id of the first remaining entry.
@@ -15,12 +15,12 @@ if after ~= '$' and redis.call('EXISTS', stream) == 1 then
   if id_before(facts['last-generated-id'], after) then after = '$' end
 end
 -- WAIT covers only the writes of its own connection, so a retry must write too. A full Redis refuses only a first write.
-if ARGV[3] ~= '0' then redis.call('HSET', state, 'epoch', epoch) end
-if tonumber(ARGV[3]) > epoch then
+if ARGV[3] ~= '0' then redis.call('HSET', state, 'generation', generation) end
+if tonumber(ARGV[3]) > generation then
   if info then redis.call('XGROUP', 'DESTROY', stream, group) end
   redis.call('XGROUP', 'CREATE', stream, group, after, 'MKSTREAM')
   clear_queue()
-  redis.call('HSET', state, 'epoch', ARGV[3], 'seen', now)
+  redis.call('HSET', state, 'generation', ARGV[3], 'seen', now)
   wake_consumers(ARGV[4])
 end
-return epoch
+return generation

@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Trims the streams that this process publishes to, and samples all their groups. The backlog of a group is therefore visible even if all
+/// Trims the streams that this instance publishes to, and samples all their groups. The backlog of a group is therefore visible even if all
 /// its consumers have stopped.
 /// </summary>
 internal sealed class StreamMaintenance(

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 /// <summary>Acquires semaphore permits on the primary of a <see cref="RedisDeployment"/>.</summary>
 /// <remarks>
 /// Callers get permits in FIFO order. Each permit is an <see cref="ILease"/>: the library renews it, and it expires if
-/// the process dies.
+/// the instance dies.
 /// <para>
 /// Several holders can write at the same time, so fencing tokens increase separately for each permit number
 /// (<see cref="ILease.Permit"/>). Your data store must therefore remember the highest token for each permit number.

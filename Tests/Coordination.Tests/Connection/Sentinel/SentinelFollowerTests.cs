@@ -7,7 +7,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Connection.Sentinel;
 
-public sealed class PrimaryFollowerTests(SentinelFixture redis)
+public sealed class SentinelFollowerTests(SentinelFixture redis)
     : IAsyncLifetime, IClassFixture<SentinelFixture>
 {
     private const string Name = "followed";

@@ -11,7 +11,7 @@ internal static class DeliveryRules
     public static bool IsInterruption(Exception? failure)
         => RedisFailure.IsOutage(failure) || failure is CommitPartitionChangedException or InboxUnavailableException;
 
-    /// <summary>Returns true if so many deliveries had no result that the event may be crashing the process.</summary>
+    /// <summary>Returns true if so many deliveries had no result that the event may be crashing the instance.</summary>
     public static bool SuspectsCrashes(this ConsumerGroupOptions options, EntryAttempts attempts)
         => attempts.Crashes >= (options.CrashesBeforeLastTry ?? Math.Min(options.MaxDeliveries, MaxCrashes));
 

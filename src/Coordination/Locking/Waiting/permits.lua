@@ -59,8 +59,8 @@ local function forget(owner)
   return had
 end
 
--- Removes expired holders. If one of them never confirmed its hand-off, its process is probably dead, frozen or disconnected. All waiters
--- from that process are then removed too, so that it delays the others by only one timeout. If it is alive, its waiters join the queue
+-- Removes expired holders. If one of them never confirmed its hand-off, its instance is probably dead, frozen or disconnected. All waiters
+-- from that instance are then removed too, so that it delays the others by only one timeout. If it is alive, its waiters join the queue
 -- again.
 local function expire()
   for _, expired in ipairs(redis.call('ZRANGEBYSCORE', holders, '-inf', now)) do
@@ -113,7 +113,7 @@ local function admit()
     if not wake(next_owner) then unreachable[provider_of(next_owner)] = true end
   end
   if next(unreachable) then
-    -- Nobody received the messages for some waiters. Wake another process, which then checks their hand-offs when they time out.
+    -- Nobody received the messages for some waiters. Wake another instance, which then checks their hand-offs when they time out.
     for _, entry in ipairs(redis.call('LRANGE', queue, 0, -1)) do
       local provider = provider_of(owner_of(entry))
       if not unreachable[provider] then
@@ -209,7 +209,7 @@ if may_queue then
   if not position then
     position = redis.call('RPUSH', queue, entry) - 1
   end
-  -- Keep the queue until this waiter's next attempt, even if its process is paused for up to a minute.
+  -- Keep the queue until this waiter's next attempt, even if its instance is paused for up to a minute.
   keep(queue, left + 20 * timeout + 60000)
 end
 return { 0, left, position, '' }

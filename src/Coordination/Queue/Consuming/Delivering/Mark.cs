@@ -23,7 +23,7 @@ internal sealed record Mark(string Partition, string DeliveryId)
 
     public static Mark Of(string partition, string stream, string? eventName, EventContext context)
     {
-        var identity = $"{context.Epoch}:{StreamKeys.Escape(eventName ?? "")}:{context.EventId}";
+        var identity = $"{context.Generation}:{StreamKeys.Escape(eventName ?? "")}:{context.EventId}";
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes(identity));
         var shortHash = Base64Url.EncodeToString(hash.AsSpan(0, 16));
         return new Mark(partition, $"{stream}:{StreamKeys.Escape(context.Group)}:{shortHash}");

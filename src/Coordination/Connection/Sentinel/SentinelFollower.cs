@@ -31,7 +31,7 @@ namespace AspireRedis.Coordination.Connection;
 /// </para>
 /// Safe for concurrent use. The follower opens no connections until a client tries to connect.
 /// </remarks>
-internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
+internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
 {
     /// <summary>
     /// The key that announces a planned switchover. Its value is the old primary's address, a space, and its epoch.
@@ -44,7 +44,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private static readonly TimeSpan s_promotionPollInterval = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan s_settlePeriod = TimeSpan.FromSeconds(10);
 
-    private readonly ILogger<PrimaryFollower> _logger;
+    private readonly ILogger<SentinelFollower> _logger;
     private readonly BackgroundWork _watching;
     private readonly SemaphoreSlim _switchLock = new(1);
     private readonly ConcurrentDictionary<EndPoint, SentinelMonitor> _monitors = new();
@@ -67,7 +67,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     /// These clients have a single endpoint, which is named after the Sentinel service. If the primary fails, a client
     /// keeps its unsent commands. It sends them to the new primary, unless they time out first.
     /// </remarks>
-    public PrimaryFollower(ConfigurationOptions options, ILogger<PrimaryFollower> logger, TimeProvider clock)
+    public SentinelFollower(ConfigurationOptions options, ILogger<SentinelFollower> logger, TimeProvider clock)
     {
         _service = options.ServiceName!;
         _options = options.Clone();

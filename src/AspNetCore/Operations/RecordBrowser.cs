@@ -1,7 +1,8 @@
 using System.Globalization;
 using System.Text.Json;
+using AspireRedis.Coordination;
 
-namespace AspireRedis.Coordination;
+namespace AspireRedis.AspNetCore.Operations;
 
 /// <summary>
 /// A record as an operator sees it. It has the form of an event, so that the operator page can hide its properties in

@@ -184,7 +184,7 @@ internal sealed class Delivery : UnitOfWork
     }
 
     private Task CheckCommitPartitionAsync(bool isCommitting, CancellationToken cancellationToken)
-        => _group.CommitPartitions.CheckAsync(Type!, Context.Epoch, isCommitting, cancellationToken);
+        => _group.CommitPartitions.CheckAsync(Type!, Context.Generation, isCommitting, cancellationToken);
 
     private string FindCommitPartition()
     {
@@ -207,7 +207,7 @@ internal sealed class Delivery : UnitOfWork
             DeliveryCount = queued.Attempts.Counted,
             FairnessKey = group.Routes.HasFairnessKey ? queued.Field(StreamFields.RawFairnessKey) ?? "" : null,
             Group = group.Name,
-            Epoch = run.Epoch,
+            Generation = run.Generation,
             Stream = run.Part.Key,
             EntryId = queued.Id,
             OccurredAt = StreamFields.OccurredAtOf(queued.Id, queued.Fields),

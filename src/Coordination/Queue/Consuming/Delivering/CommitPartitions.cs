@@ -16,12 +16,12 @@ internal sealed class CommitPartitions(RedisStore store, string stream, Consumer
     private const string Remedy = "With another CommitIn, events could take effect twice. Restore the earlier "
         + "declaration. To change it, let the group catch up, and call IConsumerGroups.RestartAsync; see docs/explanation/once.md. Give a job a new name instead.";
 
-    private readonly ConcurrentDictionary<(EventType Type, long Epoch), PartitionLayout> _layouts = [];
+    private readonly ConcurrentDictionary<(EventType Type, long Generation), PartitionLayout> _layouts = [];
 
     /// <exception cref="CommitPartitionChangedException">A different declaration is stored in Redis.</exception>
-    public async Task CheckAsync(EventType type, long epoch, bool isCommitting, CancellationToken cancellationToken)
+    public async Task CheckAsync(EventType type, long generation, bool isCommitting, CancellationToken cancellationToken)
     {
-        var layout = _layouts.GetOrAdd((type, epoch), CreateLayout);
+        var layout = _layouts.GetOrAdd((type, generation), CreateLayout);
         try
         {
             await store.Storage.EnsureAsync(layout, store: isCommitting, cancellationToken).ConfigureAwait(false);
@@ -32,10 +32,10 @@ internal sealed class CommitPartitions(RedisStore store, string stream, Consumer
         }
     }
 
-    private PartitionLayout CreateLayout((EventType Type, long Epoch) key)
+    private PartitionLayout CreateLayout((EventType Type, long Generation) key)
     {
         var declared = options.CommitPartitions.GetValueOrDefault(key.Type.Type);
-        var name = $"{stream}:commits:{StreamKeys.Escape(options.Group)}:{key.Epoch}:{key.Type.Name}";
+        var name = $"{stream}:commits:{StreamKeys.Escape(options.Group)}:{key.Generation}:{key.Type.Name}";
         return new PartitionLayout(name, partitions: null)
         {
             Description = declared?.Description ?? "the partition of each event",

@@ -3,7 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Provides reader/writer locks that work across processes. Several readers can hold a <see cref="Shared"/> lease at
+/// Provides reader/writer locks that work across instances. Several readers can hold a <see cref="Shared"/> lease at
 /// the same time, whereas a writer holds an <see cref="Exclusive"/> lease alone. <c>AddRedisCoordination</c> registers
 /// <see cref="SharedLeaseProvider"/>. Safe for concurrent use.
 /// </summary>

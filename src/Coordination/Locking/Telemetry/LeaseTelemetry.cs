@@ -91,7 +91,7 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     }
 
     /// <summary>
-    /// Reports a caller that waits for another caller in the same process. Redis does not know about this waiter.
+    /// Reports a caller that waits for another caller in the same instance. Redis does not know about this waiter.
     /// </summary>
     public Wait BeginWait(string resource, Activity? parent)
     {

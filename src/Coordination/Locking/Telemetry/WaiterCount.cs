@@ -30,7 +30,7 @@ internal sealed class WaiterCount
 
     public static WaiterCount Of(string kind) => s_kinds.GetOrAdd(kind, _ => new());
 
-    /// <summary>Returns the contention for each kind of lease that has recently had waiters in this process.</summary>
+    /// <summary>Returns the contention for each kind of lease that has recently had waiters in this instance.</summary>
     public static IEnumerable<LockContention> ReadAll()
         => s_kinds.Values.Select(count => count.Read()).Where(contention => contention.Waiters > 0);
 

@@ -1,7 +1,7 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Provides counting semaphores that work across processes. <c>AddRedisCoordination</c> registers
+/// Provides counting semaphores that work across instances. <c>AddRedisCoordination</c> registers
 /// <see cref="SemaphoreProvider"/>. Safe for concurrent use.
 /// </summary>
 public interface ISemaphoreProvider

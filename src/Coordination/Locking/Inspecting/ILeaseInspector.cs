@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 /// it only for monitoring, because the result may be out of date by the time you receive it.
 /// </summary>
 /// <remarks>
-/// The inspector only reads data, so it also works in a standby region. After a hand-off within a process, it may
+/// The inspector only reads data, so it also works in a standby region. After a hand-off within an instance, it may
 /// report the former holder until the next renewal or release. Safe for concurrent use.
 /// </remarks>
 public interface ILeaseInspector
@@ -45,7 +45,7 @@ public interface ILeaseInspector
 /// <param name="ExpiresIn">
 /// The time until the lease expires if it is not renewed; null if the lease is free or never expires.
 /// </param>
-/// <param name="Waiting">The number of callers in all processes that are waiting for the lease.</param>
+/// <param name="Waiting">The number of callers in all instances that are waiting for the lease.</param>
 /// <param name="LastFencingToken">
 /// The highest fencing token so far; 0 if the lease has not been used for a day. It increases whenever a caller
 /// acquires the lease or starts to wait for it. If two results contain the same value, no caller has done either in the

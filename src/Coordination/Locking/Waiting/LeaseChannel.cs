@@ -6,7 +6,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Receives the pub/sub messages that wake waiters in this process. The first waiter opens the subscription,
+/// Receives the pub/sub messages that wake waiters in this instance. The first waiter opens the subscription,
 /// which then stays open. Safe for concurrent use.
 /// </summary>
 /// <param name="deployment">The deployment, whose channel prefix applies to all channels.</param>

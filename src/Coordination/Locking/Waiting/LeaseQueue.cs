@@ -323,7 +323,7 @@ internal sealed class LeaseQueue(
         return failure is RedisException or RedisCommandException or TimeoutException;
     }
 
-    /// <exception cref="RedisUnavailableException">This process has not been able to connect to Redis yet.</exception>
+    /// <exception cref="RedisUnavailableException">This instance has not been able to connect to Redis yet.</exception>
     private static IConnectionMultiplexer Connect(RedisPrimary primary)
     {
         try
