@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using Aspire.Hosting;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.Hosting.Resources;

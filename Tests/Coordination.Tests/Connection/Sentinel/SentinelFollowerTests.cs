@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Net;
-using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
 using AspireRedis.Topology;
 using StackExchange.Redis;

@@ -175,7 +175,7 @@ internal sealed class Worker(GroupContext group, Action wake)
     }
 
     /// <summary>Calls the route's <see cref="IGiveUpHandler{T}"/>, unless an earlier delivery has committed after all.</summary>
-    private async Task<DeliveryDecision> GiveUpAsync(
+    private static async Task<DeliveryDecision> GiveUpAsync(
         EventRun run,
         QueuedEvent queued,
         Delivery delivery,
