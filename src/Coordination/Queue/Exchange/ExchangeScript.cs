@@ -202,44 +202,37 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
 
     private ExchangeReply ReadReply(RedisResult result)
     {
-        if ((long[])result[0]! is not [var generation, var hasMore, var backlog, var wait, var recovered, var retries, var skipped])
-        {
-            throw new InvalidDataException("The queue has sent an invalid reply.");
-        }
-
-        StreamMetrics.CountQueued(part, group.Name, recovered, retries, skipped);
+        var reply = result.ToDictionary(StringComparer.Ordinal);
+        StreamMetrics.CountQueued(
+            part, group.Name, (long)reply["recovered"], (long)reply["retries"], (long)reply["skipped"]);
         List<EventRun> runs = [];
-        for (var i = 0; i < result[1].Length; i += 2)
+        var idsAndEntries = reply["runs"];
+        for (var i = 0; i < idsAndEntries.Length; i += 2)
         {
-            var events = new PackedEntries((byte[])result[1][i + 1]!).Read();
-            runs.Add(new EventRun(group, part, (string)result[1][i]!, generation, events));
+            var events = new PackedEntries((byte[])idsAndEntries[i + 1]!).Read();
+            runs.Add(new EventRun(group, part, (string)idsAndEntries[i]!, (long)reply["generation"], events));
         }
 
-        var unreadable = Array.ConvertAll((RedisResult[])result[3]!, ReadUnreadable);
+        if ((string?)reply["refusal"] is { Length: > 0 } refusal)
+        {
+            group.Failures.Report(part, "store dead letters", RedisFailure.OfReply(refusal), LogLevel.Warning);
+        }
+
+        var wait = (long)reply["wait"];
+        var unreadable = Array.ConvertAll((RedisResult[])reply["formats"]!, ReadUnreadable);
         var readable = unreadable.Select(events => events.Format).Where(group.Routes.Knows).ToList();
         var canReadMore = !readable.TrueForAll(_readable.Contains);
         _readable = readable;
-        return new ExchangeReply(runs, Lost: (string[])result[2]!, HasMore: hasMore == 1 || canReadMore)
+        return new ExchangeReply(runs, Lost: (string[])reply["lost"]!, HasMore: (bool)reply["hasMore"] || canReadMore)
         {
-            HasCaughtUp = backlog == 0,
-            IsIdle = (long)result[5] == 0 && hasMore == 0,
+            HasCaughtUp = (bool)reply["hasCaughtUp"],
+            IsIdle = (bool)reply["isIdle"],
             NextDue = wait < 0 ? null : TimeSpan.FromMilliseconds(Math.Min(wait, int.MaxValue)),
             Unreadable = unreadable,
-            Refused = ReadRefused((string[])result[4]!),
+            Refused = (string[])reply["refused"]!,
         };
 
         static UnreadableEvents ReadUnreadable(RedisResult row)
             => new(EventFormat.Parse((string)row[0]!), Count: (long)row[1], IsExpired: (bool)row[2]);
-    }
-
-    private string[] ReadRefused(string[] idsAndErrors)
-    {
-        if (idsAndErrors.Length == 0)
-        {
-            return [];
-        }
-
-        group.Failures.Report(part, "store dead letters", RedisFailure.OfReply(idsAndErrors[1]), LogLevel.Warning);
-        return [.. idsAndErrors.Chunk(2).Select(pair => pair[0])];
     }
 }

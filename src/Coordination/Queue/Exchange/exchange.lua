@@ -3,22 +3,35 @@
 -- KEYS: see queue-keys.lua, then the keys that the reports refer to. ARGV: group, and the settings and the request as
 -- JSON. Returns nil if the group does not exist. ExchangeScript.cs writes the arguments and reads the result.
 --@include queue-keys
+--@include queue-functions
 if not info then return false end
 
--- These limits keep a call at a few milliseconds.
-local MAX_EVENTS, MAX_STEPS, MAX_BYTES, MAX_FORMATS = 1000, 200, 2097152, 100
+-- Each of these files defines only one function, new_NAME, so their order does not matter. That function takes the
+-- parts that it uses, keeps its variables to itself, and returns a table of functions.
+--@include budget
+--@include due-work
+--@include hand-out
+--@include intake
+--@include owners
+--@include settle
+--@include tickets
 
 local settings, request = cjson.decode(ARGV[2]), cjson.decode(ARGV[3])
-local consumer = settings.consumer
 local generation, is_paused, held_until = unpack(redis.call('HMGET', state, 'generation', 'paused', 'held'))
-held_until = tonumber(held_until) or 0
-local reply = { runs = {}, lost = {}, refused = {}, formats = {}, recovered = 0, retries = 0, skipped = 0 }
-local has_new_unreadable = false
+local call = {
+  settings = settings,
+  request = request,
+  now = now,                                 -- Only hand-out.lua advances it, to keep the turns in order.
+  last_read_id = info['last-delivered-id'],  -- Only intake.lua advances it.
+}
 
---@include tickets
---@include settle
---@include hand-out
---@include owners
+local budget = new_budget(request.runLength)
+local tickets = new_tickets(call)
+local due_work = new_due_work(call, budget, tickets)
+local settler = new_settler(call, tickets, tonumber(held_until) or 0)
+local intake = new_intake(call, budget, tickets, settler)
+local dispatcher = new_dispatcher(call, budget, tickets, settler, intake)
+local ownership = new_ownership(call, budget, tickets, settler, intake)
 
 -- Redis does not undo half a script, so a missing permission could leave events without a ticket.
 local function check_permissions()
@@ -26,9 +39,9 @@ local function check_permissions()
     if redis.acl_check_cmd(command, ...) then return end
     error({ err = 'NOPERM the user may not run ' .. command .. ' for this group. See docs/guides/security.md.' })
   end
-  check('XREADGROUP', 'GROUP', group, consumer, 'STREAMS', stream, '>')
+  check('XREADGROUP', 'GROUP', group, settings.consumer, 'STREAMS', stream, '>')
   check('XACK', stream, group, '0')
-  check('XCLAIM', stream, group, consumer, '0', '0')
+  check('XCLAIM', stream, group, settings.consumer, '0', '0')
   if not request.held then return end
   check('XRANGE', stream, '-', '+')
   check('ZMSCORE', sizes, '')
@@ -44,108 +57,57 @@ local function check_permissions()
   end
 end
 
-local function earliest(set)
-  return tonumber(redis.call('ZRANGE', set, '0', '0', 'WITHSCORES')[2]) or PAUSED
-end
-
--- Calls a function for the first members of a set that are due, and removes them. Returns the next due time.
-local function take_due(set, count, action)
-  local due = earliest(set)
-  if due > now then return due end
-  for _, member in ipairs(redis.call('ZRANGE', set, '-inf', now, 'BYSCORE', 'LIMIT', 0, count)) do
-    action(member)
-    redis.call('ZREM', set, member)
-    if bytes_left <= 0 then break end
+-- Queues the retries and the unreadable events, and hands out runs, unless the group must wait.
+local function start_work(not_before)
+  if not_before > call.now or is_paused then
+    local due = not_before > call.now and not_before or PAUSED
+    return { runs = {}, formats = {}, retries = 0, has_more = false, due = due }
   end
-  return earliest(set)
+
+  local due, retries = due_work.queue_retries()
+  local waiting_formats, has_unreadable = due_work.queue_unreadable()
+  tickets.flush()
+  local new_runs, has_more_runs = dispatcher.hand_out(retries)
+  local has_more = has_more_runs or has_unreadable
+  if not has_more then due = math.min(due, earliest(turns)) end
+  if settings.sortsAhead and intake.may_have_unread() then due = call.now end
+  return { runs = new_runs, formats = waiting_formats, retries = retries, has_more = has_more, due = due }
 end
 
-local function append_timer(timer)
-  local packed = redis.call('HGET', scheduled, timer)
-  if not packed then return end
-  local fields = cmsgpack.unpack(packed)
-  record_size(fields)
-  redis.call('XADD', stream, '*', unpack(fields))
-  redis.call('HDEL', scheduled, timer)
-end
-
-local function queue_retry(ticket)
-  make_retry_ready(parse_ticket(ticket))
-  reply.retries = reply.retries + 1
-end
-
--- Queues the unreadable events that the caller can read, or whose wait is over. Returns true if more of them are left.
-local function queue_unreadable()
-  local total = redis.call('ZCARD', formats)
-  if total == 0 then return false end
-  -- If there are too many formats for one call, each second has another page of them.
-  local page = math.floor(now / 1000) % math.ceil(total / MAX_FORMATS)
-  local last = math.min((page + 1) * MAX_FORMATS, total)
-  local known = redis.call('ZRANGE', formats, math.max(0, last - MAX_FORMATS), last - 1, 'WITHSCORES')
-  local room, has_more = math.min(request.workers * run_length, MAX_EVENTS), false
-  for i = 1, #known, 2 do
-    local format = known[i]
-    local is_readable = request.readable[format]
-    local is_expired = not is_readable and now - known[i + 1] >= settings.unreadableTimeout
-    for _, member in ipairs((is_readable or is_expired) and pop(unreadable, format .. '\0', room) or {}) do
-      make_ready(parse_ticket(string.sub(member, #format + 2)))
-      room = room - 1
-    end
-    local count = count_of(unreadable, format)
-    has_more = has_more or (count > 0 and (is_readable or is_expired))
-    if count == 0 and (is_readable or (is_expired and total >= MAX_FORMATS)) then
-      redis.call('ZREM', formats, format)
-    elseif is_readable then
-      redis.call('ZADD', formats, now, format)
-    end
-    push(reply.formats, { format, count, is_expired and 1 or 0 })
-  end
-  return has_more
-end
-
-local function tidy_tenants()
-  redis.call('ZREMRANGEBYSCORE', holds, '-inf', now - 1000)
-  -- After a failover, the server's clock may be behind.
-  for _, tenant in ipairs(redis.call('ZRANGE', turns, now + MAX_SLEEP + 1, '+inf', 'BYSCORE', 'LIMIT', 0, MAX_EVENTS)) do
-    redis.call('ZADD', turns, now, tenant)
-  end
-end
-
-if tonumber(request.sequence) <= last_sequence then return redis.error_reply('ERR A later call has overtaken this one.') end
+if ownership.is_overtaken() then return redis.error_reply('ERR A later call has overtaken this one.') end
 if redis.acl_check_cmd then check_permissions() end
 
 -- Other groups need the timers too, so they fire even during a pause.
-local due = take_due(schedule, 100, append_timer)
--- Large timers must not use up the budget for other events.
-bytes_left = MAX_BYTES
-settle_reports()
+local timer_due = due_work.fire_timers()
+local settled = settler.settle_reports(request.reports)
 
-local has_runs = own_record
+local recovered = 0
 if request.held then
-  local living, is_complete = expire_owners(), nil
-  has_runs, is_complete = recover_runs(living)
-  if is_complete then adopt_entries(living) end
-  free_unused_slots()
-  tidy_tenants()
+  recovered = ownership.recover(settled.lost)
+  dispatcher.tidy_tenants()
 end
 
-local has_more = false
-if held_until > now then
-  due = math.min(due, held_until)
-elseif not is_paused then
-  due = math.min(due, take_due(delayed, MAX_STEPS, queue_retry))
-  local has_unreadable = queue_unreadable()
-  flush()
-  has_more = hand_out() or has_unreadable
-  if not has_more then due = math.min(due, earliest(turns)) end
-  if settings.sortsAhead and may_have_unread then due = now end
-end
+local work = start_work(settled.held_until)
+ownership.save(#work.runs > 0)
 
-save_owner(has_runs or reply.runs[1])
-if request.held and (has_more or info['pending'] > 0 or held_until > now) then redis.call('HSET', state, 'seen', now) end
-if (has_more and has_new_turns) or has_new_unreadable then wake_consumers(settings.channel) end
+local is_busy = work.has_more or info['pending'] > 0
+if request.held and (is_busy or settled.held_until > call.now) then redis.call('HSET', state, 'seen', call.now) end
+if (work.has_more and tickets.has_new_turns()) or settled.has_new_unreadable then wake_consumers(settings.channel) end
 
-local wait = due < PAUSED and math.max(0, math.ceil(due - now)) or -1
-local backlog = redis.call('EXISTS', ready, blocked)
-local numbers = { tonumber(generation) or 0, has_more and 1 or 0, backlog, wait, reply.recovered, reply.retries, reply.skipped }
-return { numbers, reply.runs, reply.lost, reply.formats, reply.refused, info['pending'] }
+-- Alternating names and values. No value may be nil, because Redis would end the list there.
+local due = math.min(timer_due, work.due)
+return {
+  'generation', tonumber(generation) or 0,
+  'runs', work.runs,
+  'lost', settled.lost,
+  'refused', settled.refused,
+  'refusal', settled.refusal or '',
+  'formats', work.formats,
+  'hasMore', work.has_more and 1 or 0,
+  'isIdle', is_busy and 0 or 1,
+  'hasCaughtUp', redis.call('EXISTS', ready, blocked) == 0 and 1 or 0,
+  'wait', due < PAUSED and math.max(0, math.ceil(due - call.now)) or -1,
+  'recovered', recovered,
+  'retries', work.retries,
+  'skipped', intake.skipped_count(),
+}

@@ -1,134 +1,148 @@
--- The part of exchange.lua that takes events back from a worker.
---@include pack-fields
+-- Stores runs, and takes their events back from the workers.
+local function new_settler(call, tickets, held_until)
+  local settler = {}
+  --@include dead-letter
 
--- A commit checks this text to learn that its handler still has the event. See EventRun.FenceVersion.
-local RUN_HEADER = '0000000000000000 '
-local DONE, KEEP, DEAD = string.byte('dkx', 1, 3)
-local NO_DETAILS = {}
+  -- A commit checks this text to learn that its handler still has the event. See EventRun.FenceVersion.
+  local RUN_HEADER = '0000000000000000 '
+  local DONE, KEEP, DEAD = string.byte('dkx', 1, 3)
+  local NO_DETAILS = {}
 
-local function load_run(id)
-  local record = redis.call('HGET', runs, id)
-  return record and cmsgpack.unpack(string.sub(record, #RUN_HEADER + 1))
-end
+  local settings = call.settings
+  local outcome = {
+    lost = {},                   -- The ids of the reported runs that no longer exist.
+    refused = {},                -- The ids of the entries whose dead letters Redis has refused.
+    refusal = false,             -- The error for the first of them.
+    held_until = held_until,     -- The time until which the whole group waits.
+    has_new_unreadable = false,  -- Whether an event has started to wait for another instance.
+  }
 
-local function save_run(run)
-  redis.call('HSET', runs, run.id, RUN_HEADER .. cmsgpack.pack(run))
-end
-
-local function delete_run(run)
-  redis.call('HDEL', runs, run.id)
-  if run.tenant == '' then return end
-  redis.call('ZREM', slots, run.tenant .. '\0' .. run.id)
-  if redis.call('ZADD', turns, 'XX', 'LT', 'CH', now, run.tenant) == 1 then has_new_turns = true end
-end
-
-local function is_needed_by_other_group(id)
-  for _, other in ipairs(all_groups) do
-    if other ~= info then
-      if id_before(other['last-delivered-id'], id) then return true end
-      if other['pending'] > 0 and redis.call('XPENDING', stream, other['name'], id, id, 1)[1] then return true end
-    end
+  function settler.load_run(id)
+    local record = redis.call('HGET', runs, id)
+    return record and cmsgpack.unpack(string.sub(record, #RUN_HEADER + 1))
   end
-  return false
-end
 
-local function acknowledge(ids)
-  if not ids[1] then return end
-  redis.call('XACK', stream, group, unpack(ids))
-  if redis.call('EXISTS', attempts) == 1 then redis.call('HDEL', attempts, unpack(ids)) end
-  if not settings.deletesHandled then return end
-  for _, id in ipairs(ids) do
-    if not is_needed_by_other_group(id) then redis.call('XDEL', stream, id) end
+  function settler.save_run(run)
+    redis.call('HSET', runs, run.id, RUN_HEADER .. cmsgpack.pack(run))
   end
-end
 
--- Returns false if Redis refuses the dead letter, for example because its key has another type.
-local function add_dead_letter(id, detail)
-  local entry = redis.call('XRANGE', stream, id, id)[1]
-  if not entry then return true end
-  local reason = cjson.decode(detail.attempts).givenUp
-  local added = redis.pcall('XADD', dead_letters, '*', 'dead_group', group, 'dead_entry_id', id,
-    'dead_reason', reason.text, 'dead_deliveries', reason.deliveries or 0, 'dead_at_ms', string.format('%.0f', now),
-    'dead_trace_id', reason.traceId, 'dead_stack_trace', reason.stackTrace, unpack(pack_fields(entry[2])))
-  if type(added) == 'string' then return true end
-  push(reply.refused, id, added.err)
-  detail.delay = 1000
-  return false
-end
-
-local function save_detail(tenant, id, detail)
-  if detail.attempts then redis.call('HSET', attempts, id, detail.attempts) end
-  -- Only operators read the exception, so a refused write must not fail the script.
-  if detail.failure then redis.pcall('SET', KEYS[detail.failureKey], detail.failure, 'PX', detail.failureTtl) end
-  if detail.tenantHold then redis.call('ZADD', holds, 'GT', now + detail.tenantHold, tenant) end
-  if detail.groupHold and now + detail.groupHold > held_until then
-    held_until = now + detail.groupHold
-    redis.call('HSET', state, 'held', held_until)
+  function settler.delete_run(run)
+    redis.call('HDEL', runs, run.id)
+    if run.tenant == '' then return end
+    redis.call('ZREM', slots, run.tenant .. '\0' .. run.id)
+    tickets.wake_tenant(run.tenant)
   end
-end
 
--- Gives a ticket to the first event of a lane.
-local function requeue(tenant, id, lane, detail)
-  if detail.format then
-    redis.call('ZADD', unreadable, 0, detail.format .. '\0' .. ticket_of(tenant, '', id, lane))
-    redis.call('ZADD', formats, 'NX', now, detail.format)
-    has_new_unreadable = true
-  elseif detail.delay then
-    redis.call('ZADD', delayed, now + detail.delay, ticket_of(tenant, '', id, lane))
-  elseif detail.tenantHold or detail.groupHold then
-    make_retry_ready(tenant, id, lane)
-  else
-    make_ready(tenant, id, lane)
-  end
-end
-
--- Applies one code to each event of a run. An event without a known code returns to the queue. A settled event loses
--- its id in the run, so a repeated report changes nothing.
-local function settle(run, codes, details)
-  local tenant, finished, returned, is_running = run.tenant, {}, {}, false
-  -- For each lane of the run, whether one of its events is unfinished.
-  local is_open = {}
-  for i, id in ipairs(run.ids) do
-    if id ~= '' then
-      local code, lane, detail = string.byte(codes, i), run.lanes[i] or '', details[id] or NO_DETAILS
-      if code == DONE or (code == DEAD and add_dead_letter(id, detail)) then
-        finished[#finished + 1] = id
-        is_open[lane] = is_open[lane] or false
-      else
-        save_detail(tenant, id, detail)
-        if code == KEEP then
-          is_running = true
-        elseif lane ~= '' and is_open[lane] then
-          push(returned, id)
-          block(tenant, id, lane)
-        else
-          push(returned, id)
-          requeue(tenant, id, lane, detail)
-        end
-        is_open[lane] = true
+  local function is_needed_by_other_group(id)
+    for _, other in ipairs(all_groups) do
+      if other ~= info then
+        if id_before(other['last-delivered-id'], id) then return true end
+        if other['pending'] > 0 and redis.call('XPENDING', stream, other['name'], id, id, 1)[1] then return true end
       end
-      if code ~= KEEP then run.ids[i] = '' end
+    end
+    return false
+  end
+
+  function settler.acknowledge(ids)
+    if not ids[1] then return end
+    redis.call('XACK', stream, group, unpack(ids))
+    if redis.call('EXISTS', attempts) == 1 then redis.call('HDEL', attempts, unpack(ids)) end
+    if not settings.deletesHandled then return end
+    for _, id in ipairs(ids) do
+      if not is_needed_by_other_group(id) then redis.call('XDEL', stream, id) end
     end
   end
 
-  acknowledge(finished)
-  assign(BACKLOG, returned, 'JUSTID')
-  change_size(tenant, -#finished)
-  for lane, has_unfinished in pairs(is_open) do
-    if not has_unfinished then advance_lane(tenant, lane) end
+  -- Returns false if Redis refuses the dead letter, for example because its key has another type.
+  local function add_dead_letter(id, detail)
+    local entry = redis.call('XRANGE', stream, id, id)[1]
+    if not entry then return true end
+    local reason = cjson.decode(detail.attempts).givenUp
+    local added = redis.pcall('XADD', dead_letters, '*', unpack(dead_letter.format(group, entry, reason, call.now)))
+    if type(added) == 'string' then return true end
+    push(outcome.refused, id)
+    outcome.refusal = outcome.refusal or added.err
+    detail.delay = 1000
+    return false
   end
-  if is_running then save_run(run) else delete_run(run) end
-end
 
-local function expire_marks(first_key, last_key)
-  for i = first_key, last_key do redis.call('PEXPIRE', KEYS[i], settings.deduplicationPeriod) end
-end
-
-local function settle_reports()
-  for _, report in ipairs(request.reports) do
-    local run = load_run(report.run)
-    if run and report.firstMark then expire_marks(report.firstMark, report.lastMark) end
-    if run then settle(run, report.codes, report.details) else push(reply.lost, report.run) end
+  local function save_detail(tenant, id, detail)
+    if detail.attempts then redis.call('HSET', attempts, id, detail.attempts) end
+    -- Only operators read the exception, so a refused write must not fail the script.
+    if detail.failure then redis.pcall('SET', KEYS[detail.failureKey], detail.failure, 'PX', detail.failureTtl) end
+    if detail.tenantHold then redis.call('ZADD', holds, 'GT', call.now + detail.tenantHold, tenant) end
+    if detail.groupHold and call.now + detail.groupHold > outcome.held_until then
+      outcome.held_until = call.now + detail.groupHold
+      redis.call('HSET', state, 'held', outcome.held_until)
+    end
   end
-  flush()
+
+  -- Gives a ticket to the first event of a lane.
+  local function requeue(tenant, id, lane, detail)
+    if detail.format then
+      redis.call('ZADD', unreadable, 0, detail.format .. '\0' .. ticket_of(tenant, '', id, lane))
+      redis.call('ZADD', formats, 'NX', call.now, detail.format)
+      outcome.has_new_unreadable = true
+    elseif detail.delay then
+      redis.call('ZADD', delayed, call.now + detail.delay, ticket_of(tenant, '', id, lane))
+    elseif detail.tenantHold or detail.groupHold then
+      tickets.make_retry_ready(tenant, id, lane)
+    else
+      tickets.make_ready(tenant, id, lane)
+    end
+  end
+
+  -- Applies one code to each event of a run. An event without a known code returns to the queue. A settled event loses
+  -- its id in the run, so a repeated report changes nothing.
+  function settler.settle(run, codes, details)
+    local tenant, finished, returned, is_running = run.tenant, {}, {}, false
+    -- For each lane of the run, whether one of its events is unfinished.
+    local is_open = {}
+    for i, id in ipairs(run.ids) do
+      if id ~= '' then
+        local code, lane, detail = string.byte(codes, i), run.lanes[i] or '', details[id] or NO_DETAILS
+        if code == DONE or (code == DEAD and add_dead_letter(id, detail)) then
+          finished[#finished + 1] = id
+          is_open[lane] = is_open[lane] or false
+        else
+          save_detail(tenant, id, detail)
+          if code == KEEP then
+            is_running = true
+          elseif lane ~= '' and is_open[lane] then
+            push(returned, id)
+            tickets.block(tenant, id, lane)
+          else
+            push(returned, id)
+            requeue(tenant, id, lane, detail)
+          end
+          is_open[lane] = true
+        end
+        if code ~= KEEP then run.ids[i] = '' end
+      end
+    end
+
+    settler.acknowledge(finished)
+    assign(BACKLOG, returned, 'JUSTID')
+    tickets.change_size(tenant, -#finished)
+    for lane, has_unfinished in pairs(is_open) do
+      if not has_unfinished then tickets.advance_lane(tenant, lane) end
+    end
+    if is_running then settler.save_run(run) else settler.delete_run(run) end
+  end
+
+  local function expire_marks(first_key, last_key)
+    for i = first_key, last_key do redis.call('PEXPIRE', KEYS[i], settings.deduplicationPeriod) end
+  end
+
+  function settler.settle_reports(reports)
+    for _, report in ipairs(reports) do
+      local run = settler.load_run(report.run)
+      if run and report.firstMark then expire_marks(report.firstMark, report.lastMark) end
+      if run then settler.settle(run, report.codes, report.details) else push(outcome.lost, report.run) end
+    end
+    tickets.flush()
+    return outcome
+  end
+
+  return settler
 end

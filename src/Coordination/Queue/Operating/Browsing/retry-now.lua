@@ -2,7 +2,15 @@
 -- Ends the delay before an event's retry. KEYS: see queue-keys.lua. ARGV: group, entry id, the channel that wakes
 -- consumers. Returns 0 if the entry is not pending; otherwise, 1.
 --@include queue-keys
---@include tickets
+--@include queue-functions
+
+local function field_of(entry, name)
+  local fields = entry[2]
+  for i = 1, #fields, 2 do
+    if fields[i] == name then return fields[i + 1] end
+  end
+end
+
 local id = ARGV[2]
 if not info or not redis.call('XPENDING', stream, group, id, id, 1)[1] then return 0 end
 local entry = redis.call('XRANGE', stream, id, id)[1] or { id, {} }

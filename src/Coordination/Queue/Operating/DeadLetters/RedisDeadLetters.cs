@@ -10,7 +10,7 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
 {
     private const int MaxScanned = 100_000;
 
-    // The fields that settle.lua adds. They come first, because the event's fields may have the same names.
+    // The fields that dead-letter.lua adds. They come first, because the event's fields may have the same names.
     private const int OwnFields = 7;
 
     private static readonly RedisScript s_requeue = RedisScript.Load<RedisDeadLetters>("requeue");

@@ -3,13 +3,15 @@
 -- Returns the id of the new entry, or nil if the dead letter does not exist.
 -- The script appends before it deletes. So if XADD fails, for example because the key has another type, the dead letter is kept.
 --@include pack-fields
+--@include dead-letter
 local channel = table.remove(ARGV)
-local letter = redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1])[1]
-if not letter or letter[2][1] ~= 'dead_group' then return false end
--- The first seven fields were added by settle.lua.
-local fields, source = {}, ARGV[2] and ARGV or letter[2]
+local letter_id = table.remove(ARGV, 1)
+local entry = redis.call('XRANGE', KEYS[1], letter_id, letter_id)[1]
+local letter = entry and dead_letter.parse(entry[2])
+if not letter then return false end
+local fields, source = {}, ARGV[1] and ARGV or letter.event_fields
 local may_have_id = false
-for i = ARGV[2] and 2 or 15, #source, 2 do
+for i = 1, #source, 2 do
   may_have_id = may_have_id or source[i] == 'event_id' or source[i] == 'packed_fields'
   if source[i] ~= 'only_for_group' then
     fields[#fields + 1] = source[i]
@@ -17,12 +19,12 @@ for i = ARGV[2] and 2 or 15, #source, 2 do
   end
 end
 -- If the event has no id, derive one from its original entry id, so that a handler cannot commit it a second time.
-if not may_have_id and letter[2][4] then
+if not may_have_id and letter.entry_id then
   fields[#fields + 1] = 'event_id'
-  fields[#fields + 1] = KEYS[2] .. ':' .. letter[2][4]
+  fields[#fields + 1] = KEYS[2] .. ':' .. letter.entry_id
 end
-local id = redis.call('XADD', KEYS[2], '*', 'only_for_group', letter[2][2], unpack(pack_fields(fields)))
-redis.call('XDEL', KEYS[1], ARGV[1])
+local id = redis.call('XADD', KEYS[2], '*', 'only_for_group', letter.group, unpack(pack_fields(fields)))
+redis.call('XDEL', KEYS[1], letter_id)
 -- Consumers also poll, so they still find the work if this user may not publish.
 redis.pcall('PUBLISH', channel, 'entries')
 return id

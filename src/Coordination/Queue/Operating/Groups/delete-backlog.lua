@@ -2,7 +2,9 @@
 -- Acknowledges some of a tenant's waiting events. KEYS: see queue-keys.lua. ARGV: group, tenant, the cursor or ''.
 -- Returns {the next cursor or '', the number of events}.
 --@include queue-keys
+--@include queue-functions
 --@include tickets
+local tickets = new_tickets({ now = now })
 local PAGE = 500
 local tenant, count = ARGV[2], 0
 
@@ -15,14 +17,14 @@ local function delete(ticket)
   local _, id, lane = parse_ticket(ticket)
   redis.call('HDEL', attempts, id)
   count = count + redis.call('XACK', stream, group, id)
-  change_size(tenant, -1)
-  if set ~= blocked then advance_lane(tenant, lane) end
+  tickets.change_size(tenant, -1)
+  if set ~= blocked then tickets.advance_lane(tenant, lane) end
 end
 
 if set == blocked or set == ready then
-  local tickets = pop(set, tenant .. '\0', PAGE)
-  for _, ticket in ipairs(tickets) do delete(ticket) end
-  cursor = tickets[PAGE] and '1' or '0'
+  local page = pop(set, tenant .. '\0', PAGE)
+  for _, ticket in ipairs(page) do delete(ticket) end
+  cursor = page[PAGE] and '1' or '0'
 else
   local members
   cursor, members = unpack(redis.call('ZSCAN', set, cursor, 'COUNT', PAGE))
@@ -31,7 +33,7 @@ else
     if parse_ticket(ticket) == tenant and redis.call('ZREM', set, members[i]) == 1 then delete(ticket) end
   end
 end
-flush()
+tickets.flush()
 
 if cursor == '0' then number = number + 1 end
 return { sets[tonumber(number)] and number .. ' ' .. cursor or '', count }

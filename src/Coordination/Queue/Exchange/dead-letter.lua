@@ -1,0 +1,27 @@
+-- The layout of a dead letter: seven fields that describe the failure, then the fields of the event.
+-- RedisDeadLetters.cs reads it too.
+--@include pack-fields
+local dead_letter = {}
+
+-- Returns alternating names and values.
+function dead_letter.format(group, entry, reason, time)
+  return {
+    'dead_group', group,
+    'dead_entry_id', entry[1],
+    'dead_reason', reason.text,
+    'dead_deliveries', reason.deliveries or 0,
+    'dead_at_ms', string.format('%.0f', time),
+    'dead_trace_id', reason.traceId,
+    'dead_stack_trace', reason.stackTrace,
+    unpack(pack_fields(entry[2])),
+  }
+end
+
+-- Returns nil if the fields are not those of a dead letter.
+function dead_letter.parse(fields)
+  if fields[1] ~= 'dead_group' then return nil end
+  local FAILURE_FIELDS = 7
+  local event_fields = {}
+  for i = 2 * FAILURE_FIELDS + 1, #fields do event_fields[#event_fields + 1] = fields[i] end
+  return { group = fields[2], entry_id = fields[4], event_fields = event_fields }
+end

@@ -1,0 +1,108 @@
+-- Reads new entries from the stream, and sorts them into the queue.
+local function new_intake(call, budget, tickets, settler)
+  local intake = {}
+  -- The lane of all entries that lack an ordering key, but may need one.
+  intake.SHARED_LANE = '*'
+  local READ_STEP = 8
+
+  local settings = call.settings
+  local may_have_unread, skipped_count = true, 0
+
+  local function has_unread()
+    return redis.call('XRANGE', stream, '(' .. call.last_read_id, '+', 'COUNT', 1)[1] ~= nil
+  end
+
+  -- Reads a few entries at a time, because their sizes are not known yet.
+  function intake.read_new(reader, count)
+    local entries = {}
+    may_have_unread = has_unread()
+    while may_have_unread and #entries < math.min(count, budget.max_read()) do
+      local step = math.min(READ_STEP, count - #entries, budget.max_read() - #entries)
+      local streams = redis.call('XREADGROUP', 'GROUP', group, reader, 'COUNT', step, 'STREAMS', stream, '>')
+      local read = streams and streams[1][2] or {}
+      may_have_unread = #read == step
+      for _, entry in ipairs(read) do
+        budget.record_size(entry[2])
+        entries[#entries + 1] = entry
+      end
+    end
+    if entries[1] then call.last_read_id = entries[#entries][1] end
+    return entries
+  end
+
+  -- Other programs can write any bytes, including those that separate the parts of a ticket.
+  local function without(pattern, text)
+    return string.find(text, pattern) and (string.gsub(text, pattern, '?')) or text
+  end
+
+  -- Returns the tenant and the lane of an entry, or nil if the group skips it.
+  function intake.classify(entry)
+    local fields = entry[2]
+    local event_type, tenant, lane, only_for
+    for i = #fields - 1, 1, -2 do
+      local name, value = fields[i], fields[i + 1]
+      if name == 'event_type' then event_type = value
+      elseif name == 'fairness_key' then tenant = without('[%z\255]', value)
+      elseif name == 'ordering_hash' then lane = without('[%z \255]', value)
+      elseif name == 'only_for_group' then only_for = value end
+    end
+
+    local treatment = event_type and (settings.types[event_type] or settings.otherTypes) or settings.withoutType
+    if treatment == 'skipped' or (only_for and only_for ~= group) then return nil end
+    -- Keep events of an unknown type in order. The type may require it, and the order cannot be restored later.
+    return tenant or '', lane or (treatment == 'unordered' and '' or intake.SHARED_LANE)
+  end
+
+  -- Puts new entries into their lanes. If a run is given, it gets the entries that have no tenant and need not wait.
+  -- Returns these entries, and the ids of those that got a ticket.
+  function intake.sort(entries, run)
+    local tenant_of, lane_of, names, skipped = {}, {}, {}, {}
+    for i, entry in ipairs(entries) do
+      local tenant, lane = intake.classify(entry)
+      tenant_of[i], lane_of[i] = tenant or false, lane or false
+      if not tenant then push(skipped, entry[1]) elseif lane ~= '' then names[#names + 1] = name_of_lane(tenant, lane) end
+    end
+    settler.acknowledge(skipped)
+    skipped_count = skipped_count + #skipped
+
+    local stored = names[1] and redis.call('HMGET', lanes, unpack(names))
+    local is_used, changes, starting, waiting, ordered = {}, {}, {}, {}, 0
+    for i, entry in ipairs(entries) do
+      local id, tenant, lane, is_behind = entry[1], tenant_of[i], lane_of[i], false
+      if tenant and lane ~= '' then
+        ordered = ordered + 1
+        local name = names[ordered]
+        is_behind = is_used[name] or stored[ordered]
+        is_used[name] = true
+        push(changes, name, is_behind and '1' or '0')
+      end
+      if run and tenant == '' and not is_behind then
+        local place = #starting + 1
+        starting[place], run.ids[place], run.lanes[place] = entry, id, lane
+      elseif tenant then
+        waiting[#waiting + 1] = id
+        tickets.change_size(tenant, 1)
+        if is_behind then tickets.block(tenant, id, lane) else tickets.make_ready(tenant, id, lane) end
+      end
+    end
+    call_for_all('HSET', lanes, changes)
+    tickets.flush()
+    return starting, waiting
+  end
+
+  function intake.sort_ahead(count)
+    while count > 0 and may_have_unread and budget.has_bytes() do
+      local entries = intake.read_new(BACKLOG, math.min(count, 100))
+      intake.sort(entries)
+      count = count - #entries
+    end
+    -- Sorting must not use up the budget for handing out.
+    budget.reset_bytes()
+  end
+
+  function intake.may_have_unread() return may_have_unread end
+  function intake.has_unread() return may_have_unread and has_unread() end
+  function intake.skipped_count() return skipped_count end
+
+  return intake
+end
