@@ -89,6 +89,22 @@ public abstract class ProcessCases : ProcessHosts
     }
 
     [Fact]
+    public async Task Outage_of_the_inbox_is_no_failed_attempt_of_a_step()
+    {
+        On["hotel"] = _ =>
+        {
+            On.Clear();
+            throw new InboxUnavailableException("orders", new IOException());
+        };
+        await DeployAsync("hotel", step => step.MaxAttempts = 1);
+
+        await BeginAsync();
+        await UntilAsync(Completed);
+
+        Assert.Equal("hotel, hotel", CallNames);
+    }
+
+    [Fact]
     public async Task Step_that_ignores_its_timeout_fails_and_its_late_result_is_discarded()
     {
         await DeployAsync("flight", more: trip => trip.Step<StepWithoutUndo>(
@@ -259,7 +275,7 @@ public abstract class ProcessCases : ProcessHosts
         await DeployAsync("wait mail");
         await ApproveAsync();
         await UntilAsync(trip => trip.Error == "The service lacks the step 'hotel'.");
-        await Eventually.HoldsAsync(async () => Assert.Contains("the step 'hotel'", await ProblemsAsync()), "health names the step");
+        await Eventually.HoldsAsync(async () => Assert.Contains("'step:hotel'", await ProblemsAsync()), "health names the step");
         await DeployAsync("wait hotel mail");
 
         Assert.Equal("ann hotel mail", (await UntilAsync(Completed)).State.Done);

@@ -6,27 +6,25 @@ namespace AspireRedis.Coordination;
 /// <param name="Type">The name of the event's type.</param>
 /// <param name="Version">The schema version.</param>
 /// <param name="Subtype">The JSON discriminator of a derived class in the event; empty if none is in question.</param>
-internal sealed record EventFormat(string Type, int Version, string Subtype = "")
+/// <param name="Code">The stable id of code that the handler needs, such as <c>undo:hotel</c>; empty for none.</param>
+internal sealed record EventFormat(string Type, int Version, string Subtype = "", string Code = "")
 {
-    /// <summary>The version of a format whose <see cref="Subtype"/> names code that the handler lacks.</summary>
-    public const int MissingCode = 0;
-
     /// <summary>Gets the text under which Redis stores the format.</summary>
     public string Key => FormattableString.Invariant(
-        $"{Uri.EscapeDataString(Type)} {Version} {Uri.EscapeDataString(Subtype)}");
+        $"{Uri.EscapeDataString(Type)} {Version} {Uri.EscapeDataString(Subtype)} {Uri.EscapeDataString(Code)}");
 
     public static EventFormat Parse(string key)
     {
-        var parts = key.Split(' ');
+        var parts = Array.ConvertAll(key.Split(' '), Uri.UnescapeDataString);
         var version = int.Parse(parts[1], CultureInfo.InvariantCulture);
-        return new EventFormat(Uri.UnescapeDataString(parts[0]), version, Uri.UnescapeDataString(parts[2]));
+        return new EventFormat(parts[0], version, parts[2], parts[3]);
     }
 
     public override string ToString()
     {
-        if (Version == MissingCode)
+        if (Code.Length > 0)
         {
-            return $"for {Subtype}";
+            return $"for '{Code}'";
         }
 
         var subtype = Subtype.Length == 0 ? "" : $" with the subtype '{Subtype}'";

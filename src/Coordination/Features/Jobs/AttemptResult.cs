@@ -1,4 +1,5 @@
 using System.Text;
+using AspireRedis.Coordination.Queue;
 
 namespace AspireRedis.Coordination;
 
@@ -6,6 +7,9 @@ namespace AspireRedis.Coordination;
 internal sealed record AttemptResult(RecurringJobOutcome Outcome, Exception? Error = null, TimeSpan? Duration = null)
 {
     private const int MaxMessageLength = 500;
+
+    /// <summary>Gets the decision of the retry policy; null if the policy does not apply.</summary>
+    public DeliveryDecision? Decision { get; init; }
 
     /// <summary>Gets the error's text for the history; null if there is no error.</summary>
     public string? Message

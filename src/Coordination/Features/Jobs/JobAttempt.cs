@@ -35,16 +35,39 @@ internal sealed class JobAttempt(
         var watching = WatchForCancellationAsync(ending, ended.Token);
         DescribeSpan();
 
-        var run = delivery.CallAsync(environment.Scopes, scope => CallAsync(scope, ending.Token), ending.Token);
+        delivery.Token = ending.Token;
+        var run = delivery.CallAsync(environment.Scopes, CallAsync);
         await environment.Alarms.WatchAsync(run, job.Name, $"The job {_id}", ending.Token).ConfigureAwait(false);
         var result = new AttemptResult(RecurringJobOutcome.Succeeded);
         try
         {
             await run.ConfigureAwait(false);
         }
+        catch when (timeLimit.IsCancellationRequested)
+        {
+            result = Decide(new TimeoutException($"The run exceeded its time limit of {job.Options.TimeLimit}."));
+        }
+        catch when (!lease.IsHeld)
+        {
+            result = new(RecurringJobOutcome.Interrupted, new LeaseLostException(lease.Resource));
+        }
+        catch when (interrupted.IsCancellationRequested)
+        {
+            var error = new OperationCanceledException("The instance stopped before the run finished.");
+            result = new(RecurringJobOutcome.Interrupted, error);
+        }
+        catch when (ending.IsCancellationRequested)
+        {
+            result = new(RecurringJobOutcome.Cancelled, new OperationCanceledException("The run was cancelled on request."));
+        }
+        catch (RetryLaterException e)
+        {
+            // A job can delay only itself, whatever the scope of the exception.
+            result = new(RecurringJobOutcome.Interrupted, e);
+        }
         catch (Exception e)
         {
-            result = Classify(e, timeLimit.Token, interrupted, ending.Token);
+            result = Decide(e);
         }
 
         var duration = clock.GetElapsedTime(start);
@@ -55,46 +78,22 @@ internal sealed class JobAttempt(
         return result with { Duration = duration };
     }
 
-    private async Task CallAsync(IServiceProvider scope, CancellationToken cancellationToken)
+    private async Task CallAsync(IServiceProvider scope)
     {
         // Leave the caller's thread, so that the caller can report a job that blocks and ignores cancellation.
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         scope.GetRequiredService<ScopedLease>().Lease = lease;
         var instance = (IRecurringJob)scope.GetRequiredKeyedService(job.Class, job.ServiceKey);
-        await instance.RunAsync(_context, cancellationToken).ConfigureAwait(false);
+        await instance.RunAsync(_context, delivery.Token).ConfigureAwait(false);
     }
 
-    private AttemptResult Classify(
-        Exception thrown,
-        CancellationToken timeLimit,
-        CancellationToken interrupted,
-        CancellationToken ending)
+    private AttemptResult Decide(Exception failure)
     {
-        if (timeLimit.IsCancellationRequested)
-        {
-            var error = new TimeoutException($"The run exceeded its time limit of {job.Options.TimeLimit}.");
-            return new AttemptResult(RecurringJobOutcome.Failed, error);
-        }
-
-        if (!lease.IsHeld)
-        {
-            return new AttemptResult(RecurringJobOutcome.Interrupted, new LeaseLostException(lease.Resource));
-        }
-
-        if (interrupted.IsCancellationRequested)
-        {
-            var error = new OperationCanceledException("The instance stopped before the run finished.");
-            return new AttemptResult(RecurringJobOutcome.Interrupted, error);
-        }
-
-        if (ending.IsCancellationRequested)
-        {
-            var error = new OperationCanceledException("The run was cancelled on request.");
-            return new AttemptResult(RecurringJobOutcome.Cancelled, error);
-        }
-
-        var isBlameless = thrown is RetryLaterException || DeliveryRules.IsInterruption(thrown);
-        return new AttemptResult(isBlameless ? RecurringJobOutcome.Interrupted : RecurringJobOutcome.Failed, thrown);
+        var options = job.Options;
+        var maxAttempts = options.AtMostOnce || state.Open!.IsRequested ? 1 : options.MaxAttempts;
+        var decision = new RetryPolicy(maxAttempts, options.RetryDelay, options.RetryDelay).Decide(delivery.Attempts, failure);
+        var outcome = decision.BlamesEvent ? RecurringJobOutcome.Failed : RecurringJobOutcome.Interrupted;
+        return new AttemptResult(outcome, failure) { Decision = decision };
     }
 
     /// <summary>Cancels the run when an operator has cancelled its occurrence, or when its job was removed.</summary>

@@ -1,4 +1,3 @@
-using System.Runtime.ExceptionServices;
 using AspireRedis.Coordination.Queue;
 using Microsoft.Extensions.Logging;
 
@@ -43,49 +42,58 @@ internal sealed class JobHandler : EventRoute
 
     private JobStore Store => _environment.Store;
 
-    public override Task OnAlreadyCommittedAsync(Delivery delivery, CancellationToken cancellationToken)
-        => EndOccurrenceAsync(delivery, RecurringJobOutcome.Succeeded, cancellationToken);
+    public override Task<DeliveryDecision> OnAlreadyCommittedAsync(Delivery delivery)
+        => GuardAsync(delivery, token => FinishAsync(delivery, RecurringJobOutcome.Succeeded, token));
 
-    public override async Task<EntryOutcome> GiveUpAsync(Delivery delivery, CancellationToken cancellationToken)
-    {
-        // The job's history records the failure, so there is no dead letter.
-        await EndOccurrenceAsync(delivery, RecurringJobOutcome.GivenUp, cancellationToken).ConfigureAwait(false);
-        return EntryOutcome.Skipped;
-    }
+    public override Task<DeliveryDecision> GiveUpAsync(Delivery delivery)
+        => GuardAsync(delivery, token => FinishAsync(delivery, RecurringJobOutcome.GivenUp, token));
 
-    public override async Task HandleAsync(Delivery delivery, CancellationToken cancellationToken)
+    public override Task<DeliveryDecision> HandleAsync(Delivery delivery)
+        => GuardAsync(delivery, token => RunAsync(delivery, token));
+
+    /// <summary>Updates the health after some work. A failure outside the job's code does not use up an attempt.</summary>
+    private async Task<DeliveryDecision> GuardAsync(
+        Delivery delivery,
+        Func<CancellationToken, Task<DeliveryDecision>> workAsync)
     {
-        using var interrupted = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _outOfTime);
-        Exception? failure;
+        using var interrupted = CancellationTokenSource.CreateLinkedTokenSource(delivery.Token, _outOfTime);
         try
         {
-            failure = await TryRunAsync(delivery, interrupted.Token).ConfigureAwait(false);
-            if (failure is null)
+            var decision = await workAsync(interrupted.Token).ConfigureAwait(false);
+            if (decision.IsAcknowledged)
             {
-                await UpdateHealthAsync(interrupted.Token).ConfigureAwait(false);
-                return;
+                await Monitor.CheckOverdueAsync(interrupted.Token).ConfigureAwait(false);
+                Group.Failures.Clear(_job.Stream.Parts[0], Work);
             }
-        }
-        catch (Exception e) when (e is not RetryLaterException)
-        {
-            throw Postpone(e);
-        }
 
-        ExceptionDispatchInfo.Throw(failure);
+            return decision;
+        }
+        catch (Exception e)
+        {
+            if (e is not OperationCanceledException)
+            {
+                Report(e);
+            }
+
+            return delivery.Deferred(s_retryDelay);
+        }
     }
 
-    /// <summary>Returns the exception that the queue uses to decide whether to retry; null if no retry is needed.</summary>
-    private async Task<Exception?> TryRunAsync(Delivery delivery, CancellationToken interrupted)
+    private async Task<DeliveryDecision> RunAsync(Delivery delivery, CancellationToken interrupted)
     {
         var due = JobEvent.Parse(delivery.Context.EventId);
         if (await Store.IsObsoleteAsync(_job, due, interrupted).ConfigureAwait(false))
         {
-            return null;
+            return delivery.Handled();
+        }
+
+        if (await TryAcquireAsync(due, interrupted).ConfigureAwait(false) is not { } lease)
+        {
+            return delivery.Deferred(s_retryDelay);
         }
 
         RecurringJobState state;
         AttemptResult result;
-        var lease = await AcquireAsync(due, interrupted).ConfigureAwait(false);
         var token = lease.FencingToken;
         await using (lease.ConfigureAwait(false))
         {
@@ -93,7 +101,7 @@ internal sealed class JobHandler : EventRoute
                 .ConfigureAwait(false);
             if (state.Open?.Token != token)
             {
-                return null;
+                return delivery.Handled();
             }
 
             var attempt = new JobAttempt(_job, state, lease, delivery, _environment);
@@ -102,60 +110,38 @@ internal sealed class JobHandler : EventRoute
 
         state = await RecordAsync(due, (job, now) => job.End(token, result, _job.Options, now), [], interrupted)
             .ConfigureAwait(false);
-        return state.EventTag == due.Tag ? FailureOf(result, state.Open!) : null;
-    }
-
-    private Exception? FailureOf(AttemptResult result, OpenOccurrence open)
-    {
-        var hasFailed = result.Outcome == RecurringJobOutcome.Failed;
-        if (hasFailed && (_job.Options.AtMostOnce || open.IsRequested))
+        if (state.EventTag != due.Tag)
         {
-            // The consumer logs only the failures that are not permanent.
-            _environment.Logger.LogWarning(result.Error, "The only attempt of the job {Job} has failed.", _job.Name);
-            return new PermanentFailureException(result.Error!.Message);
+            return delivery.Handled();
         }
 
-        return hasFailed || DeliveryRules.IsInterruption(result.Error)
-            ? result.Error
-            : new RetryLaterException(result.RetryDelay(_job.Options));
+        return result.Decision ?? delivery.Deferred(result.RetryDelay(_job.Options));
     }
 
-    private async Task EndOccurrenceAsync(Delivery delivery, RecurringJobOutcome outcome, CancellationToken interrupted)
+    private async Task<DeliveryDecision> FinishAsync(Delivery delivery, RecurringJobOutcome outcome, CancellationToken interrupted)
     {
         var due = JobEvent.Parse(delivery.Context.EventId);
-        try
-        {
-            await RecordAsync(due, (job, _) => job.Finish(outcome), [], interrupted).ConfigureAwait(false);
-            await UpdateHealthAsync(interrupted).ConfigureAwait(false);
-        }
-        catch (Exception e)
-        {
-            throw Postpone(e);
-        }
-    }
+        await RecordAsync(due, (job, _) => job.Finish(outcome), [], interrupted).ConfigureAwait(false);
 
-    private async Task UpdateHealthAsync(CancellationToken cancellationToken)
-    {
-        await Monitor.CheckOverdueAsync(cancellationToken).ConfigureAwait(false);
-        Group.Failures.Clear(_job.Stream.Parts[0], Work);
+        // The job's history records a failure, so there is no dead letter.
+        return outcome == RecurringJobOutcome.Succeeded ? delivery.Handled() : new(EntryOutcome.Skipped);
     }
 
     /// <summary>
     /// Acquires the lease that provides the fencing token. It also keeps a run from starting while a cancelled one
     /// continues.
     /// </summary>
-    private async Task<ILease> AcquireAsync(JobEvent due, CancellationToken cancellationToken)
+    private async Task<ILease?> TryAcquireAsync(JobEvent due, CancellationToken cancellationToken)
     {
         if (!await Monitor.TryClaimNameAsync(cancellationToken).ConfigureAwait(false))
         {
-            throw new RetryLaterException(s_retryDelay);
+            return null;
         }
 
         // The hash tag comes first and the suffix last, so that any argument results in a valid name.
         var name = $"job:{HashTag.Default}:{_job.IdOf(due.Argument)}:run";
         var options = _job.Options.Lease with { AutoRenew = true, WaitTimeout = null, EvenIfFull = _job.Options.FreesMemory };
-        var lease = await _environment.Leases.TryAcquireAsync(name, options, cancellationToken).ConfigureAwait(false);
-        return lease ?? throw new RetryLaterException(s_retryDelay);
+        return await _environment.Leases.TryAcquireAsync(name, options, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Changes a job, unless the event is obsolete. Returns the state of the job.</summary>
@@ -185,17 +171,6 @@ internal sealed class JobHandler : EventRoute
                 change(state, now);
             }
         }
-    }
-
-    /// <summary>Reports a failure outside the job's code, which must not use up an attempt.</summary>
-    private RetryLaterException Postpone(Exception failure)
-    {
-        if (failure is not OperationCanceledException)
-        {
-            Report(failure);
-        }
-
-        return new RetryLaterException(s_retryDelay);
     }
 
     private void Report(Exception failure) => Group.Failures.Report(_job.Stream.Parts[0], Work, failure, LogLevel.Warning);

@@ -23,31 +23,23 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
 
     private string Name => writer.Definition.Name;
 
+    private CancellationToken Token => delivery.Token;
+
     private RedisStore Records => writer.Records;
 
-    private ILogger Logger => scope.GetRequiredService<ILogger<IProcesses>>();
-
-    public Task HandleAsync(CancellationToken token)
+    public Task HandleAsync()
     {
         Activity.Current?.DisplayName = $"{Name}: {_message.Command}";
         Activity.Current?.SetTag("redis.process.id", Id);
         return _message.Command switch
         {
-            ProcessCommand.Continue => ContinueAsync(token),
-            ProcessCommand.Start => delivery.CommitAsync(tx => writer.StartAsync<T>(tx, _message), options: null, token),
-            _ => delivery.CommitAsync(ObeyAsync, options: null, token),
+            ProcessCommand.Continue => ContinueAsync(),
+            ProcessCommand.Start => delivery.CommitAsync(tx => writer.StartAsync<T>(tx, _message), options: null, Token),
+            _ => delivery.CommitAsync(ObeyAsync, options: null, Token),
         };
     }
 
-    public Task GiveUpAsync(string reason, CancellationToken token)
-    {
-        if (_message.Command != ProcessCommand.Continue)
-        {
-            return Task.CompletedTask;
-        }
-
-        return ChangeAsync(rules => rules.GetStuck("The step became a dead letter", reason), token);
-    }
+    public Task GiveUpAsync() => ChangeAsync(rules => rules.GetStuck("The step became a dead letter", delivery.GiveUpReason!));
 
     private async Task ObeyAsync(Transaction tx)
     {
@@ -66,30 +58,43 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         });
     }
 
-    private async Task ContinueAsync(CancellationToken token)
+    private async Task ContinueAsync()
     {
         string[] keys = [writer.Store.KeyOf(Id), writer.State.KeyOf(Id)];
-        var values = await Task.WhenAll(keys.Select(key => Records.Storage.ReadAsync(key, token))).ConfigureAwait(false);
+        var values = await Task.WhenAll(keys.Select(key => Records.Storage.ReadAsync(key, Token))).ConfigureAwait(false);
         var process = ProcessRecord.Parse(values[0].Value);
         if (process.Step is null || process.Tag != _message.Tag)
         {
-            await CommitAsync(ContinueWithoutStep, token).ConfigureAwait(false);
+            await CommitAsync(ContinueWithoutStep).ConfigureAwait(false);
             return;
         }
 
         _earlierReads = [.. keys.Zip(values)];
+        if (writer.Definition.Find(process.Step) is not { } step || (process.IsUndoing && !step.HasUndo))
+        {
+            var part = process.IsUndoing ? "the undo of the step" : "the step";
+            var lack = new PermanentFailureException($"The service lacks {part} '{process.Step}'.");
+            var format = new EventFormat(Name, Version: 1, Code: ProcessDefinition.CodeOf(process.Step, process.IsUndoing));
+            delivery.WaitForCode = new(EntryOutcome.Unreadable, Cause: lack) { UnknownFormat = format };
+            await NoteWaitAsync(lack.Message).ConfigureAwait(false);
+            return;
+        }
+
         try
         {
-            var step = FindStep(process);
             var state = writer.State.Read<T>(keys[1], StoredRecord.Parse(keys[1], values[1].Value))
                 ?? throw new PermanentFailureException($"The record with the state of '{Id}' was deleted.");
-            await RunOrWaitAsync(step, process, state, token).ConfigureAwait(false);
+            await RunOrWaitAsync(step, process, state).ConfigureAwait(false);
         }
-        catch (Exception e) when (e is InvalidDataException or StreamDecodeException && process.Error != e.Message)
+        catch (InvalidDataException e)
         {
-            await ChangeAsync(rules => rules.NoteError("Waits for another instance", e.Message), token).ConfigureAwait(false);
+            await NoteWaitAsync(e.Message).ConfigureAwait(false);
             throw;
         }
+
+        Task NoteWaitAsync(string error) => process.Error == error
+            ? Task.CompletedTask
+            : ChangeAsync(rules => rules.NoteError("Waits for another instance", error));
     }
 
     private Task ContinueWithoutStep(Transaction tx, ProcessRecord process)
@@ -115,19 +120,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         return Task.CompletedTask;
     }
 
-    /// <exception cref="StreamDecodeException">The message must wait for an instance that has the step or its undo.</exception>
-    private StepDefinition FindStep(ProcessRecord process)
-    {
-        if (writer.Definition.Find(process.Step) is { } step && (step.HasUndo || !process.IsUndoing))
-        {
-            return step;
-        }
-
-        var format = StepFormat.Of(Name, process.Step!, process.IsUndoing);
-        throw new StreamDecodeException($"The service lacks {format.Subtype}.") { UnknownFormat = format };
-    }
-
-    private Task RunOrWaitAsync(StepDefinition step, ProcessRecord process, T state, CancellationToken token)
+    private Task RunOrWaitAsync(StepDefinition step, ProcessRecord process, T state)
     {
         Activity.Current?.DisplayName = process.IsUndoing ? $"{Name}: undo {step.Name}" : $"{Name}: {step.Name}";
         object? signal = null;
@@ -140,32 +133,40 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
             }
             else if (process.AwaitedSignal is null)
             {
-                return ChangeAsync(rules => rules.BeginWait(type.Name, step.SignalTimeout), token);
+                return ChangeAsync(rules => rules.BeginWait(type.Name, step.SignalTimeout));
             }
         }
 
-        return AttemptAsync(step, state, process.CreateContext(Id, signal), token);
+        return AttemptAsync(step, state, process.CreateContext(Id, signal));
     }
 
-    private async Task AttemptAsync(StepDefinition step, T state, StepContext context, CancellationToken token)
+    private async Task AttemptAsync(StepDefinition step, T state, StepContext context)
     {
         var stateBefore = writer.State.Schema.Serialize(state);
         var started = Records.Clock.GetTimestamp();
         var outcome = "error";
-        delivery.Run.LimitTime(step.Options.Timeout);
+        delivery.Run.LimitTime(step.Options.Timeout, $"The step has exceeded its Timeout of {step.Options.Timeout}.");
         var call = CallAsync();
         try
         {
-            var next = await call.WaitAsync(token).ConfigureAwait(false);
-            await CommitAsync((tx, process) => StoreAsync(tx, process, next), token).ConfigureAwait(false);
+            var next = await call.WaitAsync(Token).ConfigureAwait(false);
+            await CommitAsync((tx, process) => StoreAsync(tx, process, next)).ConfigureAwait(false);
         }
-        catch (Exception e) when (IsOutcomeOfStep(e, call))
+        catch (Exception e)
         {
-            outcome = e is RetryLaterException ? "postponed" : "error";
-            var failure = token.IsCancellationRequested
-                ? new TimeoutException($"The step has exceeded its Timeout of {step.Options.Timeout}.", e)
-                : e;
-            await FailAsync(step, context, failure).ConfigureAwait(false);
+            // After the time limit, the step's own exception does not matter.
+            var failure = Token.IsCancellationRequested ? new OperationCanceledException(null, e) : e;
+            var retries = step.Options.RetriesOf(isUndo: context.UndoReason is not null);
+            var decision = delivery.Run.Decide(new EntryAttempts { Failures = context.Attempt - 1 }, failure, retries);
+            var isOutcomeOfStep = decision is { BlamesEvent: true } or { Outcome: EntryOutcome.Deferred, Scope: RetryScope.Event };
+            var needsOtherInstance = call.IsCompletedSuccessfully && e is InvalidDataException;
+            if (!isOutcomeOfStep || needsOtherInstance)
+            {
+                throw;
+            }
+
+            outcome = decision.BlamesEvent ? "error" : "postponed";
+            await FailAsync(step, context, decision, retries.MaxAttempts).ConfigureAwait(false);
         }
         finally
         {
@@ -179,7 +180,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         {
             // Leave the caller's thread, so that a step that blocks can still time out.
             await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-            return await step.CallAsync(scope, state, context, token).ConfigureAwait(false);
+            return await step.CallAsync(scope, state, context, Token).ConfigureAwait(false);
         }
 
         async Task StoreAsync(Transaction tx, ProcessRecord process, Next next)
@@ -223,34 +224,24 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         return next;
     }
 
-    /// <summary>Returns false if the queue must handle an exception, because the step is not at fault.</summary>
-    private bool IsOutcomeOfStep(Exception failure, Task call)
-    {
-        var needsOtherInstance = call.IsCompletedSuccessfully && failure is InvalidDataException;
-        var holdsOthers = failure is RetryLaterException { Scope: not RetryScope.Event };
-        return !needsOtherInstance && !holdsOthers && !delivery.Run.IsCancelled && !RedisFailure.IsOutage(failure);
-    }
-
-    private Task<bool> FailAsync(StepDefinition step, StepContext context, Exception failure)
+    private Task<bool> FailAsync(StepDefinition step, StepContext context, DeliveryDecision decision, int maxAttempts)
     {
         var isUndo = context.UndoReason is not null;
-        var retries = step.Options.RetriesOf(isUndo);
-        var decision = retries.Decide(new EntryAttempts { Failures = context.Attempt - 1 }, failure, isCancelled: false);
         if (decision.BlamesEvent)
         {
-            Activity.Current.Fail(failure);
-            Logger.Log(
+            Activity.Current.Fail(decision.Cause!);
+            scope.GetRequiredService<ILogger<IProcesses>>().Log(
                 isUndo && decision.Outcome == EntryOutcome.GivenUp ? LogLevel.Error : LogLevel.Warning,
-                failure,
+                decision.Cause,
                 "Process {Process} {ProcessId} failed to {Action} step {Step}, attempt {Attempt} of {MaxAttempts}.",
-                Name, Id, isUndo ? "undo" : "run", step.Name, context.Attempt, retries.MaxAttempts);
+                Name, Id, isUndo ? "undo" : "run", step.Name, context.Attempt, maxAttempts);
         }
 
-        var write = ToWrite(rules => rules.FailAttempt(decision, failure, retries.MaxAttempts));
+        var write = ToWrite(rules => rules.FailAttempt(decision, maxAttempts));
         return delivery.CommitAsync(tx => WriteUnlessObsoleteAsync(tx, write), options: null, CancellationToken.None);
     }
 
-    private Task ChangeAsync(Action<ProcessRules> change, CancellationToken token) => CommitAsync(ToWrite(change), token);
+    private Task ChangeAsync(Action<ProcessRules> change) => CommitAsync(ToWrite(change));
 
     private Func<Transaction, ProcessRecord, Task> ToWrite(Action<ProcessRules> change) => (tx, process) =>
     {
@@ -258,8 +249,8 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         return Task.CompletedTask;
     };
 
-    private Task CommitAsync(Func<Transaction, ProcessRecord, Task> writeAsync, CancellationToken token)
-        => Records.RunAsync(tx => WriteUnlessObsoleteAsync(tx, writeAsync), s_withoutMark, token);
+    private Task CommitAsync(Func<Transaction, ProcessRecord, Task> writeAsync)
+        => Records.RunAsync(tx => WriteUnlessObsoleteAsync(tx, writeAsync), s_withoutMark, Token);
 
     private async Task WriteUnlessObsoleteAsync(Transaction tx, Func<Transaction, ProcessRecord, Task> writeAsync)
     {

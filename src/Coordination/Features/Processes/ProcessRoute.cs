@@ -7,22 +7,22 @@ namespace AspireRedis.Coordination;
 internal sealed class ProcessRoute<T>(EventType type, IServiceScopeFactory scopes, ProcessWriter writer) : EventRoute(type)
     where T : class
 {
-    public override Task HandleAsync(Delivery delivery, CancellationToken cancellationToken)
-        => CallAsync(delivery, process => process.HandleAsync(cancellationToken), cancellationToken);
+    public override Task<DeliveryDecision> HandleAsync(Delivery delivery)
+        => CallAsync(delivery, process => process.HandleAsync());
 
-    public override async Task<EntryOutcome> GiveUpAsync(Delivery delivery, CancellationToken cancellationToken)
+    public override async Task<DeliveryDecision> GiveUpAsync(Delivery delivery)
     {
-        if (!delivery.KeepsCrashing)
+        if (!delivery.KeepsCrashing && delivery.Event is ProcessMessage { Command: ProcessCommand.Continue })
         {
-            await CallAsync(delivery, process => process.GiveUpAsync(delivery.GiveUpReason!, cancellationToken), cancellationToken)
-                .ConfigureAwait(false);
+            await CallAsync(delivery, process => process.GiveUpAsync()).ConfigureAwait(false);
         }
 
-        return EntryOutcome.DeadLettered;
+        return delivery.DeadLettered(delivery.Attempts);
     }
 
-    public override bool CanHandle(EventFormat format) => base.CanHandle(format) || StepFormat.IsKnown(writer.Definition, format);
+    public override bool CanHandle(EventFormat format)
+        => format.Code.Length == 0 ? base.CanHandle(format) : writer.Definition.HasCode(format.Code);
 
-    private Task CallAsync(Delivery delivery, Func<ProcessDelivery<T>, Task> callAsync, CancellationToken cancellationToken)
-        => delivery.CallAsync(scopes, scope => callAsync(new ProcessDelivery<T>(writer, delivery, scope)), cancellationToken);
+    private Task<DeliveryDecision> CallAsync(Delivery delivery, Func<ProcessDelivery<T>, Task> callAsync)
+        => delivery.CallAsync(scopes, scope => callAsync(new ProcessDelivery<T>(writer, delivery, scope)));
 }

@@ -80,7 +80,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
     }
 
     /// <summary>Applies the decision about an attempt that has thrown.</summary>
-    public void FailAttempt(DeliveryDecision decision, Exception failure, int maxAttempts)
+    public void FailAttempt(DeliveryDecision decision, int maxAttempts)
     {
         RememberUndo(hasSucceeded: false);
         if (decision.Outcome == EntryOutcome.Deferred)
@@ -89,6 +89,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
             return;
         }
 
+        var failure = decision.Cause!;
         var error = failure is PermanentFailureException ? failure.Message : $"{failure.GetType().Name}: {failure.Message}";
         var attempt = $"{(process.IsUndoing ? "Undo attempt" : "Attempt")} {process.Failures + 1} of {maxAttempts} failed";
         process.MaxAttempts = maxAttempts;
@@ -96,7 +97,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         {
             NoteError(attempt, error);
             process.Failures++;
-            RunAfter(decision.DelayWithJitter());
+            RunAfter(RetryPolicy.DelayWithJitter(decision));
         }
         else if (process.IsUndoing)
         {

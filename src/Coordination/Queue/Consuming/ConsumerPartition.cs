@@ -274,7 +274,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
             return;
         }
 
-        var remedy = waiting.Format.Version == EventFormat.MissingCode
+        var remedy = waiting.Format.Code.Length > 0
             ? "Deploy an instance that has it."
             : "Deploy an instance that can read them, or add their type to SkippedEvents.";
         var reason = new StreamDecodeException(

@@ -25,6 +25,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
     private TaskCompletionSource? _saving;
     private RunReport? _confirmed;
     private long? _cancelledAt;
+    private string? _timeoutMessage;
     private int _next;
 
     // Counts the changes that the queue must learn of.
@@ -101,16 +102,31 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
             }
             while (batchRoute is not null && MayJoinBatch(batchRoute));
 
+            _timeoutMessage = null;
             _cancellation.CancelAfter(group.Options.HandlerTimeout ?? Timeout.InfiniteTimeSpan);
             return new ArraySegment<QueuedEvent>(events, first, _next - first);
         }
     }
 
     /// <summary>Replaces the time limit of the running handler.</summary>
-    public void LimitTime(TimeSpan timeout)
+    public void LimitTime(TimeSpan timeout, string message)
     {
+        _timeoutMessage = message;
         LimitedUntil = group.Clock.GetUtcNow() + timeout;
         _cancellation.CancelAfter(timeout);
+    }
+
+    /// <summary>Recognizes a cancellation or a timeout, and applies a retry policy: by default, the group's.</summary>
+    public DeliveryDecision Decide(EntryAttempts attempts, Exception failure, RetryPolicy? retries = null)
+    {
+        if (failure is OperationCanceledException && Token.IsCancellationRequested)
+        {
+            var message = _timeoutMessage ?? $"The handler has exceeded the HandlerTimeout of {group.Options.HandlerTimeout}.";
+            failure = new TimeoutException(message, failure);
+        }
+
+        retries ??= group.Options.Retries;
+        return IsCancelled ? new(EntryOutcome.Cancelled, attempts, Cause: failure) : retries.Decide(attempts, failure);
     }
 
     /// <summary>Records the outcome of an event. Unless it was a success, the rest of its lane returns to the queue.</summary>
@@ -156,7 +172,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
         {
             ReturnRest();
             var later = new RetryLaterException(delay, RetryScope.FairnessKey);
-            Finish(0, group.Options.Retries.Decide(events[0].Attempts, later, isCancelled: false));
+            Finish(0, group.Options.Retries.Decide(events[0].Attempts, later));
         }
 
         End();
@@ -228,7 +244,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
             ReturnRest();
             if (RunningIndexes() is [var index])
             {
-                Finish(index, group.Options.Retries.Decide(events[index].Attempts, group.Options.TimeoutOf(null), IsCancelled));
+                Finish(index, Decide(events[index].Attempts, new OperationCanceledException()));
             }
 
             // Any event of a hung batch could be the cause.

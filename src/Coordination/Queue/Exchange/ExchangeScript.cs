@@ -181,7 +181,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         {
             keys.Add(StreamKeys.FailureOf(part.Key, group.Name, entryId));
             json.WriteNumber("failureKey", keys.Count);
-            json.WriteString("failure", DeliveryRules.Describe(failure, MaxStackTrace));
+            json.WriteString("failure", FailureText.Describe(failure, MaxStackTrace));
             WriteTime(json, "failureTtl", decision.Delay + s_failureGrace);
         }
 
@@ -194,7 +194,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
                 RetryScope.FairnessKey => "tenantHold",
                 _ => "delay",
             };
-            WriteTime(json, name, decision.DelayWithJitter());
+            WriteTime(json, name, RetryPolicy.DelayWithJitter(decision));
         }
 
         json.WriteEndObject();

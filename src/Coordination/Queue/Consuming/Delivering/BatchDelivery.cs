@@ -17,11 +17,10 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
     /// <returns>true if all events can be acknowledged; false if each must be delivered again by itself.</returns>
     /// <param name="all">The events, which may include duplicates.</param>
     /// <param name="route">The route of the events.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    public static async Task<bool> RunAsync(List<Delivery> all, IBatchRoute route, CancellationToken cancellationToken)
+    public static async Task<bool> RunAsync(List<Delivery> all, IBatchRoute route)
     {
         var distinct = all.DistinctBy(delivery => delivery.Context.EventId).ToList();
-        var resuming = distinct.Select(delivery => delivery.TryResumeAsync(cancellationToken));
+        var resuming = distinct.Select(delivery => delivery.TryResumeAsync());
         var isHandled = await Task.WhenAll(resuming).ConfigureAwait(false);
         var unhandled = distinct.Where((_, i) => !isHandled[i]).ToList();
         if (unhandled.Count == 0)
@@ -37,7 +36,7 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
 
         try
         {
-            await route.HandleAsync(batch, cancellationToken).ConfigureAwait(false);
+            await route.HandleAsync(batch).ConfigureAwait(false);
         }
         catch (BatchConflictException)
         {

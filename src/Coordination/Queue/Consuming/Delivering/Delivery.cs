@@ -10,6 +10,8 @@ namespace AspireRedis.Coordination.Queue;
 /// </remarks>
 internal sealed class Delivery : UnitOfWork
 {
+    private const int MaxCrashes = 10;
+
     private const string RemedyForWrite = "A handler or a job can run again, so it ends with one commit: "
         + "context.CommitAsync(...), or batch.CommitAsync(...). Move this write there, or set IsRepeatable in its "
         + "options if it may happen in each attempt.";
@@ -20,7 +22,8 @@ internal sealed class Delivery : UnitOfWork
     private readonly GroupContext _group;
     private readonly QueuedEvent _queued;
 
-    private Delivery(GroupContext group, EventRun run, QueuedEvent queued, EventContext context)
+    /// <summary>Initializes a delivery without its event, which can only look for an earlier commit.</summary>
+    public Delivery(GroupContext group, EventRun run, QueuedEvent queued, IReadOnlyDictionary<string, string> headers)
         : base(RemedyForWrite)
     {
         Run = run;
@@ -29,12 +32,27 @@ internal sealed class Delivery : UnitOfWork
         MayExceedMemory = group.Options.MayExceedMemory;
         Fence = new WriteFence(run.Fence, EventRun.FenceVersion);
         FaultAfterWrite = queued.FaultAfterWrite;
-        Context = context with { Work = this };
+        Token = run.Token;
+        Context = new EventContext(queued.Field(StreamFields.RawEventId) ?? $"{run.Part.Key}:{queued.Id}")
+        {
+            DeliveryCount = Attempts.Counted,
+            FairnessKey = group.Routes.HasFairnessKey ? queued.Field(StreamFields.RawFairnessKey) ?? "" : null,
+            Group = group.Name,
+            Generation = run.Generation,
+            Stream = run.Part.Key,
+            EntryId = queued.Id,
+            OccurredAt = StreamFields.OccurredAtOf(queued.Id, queued.Fields),
+            Headers = headers,
+            Work = this,
+        };
     }
 
     public EventRun Run { get; }
 
-    public CancellationToken HandlerToken { get; private set; }
+    public EntryAttempts Attempts => _queued.Attempts;
+
+    /// <summary>Gets or sets the handler's token. A job replaces it, because it has more reasons to end.</summary>
+    public CancellationToken Token { get; set; }
 
     public EventContext Context { get; }
 
@@ -42,22 +60,23 @@ internal sealed class Delivery : UnitOfWork
     public object? Event { get; private init; }
 
     /// <summary>Gets a value indicating whether this is a call of an <see cref="IGiveUpHandler{T}"/>.</summary>
-    public bool IsGivingUp => _queued.Attempts.GivenUp is not null;
+    public bool IsGivingUp => Attempts.GivenUp is not null;
 
     /// <summary>Gets the reason why the group has given up; null if it has not.</summary>
-    public string? GiveUpReason => _queued.Attempts.GivenUp?.Text;
+    public string? GiveUpReason => Attempts.GivenUp?.Text;
 
-    /// <summary>Gets a value indicating whether so many deliveries have crashed that no give-up handler may run again.</summary>
-    public bool KeepsCrashing => _group.Options.SuspectsCrashes(_queued.Attempts);
-
-    /// <inheritdoc cref="QueuedEvent.IsRepeated"/>
-    public bool IsRepeated => _queued.IsRepeated;
+    /// <summary>Gets a value indicating whether so many deliveries have crashed that the event may be the cause.</summary>
+    public bool KeepsCrashing
+        => Attempts.Crashes >= (_group.Options.CrashesBeforeLastTry ?? Math.Min(_group.Options.MaxDeliveries, MaxCrashes));
 
     // Many handlers make no final commit, so the key is computed only on first use.
     public Mark Mark => field ??= Mark.Of(FindCommitPartition(), _group.Stream.Name, _queued.EventName, Context);
 
     /// <summary>Gets or sets a value indicating whether this attempt has found a mark, or has tried to write one.</summary>
     public bool MayHaveMark { get; set; }
+
+    /// <summary>Gets or sets the decision to wait for an instance that has code which this one lacks.</summary>
+    public DeliveryDecision? WaitForCode { get; set; }
 
     private EventType? Type { get; init; }
 
@@ -72,22 +91,30 @@ internal sealed class Delivery : UnitOfWork
             };
         }
 
-        var context = ContextOf(group, run, queued, StreamFields.HeadersOf(queued.Fields));
-        return new Delivery(group, run, queued, context) { Type = route.Type, Event = route.Type.Decode(queued.Fields) };
+        var headers = StreamFields.HeadersOf(queued.Fields);
+        return new Delivery(group, run, queued, headers) { Type = route.Type, Event = route.Type.Decode(queued.Fields) };
     }
 
-    /// <summary>Returns a delivery that can only look for an earlier commit.</summary>
-    public static Delivery WithoutEvent(GroupContext group, EventRun run, QueuedEvent queued)
-        => new(group, run, queued, ContextOf(group, run, queued, StreamFields.NoHeaders));
+    public DeliveryDecision Handled() => new(EntryOutcome.Handled) { Mark = MayHaveMark ? Mark : null };
 
-    /// <summary>Calls a handler. Throws if the event needs another delivery.</summary>
-    public async Task CallAsync(
-        IServiceScopeFactory scopes,
-        Func<IServiceProvider, Task> handlerAsync,
-        CancellationToken cancellationToken)
+    public DeliveryDecision Deferred(TimeSpan delay) => Run.Decide(Attempts, new RetryLaterException(delay));
+
+    public DeliveryDecision DeadLettered(EntryAttempts attempts)
     {
-        cancellationToken.ThrowIfCancellationRequested();
-        HandlerToken = cancellationToken;
+        var reason = attempts.GivenUp!;
+        var producer = HandlerTelemetry.ProducerOf(_queued);
+        if (producer != default)
+        {
+            reason = reason with { TraceId = producer.TraceId.ToString() };
+        }
+
+        return new DeliveryDecision(EntryOutcome.DeadLettered, attempts with { GivenUp = reason });
+    }
+
+    /// <summary>Calls a handler. Throws if it fails before its final commit.</summary>
+    public async Task<DeliveryDecision> CallAsync(IServiceScopeFactory scopes, Func<IServiceProvider, Task> handlerAsync)
+    {
+        Token.ThrowIfCancellationRequested();
         try
         {
             await HandlerScope.RunAsync(scopes, this, handlerAsync).ConfigureAwait(false);
@@ -114,8 +141,10 @@ internal sealed class Delivery : UnitOfWork
         if (!HasCommitted)
         {
             // A handler may return normally when it is cancelled, and leave its work unfinished.
-            cancellationToken.ThrowIfCancellationRequested();
+            Token.ThrowIfCancellationRequested();
         }
+
+        return WaitForCode ?? Handled();
     }
 
     /// <inheritdoc cref="AttemptContext.CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
@@ -131,14 +160,15 @@ internal sealed class Delivery : UnitOfWork
 
     /// <summary>Returns true if an earlier delivery has finished the event, so that only the acknowledgement is missing.</summary>
     /// <remarks>Call it before giving up too, because the last delivery may have committed although it failed.</remarks>
-    public async Task<bool> TryResumeAsync(CancellationToken cancellationToken)
+    public async Task<bool> TryResumeAsync()
     {
-        if (IsRepeated && Type is not null)
+        if (_queued.IsRepeated && Type is not null)
         {
-            await CheckCommitPartitionAsync(isCommitting: false, cancellationToken).ConfigureAwait(false);
+            await _group.CommitPartitions.CheckAsync(Type, Context.Generation, isCommitting: false, Token)
+                .ConfigureAwait(false);
         }
 
-        var stored = await _group.Marks.Storage.ReadAsync(Mark.Key, cancellationToken).ConfigureAwait(false);
+        var stored = await _group.Marks.Storage.ReadAsync(Mark.Key, Token).ConfigureAwait(false);
         if (stored.Value is null)
         {
             return false;
@@ -146,7 +176,7 @@ internal sealed class Delivery : UnitOfWork
 
         // Unlike the read above, a transaction waits until the mark is durable.
         MayHaveMark = true;
-        var mark = await _group.Marks.TransactAsync(work: null, Mark.ReadAsync, options: null, cancellationToken)
+        var mark = await _group.Marks.TransactAsync(work: null, Mark.ReadAsync, options: null, Token)
             .ConfigureAwait(false);
         return mark == Mark.Handled;
     }
@@ -172,19 +202,17 @@ internal sealed class Delivery : UnitOfWork
         }
 
         failure?.Throw();
-        await CheckCommitPartitionAsync(isCommitting: true, CancellationToken.None).ConfigureAwait(false);
+        await _group.CommitPartitions.CheckAsync(Type!, Context.Generation, isCommitting: true, CancellationToken.None)
+            .ConfigureAwait(false);
         if (Mark.Partition != HashTag.Of(Context.Stream))
         {
             // In another partition, Redis cannot check whether this instance has lost the event.
-            HandlerToken.ThrowIfCancellationRequested();
+            Token.ThrowIfCancellationRequested();
         }
 
         Mark.Write(tx, IsGivingUp ? Context.EntryId : Mark.Handled);
         return true;
     }
-
-    private Task CheckCommitPartitionAsync(bool isCommitting, CancellationToken cancellationToken)
-        => _group.CommitPartitions.CheckAsync(Type!, Context.Generation, isCommitting, cancellationToken);
 
     private string FindCommitPartition()
     {
@@ -194,24 +222,5 @@ internal sealed class Delivery : UnitOfWork
         }
 
         return HashTag.Of(Context.Stream);
-    }
-
-    private static EventContext ContextOf(
-        GroupContext group,
-        EventRun run,
-        QueuedEvent queued,
-        IReadOnlyDictionary<string, string> headers)
-    {
-        return new EventContext(queued.Field(StreamFields.RawEventId) ?? $"{run.Part.Key}:{queued.Id}")
-        {
-            DeliveryCount = queued.Attempts.Counted,
-            FairnessKey = group.Routes.HasFairnessKey ? queued.Field(StreamFields.RawFairnessKey) ?? "" : null,
-            Group = group.Name,
-            Generation = run.Generation,
-            Stream = run.Part.Key,
-            EntryId = queued.Id,
-            OccurredAt = StreamFields.OccurredAtOf(queued.Id, queued.Fields),
-            Headers = headers,
-        };
     }
 }

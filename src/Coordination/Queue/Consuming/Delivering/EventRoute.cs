@@ -7,14 +7,15 @@ internal abstract class EventRoute(EventType type)
 
     public bool IsBatched => this is IBatchRoute;
 
-    /// <summary>Handles an event. Throws if the event needs another delivery.</summary>
-    public abstract Task HandleAsync(Delivery delivery, CancellationToken cancellationToken);
+    /// <summary>Handles an event. If it throws, <see cref="EventRun.Decide"/> makes the decision.</summary>
+    public abstract Task<DeliveryDecision> HandleAsync(Delivery delivery);
 
     /// <summary>Runs instead of <see cref="HandleAsync"/> if an earlier delivery has made the final commit.</summary>
-    public virtual Task OnAlreadyCommittedAsync(Delivery delivery, CancellationToken cancellationToken) => Task.CompletedTask;
+    public virtual Task<DeliveryDecision> OnAlreadyCommittedAsync(Delivery delivery)
+        => Task.FromResult(delivery.Handled());
 
-    /// <summary>Runs after the last delivery has failed. Returns whether the entry is skipped or becomes a dead letter.</summary>
-    public abstract Task<EntryOutcome> GiveUpAsync(Delivery delivery, CancellationToken cancellationToken);
+    /// <summary>Runs after the last delivery has failed.</summary>
+    public abstract Task<DeliveryDecision> GiveUpAsync(Delivery delivery);
 
     /// <summary>Returns true if this instance can handle the events of a format.</summary>
     public virtual bool CanHandle(EventFormat format) => type.CanRead(format);
@@ -23,5 +24,5 @@ internal abstract class EventRoute(EventType type)
 /// <summary>A route that can handle several events with one commit.</summary>
 internal interface IBatchRoute
 {
-    Task HandleAsync(BatchDelivery batch, CancellationToken cancellationToken);
+    Task<DeliveryDecision> HandleAsync(BatchDelivery batch);
 }

@@ -7,23 +7,23 @@ internal abstract class HandlerRoute<T, THandler>(EventType type, IServiceScopeF
     where T : class
     where THandler : notnull
 {
-    public override async Task<EntryOutcome> GiveUpAsync(Delivery delivery, CancellationToken cancellationToken)
+    public override async Task<DeliveryDecision> GiveUpAsync(Delivery delivery)
     {
         if (typeof(THandler).IsAssignableTo(typeof(IGiveUpHandler<T>))
             && !delivery.KeepsCrashing
-            && !await HandlerScope.IsHandledInSqlAsync(scopes, delivery, cancellationToken).ConfigureAwait(false))
+            && !await HandlerScope.IsHandledInSqlAsync(scopes, delivery).ConfigureAwait(false))
         {
-            await CallAsync(delivery, NotifyAsync, cancellationToken).ConfigureAwait(false);
+            await CallAsync(delivery, NotifyAsync).ConfigureAwait(false);
         }
 
-        return EntryOutcome.DeadLettered;
+        return delivery.DeadLettered(delivery.Attempts);
 
         Task NotifyAsync(THandler handler) => ((IGiveUpHandler<T>)handler)
-            .HandleGiveUpAsync((T)delivery.Event!, delivery.Context, delivery.GiveUpReason!, cancellationToken);
+            .HandleGiveUpAsync((T)delivery.Event!, delivery.Context, delivery.GiveUpReason!, delivery.Token);
     }
 
-    protected Task CallAsync(Delivery delivery, Func<THandler, Task> callAsync, CancellationToken cancellationToken)
-        => delivery.CallAsync(scopes, scope => callAsync(scope.GetRequiredService<THandler>()), cancellationToken);
+    protected Task<DeliveryDecision> CallAsync(Delivery delivery, Func<THandler, Task> callAsync)
+        => delivery.CallAsync(scopes, scope => callAsync(scope.GetRequiredService<THandler>()));
 }
 
 /// <summary>The route to an <see cref="IEventHandler{T}"/>.</summary>
@@ -32,8 +32,8 @@ internal sealed class EventHandlerRoute<T, THandler>(EventType type, IServiceSco
     where T : class
     where THandler : IEventHandler<T>
 {
-    public override Task HandleAsync(Delivery delivery, CancellationToken cancellationToken)
-        => CallAsync(delivery, handler => handler.HandleAsync((T)delivery.Event!, delivery.Context, cancellationToken), cancellationToken);
+    public override Task<DeliveryDecision> HandleAsync(Delivery delivery)
+        => CallAsync(delivery, handler => handler.HandleAsync((T)delivery.Event!, delivery.Context, delivery.Token));
 }
 
 /// <summary>The route to an <see cref="IBatchHandler{T}"/>, which gets a single delivery as a batch of one.</summary>
@@ -42,9 +42,9 @@ internal sealed class BatchHandlerRoute<T, THandler>(EventType type, IServiceSco
     where T : class
     where THandler : IBatchHandler<T>
 {
-    public override Task HandleAsync(Delivery delivery, CancellationToken cancellationToken)
-        => HandleAsync(new BatchDelivery([delivery]), cancellationToken);
+    public override Task<DeliveryDecision> HandleAsync(Delivery delivery)
+        => HandleAsync(new BatchDelivery([delivery]));
 
-    public Task HandleAsync(BatchDelivery batch, CancellationToken cancellationToken)
-        => CallAsync(batch.First, handler => handler.HandleAsync(new EventBatch<T>(batch), cancellationToken), cancellationToken);
+    public Task<DeliveryDecision> HandleAsync(BatchDelivery batch)
+        => CallAsync(batch.First, handler => handler.HandleAsync(new EventBatch<T>(batch), batch.First.Token));
 }

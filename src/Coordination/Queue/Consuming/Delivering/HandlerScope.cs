@@ -9,15 +9,12 @@ internal static class HandlerScope
     /// <summary>
     /// Returns true if a SQL inbox has recorded the event as handled. Redis has no record of such a commit.
     /// </summary>
-    public static async Task<bool> IsHandledInSqlAsync(
-        IServiceScopeFactory scopes,
-        Delivery delivery,
-        CancellationToken cancellationToken)
+    public static async Task<bool> IsHandledInSqlAsync(IServiceScopeFactory scopes, Delivery delivery)
     {
         using var scope = scopes.CreateScope();
         foreach (var outbox in scope.ServiceProvider.GetServices<IOutbox>())
         {
-            if (await outbox.HasHandledAsync(delivery.Mark.DeliveryId, cancellationToken).ConfigureAwait(false))
+            if (await outbox.HasHandledAsync(delivery.Mark.DeliveryId, delivery.Token).ConfigureAwait(false))
             {
                 return true;
             }
@@ -39,7 +36,7 @@ internal static class HandlerScope
         catch (Exception e) when (IsDatabaseError(e))
         {
             // During an outage of the database, this throws an exception that does not count as a failure of the event.
-            await IsHandledInSqlAsync(scopes, delivery, delivery.HandlerToken).ConfigureAwait(false);
+            await IsHandledInSqlAsync(scopes, delivery).ConfigureAwait(false);
             throw;
         }
 

@@ -50,9 +50,6 @@ internal sealed class Worker(GroupContext group, Action wake)
         }
     }
 
-    private static DeliveryDecision Handled(Delivery delivery)
-        => new(EntryOutcome.Handled) { Mark = delivery.MayHaveMark ? delivery.Mark : null };
-
     private async ValueTask DeliverAsync(EventRun run, int index, IReadOnlyList<UnreadableEvents> unreadable)
     {
         var queued = run.Events[index];
@@ -62,21 +59,18 @@ internal sealed class Worker(GroupContext group, Action wake)
         try
         {
             decision = await DecideAsync(run, index, unreadable).ConfigureAwait(false);
-            group.Failures.Clear(run.Part, Work);
-        }
-        catch (StreamDecodeException e)
-            when (e.UnknownFormat is { Version: EventFormat.MissingCode } format && !IsExpired(format, unreadable))
-        {
-            decision = new DeliveryDecision(EntryOutcome.Unreadable, Failure: e);
         }
         catch (Exception e)
         {
-            var isTimeout = e is OperationCanceledException && run.Token.IsCancellationRequested;
-            var failure = isTimeout ? group.Options.TimeoutOf(e) : e;
-            decision = group.Options.Retries.Decide(queued.Attempts, failure, run.IsCancelled);
-            ReportFailure(run, queued, decision, failure, activity);
+            decision = run.Decide(queued.Attempts, e);
         }
 
+        if (decision.UnknownFormat is { } format && IsExpired(format, unreadable))
+        {
+            decision = run.Decide(queued.Attempts, decision.Cause!);
+        }
+
+        Report(run, queued, decision, activity);
         _telemetry.Record(run.Part, decision.Outcome, count: 1, started, activity);
         run.Finish(index, decision);
     }
@@ -106,53 +100,41 @@ internal sealed class Worker(GroupContext group, Action wake)
         }
         catch (StreamDecodeException e) when (e.UnknownFormat is { } format && !IsExpired(format, unreadable))
         {
-            return new DeliveryDecision(EntryOutcome.Unreadable, Failure: e);
+            return new DeliveryDecision(EntryOutcome.Unreadable, Cause: e) { UnknownFormat = format };
         }
         catch (StreamDecodeException e)
         {
-            var undecoded = Delivery.WithoutEvent(group, run, queued);
-            return await GiveUpAsync(run, queued, undecoded, queued.Attempts.GiveUp(e.Message, e)).ConfigureAwait(false);
+            var undecoded = new Delivery(group, run, queued, StreamFields.NoHeaders);
+            var hasCommitted = await undecoded.TryResumeAsync().ConfigureAwait(false);
+            return hasCommitted ? undecoded.Handled() : undecoded.DeadLettered(queued.Attempts.GiveUp(e.Message, e));
         }
 
         var attempts = queued.Attempts;
-        if (attempts.GivenUp is not null)
-        {
-            return await GiveUpAsync(run, queued, delivery, attempts, route).ConfigureAwait(false);
-        }
-
         if (attempts.IsAfterLastTry)
         {
             var reason = $"not handled in {attempts.Counted} deliveries";
             return new DeliveryDecision(EntryOutcome.GivenUp, attempts.GiveUp(reason, cause: null));
         }
 
-        if (group.Options.SuspectsCrashes(attempts) && !await TryBeginLastTryAsync(run, index).ConfigureAwait(false))
+        if (!delivery.IsGivingUp && delivery.KeepsCrashing && !await TryBeginLastTryAsync(run, index).ConfigureAwait(false))
         {
             return new DeliveryDecision(EntryOutcome.Deferred, attempts, group.Options.RetryDelay);
         }
 
         // A batch handler never gets a duplicate.
-        var mayBeHandled = queued.IsRepeated || route!.IsBatched;
-        if (mayBeHandled && await TryResumeAsync(delivery, route).ConfigureAwait(false))
+        var mayBeHandled = queued.IsRepeated || delivery.IsGivingUp || route!.IsBatched;
+        if (mayBeHandled && await delivery.TryResumeAsync().ConfigureAwait(false))
         {
-            return Handled(delivery);
+            return await route!.OnAlreadyCommittedAsync(delivery).ConfigureAwait(false);
         }
 
-        _telemetry.RecordDelay(run.Part, delivery, group.Clock.GetUtcNow());
-        await route!.HandleAsync(delivery, run.Token).ConfigureAwait(false);
-        return Handled(delivery);
-    }
-
-    /// <inheritdoc cref="Delivery.TryResumeAsync"/>
-    private static async Task<bool> TryResumeAsync(Delivery delivery, EventRoute? route)
-    {
-        var hasCommitted = await delivery.TryResumeAsync(delivery.Run.Token).ConfigureAwait(false);
-        if (hasCommitted && route is not null)
+        if (delivery.IsGivingUp)
         {
-            await route.OnAlreadyCommittedAsync(delivery, delivery.Run.Token).ConfigureAwait(false);
+            return await route!.GiveUpAsync(delivery).ConfigureAwait(false);
         }
 
-        return hasCommitted;
+        _telemetry.RecordDelay(delivery, group.Clock.GetUtcNow());
+        return await route!.HandleAsync(delivery).ConfigureAwait(false);
     }
 
     private static bool IsExpired(EventFormat format, IReadOnlyList<UnreadableEvents> unreadable)
@@ -174,34 +156,6 @@ internal sealed class Worker(GroupContext group, Action wake)
         return true;
     }
 
-    /// <summary>Calls the route's <see cref="IGiveUpHandler{T}"/>, unless an earlier delivery has committed after all.</summary>
-    private static async Task<DeliveryDecision> GiveUpAsync(
-        EventRun run,
-        QueuedEvent queued,
-        Delivery delivery,
-        EntryAttempts attempts,
-        EventRoute? route = null)
-    {
-        if (await TryResumeAsync(delivery, route).ConfigureAwait(false))
-        {
-            return Handled(delivery);
-        }
-
-        if (route is not null && await route.GiveUpAsync(delivery, run.Token).ConfigureAwait(false) == EntryOutcome.Skipped)
-        {
-            return new DeliveryDecision(EntryOutcome.Skipped);
-        }
-
-        var reason = attempts.GivenUp!;
-        var producer = HandlerTelemetry.ProducerOf(queued);
-        if (producer != default)
-        {
-            reason = reason with { TraceId = producer.TraceId.ToString() };
-        }
-
-        return new DeliveryDecision(EntryOutcome.DeadLettered, attempts with { GivenUp = reason });
-    }
-
     /// <summary>Calls a batch handler. If it fails, each event is delivered again by itself, and no failure is counted.</summary>
     private async Task DeliverBatchAsync(EventRun run, ArraySegment<QueuedEvent> events)
     {
@@ -212,14 +166,14 @@ internal sealed class Worker(GroupContext group, Action wake)
         {
             var route = group.Routes.Of(events[0].Fields)!;
             var deliveries = events.Select(queued => Delivery.Decode(group, run, queued, route)).ToList();
-            if (await BatchDelivery.RunAsync(deliveries, (IBatchRoute)route, run.Token).ConfigureAwait(false))
+            if (await BatchDelivery.RunAsync(deliveries, (IBatchRoute)route).ConfigureAwait(false))
             {
                 group.Failures.Clear(run.Part, Work);
                 _telemetry.Record(run.Part, EntryOutcome.Handled, events.Count, started, activity);
                 foreach (var (number, delivery) in deliveries.Index())
                 {
-                    _telemetry.RecordDelay(run.Part, delivery, startedAt);
-                    run.Finish(events.Offset + number, Handled(delivery));
+                    _telemetry.RecordDelay(delivery, startedAt);
+                    run.Finish(events.Offset + number, delivery.Handled());
                 }
 
                 return;
@@ -239,8 +193,14 @@ internal sealed class Worker(GroupContext group, Action wake)
         run.DeferRunning();
     }
 
-    private void ReportFailure(EventRun run, QueuedEvent queued, DeliveryDecision decision, Exception failure, Activity? activity)
+    private void Report(EventRun run, QueuedEvent queued, DeliveryDecision decision, Activity? activity)
     {
+        if (decision.Cause is not { } failure)
+        {
+            group.Failures.Clear(run.Part, Work);
+            return;
+        }
+
         if (decision.Outcome == EntryOutcome.Interrupted)
         {
             // Report a changed commit partition separately, so that the success of another event does not clear this failure.

@@ -52,7 +52,7 @@ internal sealed record EntryAttempts
     /// <summary>Records the reason, and resets the counts for the <see cref="IGiveUpHandler{T}"/>.</summary>
     public EntryAttempts GiveUp(string reason, Exception? cause)
     {
-        var stackTrace = DeliveryRules.Describe(cause, GiveUpReason.MaxStackTrace);
+        var stackTrace = FailureText.Describe(cause, GiveUpReason.MaxStackTrace);
         var traceId = Activity.Current?.TraceId.ToString() ?? "";
         return new EntryAttempts { GivenUp = new GiveUpReason(reason, stackTrace, traceId, Counted) };
     }

@@ -6,32 +6,33 @@ internal sealed record RetryPolicy(int MaxAttempts, TimeSpan RetryDelay, TimeSpa
     // Limits the retry delay during an outage, so that the group resumes soon after Redis is available again.
     private const int MaxOutageDoublings = 4;
 
-    /// <summary>Returns the next step after a handler or an <see cref="IGiveUpHandler{T}"/> has thrown.</summary>
-    /// <param name="attempts">The earlier deliveries.</param>
-    /// <param name="failure">The exception.</param>
-    /// <param name="isCancelled">true if the consumer has cancelled the handler.</param>
-    public DeliveryDecision Decide(EntryAttempts attempts, Exception failure, bool isCancelled)
+    /// <summary>Returns the delay. Unless the handler has chosen it, it is randomly shortened by up to half.</summary>
+    public static TimeSpan DelayWithJitter(DeliveryDecision decision)
     {
-        if (isCancelled)
-        {
-            return new DeliveryDecision(EntryOutcome.Cancelled, attempts);
-        }
+        var jitter = decision.Outcome == EntryOutcome.Deferred ? 0 : Random.Shared.NextDouble() / 2;
+        return decision.Delay * (1 - jitter);
+    }
 
+    /// <summary>Decides whether an exception counts as a failure, and what follows it.</summary>
+    public DeliveryDecision Decide(EntryAttempts attempts, Exception failure)
+    {
         if (failure is RetryLaterException later)
         {
             return new DeliveryDecision(EntryOutcome.Deferred, attempts, later.Delay, failure);
         }
 
-        if (DeliveryRules.IsInterruption(failure))
+        if (RedisFailure.IsOutage(failure) || failure is CommitPartitionChangedException or InboxUnavailableException)
         {
-            return AfterOutage(attempts, failure);
+            var delay = RetryDelayAfter(Math.Min(attempts.Interruptions, MaxOutageDoublings));
+            var interrupted = attempts with { Interruptions = attempts.Interruptions + 1 };
+            return new DeliveryDecision(EntryOutcome.Interrupted, interrupted, delay, failure);
         }
 
-        return AfterFailure(attempts, failure);
+        return AfterFailure(attempts, failure) with { Cause = failure };
     }
 
     /// <summary>Returns the longest time before a retry.</summary>
-    public TimeSpan RetryDelayAfter(long doublings)
+    private TimeSpan RetryDelayAfter(long doublings)
     {
         // This calculation uses doubles, because 60 doublings would overflow a TimeSpan.
         var milliseconds = RetryDelay.TotalMilliseconds * Math.Pow(2, Math.Min(doublings, 60));
@@ -47,7 +48,7 @@ internal sealed record RetryPolicy(int MaxAttempts, TimeSpan RetryDelay, TimeSpa
         {
             var failed = attempts with { Failures = failures };
             var delay = RetryDelayAfter(attempts.Failures);
-            return new DeliveryDecision(EntryOutcome.Failed, failed, delay, failure);
+            return new DeliveryDecision(EntryOutcome.Failed, failed, delay);
         }
 
         var error = $"{failure.GetType().Name}: {failure.Message}";
@@ -59,13 +60,5 @@ internal sealed record RetryPolicy(int MaxAttempts, TimeSpan RetryDelay, TimeSpa
 
         var reason = isPermanent ? failure.Message : $"failed in {failures} deliveries, the last time with {error}";
         return new DeliveryDecision(EntryOutcome.GivenUp, attempts.GiveUp(reason, failure));
-    }
-
-    /// <summary>Returns the decision for a delivery that an outage has interrupted.</summary>
-    private DeliveryDecision AfterOutage(EntryAttempts attempts, Exception? failure)
-    {
-        var delay = RetryDelayAfter(Math.Min(attempts.Interruptions, MaxOutageDoublings));
-        var interrupted = attempts with { Interruptions = attempts.Interruptions + 1 };
-        return new DeliveryDecision(EntryOutcome.Interrupted, interrupted, delay, failure);
     }
 }

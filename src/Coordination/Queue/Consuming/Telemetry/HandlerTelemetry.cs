@@ -53,7 +53,7 @@ internal sealed class HandlerTelemetry(GroupContext group)
     }
 
     /// <summary>Records the time between an event and the first call of its handler.</summary>
-    public void RecordDelay(StreamPart part, Delivery delivery, DateTimeOffset startedAt)
+    public void RecordDelay(Delivery delivery, DateTimeOffset startedAt)
     {
         if (delivery.Context.DeliveryCount > 1)
         {
@@ -61,7 +61,7 @@ internal sealed class HandlerTelemetry(GroupContext group)
         }
 
         var delay = startedAt - delivery.Context.OccurredAt;
-        StreamMetrics.DeliveryDuration.Record(Math.Max(0, delay.TotalSeconds), _tags[part.Number ?? 0]);
+        StreamMetrics.DeliveryDuration.Record(Math.Max(0, delay.TotalSeconds), _tags[delivery.Run.Part.Number ?? 0]);
     }
 
     private static string NameOf(EntryOutcome outcome) => outcome switch
