@@ -119,7 +119,7 @@ public sealed class ClusterTests
         {
             EndpointMap.Parse((await cluster.GetConnectionProperty("EndpointMap").GetValueAsync(bound.Token))!).ApplyTo(options);
         }
-        await using var deployment = await RedisDeployment.ConnectClusterAsync(options);
+        await using var deployment = await RedisDeployment.ConnectAsync(options);
         await WriteAsync("before");
         await ShownAsync("redis-shard-1-1", s => Property(s, "redis.slots") is "0-5460" && s.ResourceType == "Redis primary");
         await ShownAsync("redis", s => Property(s, "redis.slots") is "16384 of 16384" && s.Urls.Length == 3);

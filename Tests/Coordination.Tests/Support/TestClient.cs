@@ -72,8 +72,7 @@ internal sealed class TestClient : IAsyncDisposable
         var options = RedisConnectionString.Parse(connectionString);
         options.AsyncTimeout = connectionString.Contains("asyncTimeout", StringComparison.Ordinal) ? options.AsyncTimeout : PatientTimeout;
         configure?.Invoke(options);
-        var deployment = isCluster ? await RedisDeployment.ConnectClusterAsync(options, loggers)
-            : await RedisDeployment.ConnectAsync(options, loggers);
+        var deployment = await RedisDeployment.OpenAndWaitAsync(options, loggers, guard: null, isCluster);
         // On a busy machine, the client may report a timeout before a node has answered, and connect a moment later.
         await Task.WhenAny(deployment.Connected, Task.Delay(TimeSpan.FromSeconds(10)));
         return new TestClient(deployment, clock ?? TimeProvider.System);

@@ -31,7 +31,7 @@ internal static class ClusterHealthCheck
             }
         }
 
-        if (root.Redis.Deployment.MovingSlots is [_, ..] moving)
+        if (root.Redis.Deployment.Cluster.MovingSlots is [_, ..] moving)
         {
             problems.Add(
                 $"Slot {string.Join(", ", moving)}: moving key by key. "

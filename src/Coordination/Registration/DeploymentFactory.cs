@@ -44,9 +44,7 @@ internal static class DeploymentFactory
         }
 
         var loggers = provider.GetRequiredService<ILoggerFactory>();
-        return isCluster
-            ? RedisDeployment.ForCluster(options, loggers)
-            : RedisDeployment.Open(options, loggers, guard);
+        return RedisDeployment.Open(options, loggers, guard?.Guard, isCluster);
     }
 
     private static ConfigurationOptions CreateOptions(

@@ -232,6 +232,7 @@ internal sealed class RegionServers : IAsyncDisposable
         }
     }
 
+    // A SentinelView would name the promoted replica before the failover has ended, and needs six more commands.
     private async Task<SentinelState> ReadSentinelAsync(NodeLink sentinel, CancellationToken cancellationToken)
     {
         try
@@ -241,7 +242,7 @@ internal sealed class RegionServers : IAsyncDisposable
             var fields = NodeFields.OfReply(reply);
             return new SentinelState(sentinel, true, fields.Address, fields.Number("config-epoch"))
             {
-                IsFailingOver = fields["flags"].Contains("failover_in_progress", StringComparison.Ordinal),
+                IsFailingOver = fields.HasFlag("failover_in_progress"),
                 ReachesPrimary = fields["flags"] == "master",
             };
         }

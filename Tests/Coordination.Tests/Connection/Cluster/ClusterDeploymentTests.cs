@@ -18,7 +18,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
         var options = RedisConnectionString.Parse(redis.ConnectionString);
         options.EndPoints.Clear();
         options.EndPoints.Add(redis.Cluster.Topology.Nodes[^1].Address.ToString());
-        await using var deployment = await RedisDeployment.ConnectClusterAsync(options);
+        await using var deployment = await RedisDeployment.ConnectAsync(options);
         for (var n = 0; n < 50; n++)
         {
             var key = $"every:{n}";
@@ -61,7 +61,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
             // The cluster has three replicas, but each shard has only one.
             var primary = client.Deployment.PrimaryOf($"durable:{tag}");
             var replica = Assert.Single(redis.Cluster.Topology.ReplicasOf(redis.Cluster.Topology.NodeAt(primary.EndPoint)!));
-            Assert.Equal([replica.Address.EndPoint], primary.Source!.EvidenceAbout(primary.EndPoint).Replicas);
+            Assert.Equal([replica.Address.EndPoint], primary.Source.EvidenceAbout(primary.EndPoint).Replicas);
         }
     }
 

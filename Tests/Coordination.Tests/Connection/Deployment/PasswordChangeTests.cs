@@ -59,7 +59,7 @@ public sealed class PasswordChangeTests
         var options = RedisConnectionString.Parse(cluster.Topology.ConnectionString);
         (options.User, options.Password) = (User, "old");
         await SetPasswordAsync(nodes, "old");
-        await using var deployment = await RedisDeployment.ConnectClusterAsync(options);
+        await using var deployment = await RedisDeployment.ConnectAsync(options);
         await deployment.Connected;
 
         options.Password = "new";

@@ -49,25 +49,9 @@ internal sealed class KeyScan(RedisDeployment deployment, PartitionLayout layout
             // A server gets a new replication id whenever it starts as a primary, or is promoted.
             var (_, info) = await primary.InfoAsync("replication", cancellationToken).ConfigureAwait(false);
             parts.Add(NodeFields.OfInfo(info).Find("master_replid"));
-            if (primary.Source is ClusterShard shard)
-            {
-                parts.AddRange(await ReadEpochAndSlotsAsync(shard, cancellationToken).ConfigureAwait(false));
-            }
+            parts.AddRange(await primary.Source.IdentifySlotsAsync(cancellationToken).ConfigureAwait(false));
         }
 
         return string.Join(' ', parts);
-    }
-
-    private static async Task<string[]> ReadEpochAndSlotsAsync(ClusterShard shard, CancellationToken cancellationToken)
-    {
-        const int EpochColumn = 6;
-        var nodes = await shard.ListNodesAsync(cancellationToken).ConfigureAwait(false);
-        var own = nodes.Split('\n').First(line => line.Contains("myself,", StringComparison.Ordinal));
-        if (own.EndsWith(']'))
-        {
-            throw new InvalidOperationException("The cluster is moving a slot. The migration continues afterwards.");
-        }
-
-        return own.Split(' ')[EpochColumn..];
     }
 }

@@ -195,7 +195,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
                 throw new IOException($"{EndPointCollection.ToString(node)} is not a known node of the cluster.");
             }
 
-            var reply = await monitor.ExecuteAsync(cancellationToken, command).ConfigureAwait(false);
+            var reply = await monitor.Link.ExecuteAsync(cancellationToken, command).ConfigureAwait(false);
             return (string)reply!;
         }
         catch (Exception e) when (e is IOException or TimeoutException)
@@ -406,13 +406,11 @@ internal sealed class ClusterFollower : IAsyncDisposable
             }
             else if (shard.PrimaryId != owner || !address.Equals(shard.Route.Primary))
             {
-                shard.Follow(owner, address, isFormerAlive: IsAlive(shard.Route.Primary));
+                var former = _monitors.GetValueOrDefault(shard.Route.Primary!);
+                shard.Follow(owner, address, isFormerAlive: former is { IsAlive: true });
             }
         }
     }
-
-    private bool IsAlive(EndPoint? node)
-        => node is not null && _monitors.TryGetValue(node, out var monitor) && monitor.IsAlive;
 
     private void AddShard(string primaryId, EndPoint address)
     {

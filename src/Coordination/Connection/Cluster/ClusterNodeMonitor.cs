@@ -16,7 +16,6 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
 
     private readonly ClusterFollower _cluster;
     private readonly BackgroundWork _watching;
-    private readonly NodeLink _link;
     private volatile bool _isAnswering;
     private long _answeredAt;
     private string? _lastProblem;
@@ -24,13 +23,14 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
     public ClusterNodeMonitor(ClusterFollower cluster, EndPoint node, ConfigurationOptions options)
     {
         _cluster = cluster;
-        _link = new NodeLink(node, reachedAt: null, options, s_replyTimeout);
-        Node = node;
+        Link = new NodeLink(node, reachedAt: null, options, s_replyTimeout);
         _watching = new(this, WatchAsync);
         _watching.Start();
     }
 
-    public EndPoint Node { get; }
+    public EndPoint Node => Link.Node;
+
+    public NodeLink Link { get; }
 
     /// <summary>Gets a value indicating whether the node answered the last request, less than a second ago.</summary>
     public bool IsAlive
@@ -46,13 +46,10 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
     /// </summary>
     public bool IsNewProblem(string refusal) => Interlocked.Exchange(ref _lastProblem, refusal) != refusal;
 
-    public Task<object?> ExecuteAsync(CancellationToken cancellationToken, params object[] command)
-        => _link.ExecuteAsync(cancellationToken, command);
-
     public async ValueTask DisposeAsync()
     {
         await _watching.DisposeAsync().ConfigureAwait(false);
-        await _link.DisposeAsync().ConfigureAwait(false);
+        await Link.DisposeAsync().ConfigureAwait(false);
     }
 
     private async Task WatchAsync(CancellationToken stopping)
@@ -62,7 +59,7 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
             var refreshRequested = _cluster.RefreshRequested;
             try
             {
-                var view = await ClusterView.ReadWithTimesAsync(_link, _cluster.Clock, stopping).ConfigureAwait(false);
+                var view = await ClusterView.ReadWithTimesAsync(Link, _cluster.Clock, stopping).ConfigureAwait(false);
                 Volatile.Write(ref _answeredAt, _cluster.Clock.GetTimestamp());
                 _isAnswering = true;
                 _lastProblem = null;

@@ -26,7 +26,6 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     // Maps addresses to node IDs. Connections may still lead to a former primary, so its address is kept.
     private readonly ConcurrentDictionary<EndPoint, string> _ids = new();
     private volatile string _primaryId;
-    private volatile IConnectionMultiplexer? _connection;
 
     /// <param name="cluster">The cluster that contains the shard.</param>
     /// <param name="index">The zero-based index of the shard.</param>
@@ -52,7 +51,7 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
 
         var name = string.Create(CultureInfo.InvariantCulture, $"cluster-shard-{index + 1}");
         Options = options.Clone();
-        new PrimaryTunnel(this, options.Tunnel).ApplyTo(Options, name);
+        new PrimaryTunnel(Route, options.Tunnel, _ => Task.CompletedTask).ApplyTo(Options, name);
         Options.CommandMap = s_commands;
         Options.ConfigurationChannel = "";
 
@@ -84,21 +83,24 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
 
     /// <summary>Gets the shared connection.</summary>
     /// <exception cref="RedisConnectionException">The connection has not been created yet.</exception>
-    public IConnectionMultiplexer Connection => _connection ?? throw new RedisConnectionException(
-        ConnectionFailureType.UnableToConnect,
-        CommandFlags.None,
+    public IConnectionMultiplexer Connection => Route.Connection ?? throw RedisFailure.NotConnected(
         $"Shard {Index + 1} of the cluster is not connected yet.");
 
     /// <inheritdoc/>
-    public Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken)
-        => Task.FromResult(Route.Primary!);
+    public bool HasOwnCommandMap => true;
 
     /// <inheritdoc/>
     public ReplicaEvidence EvidenceAbout(EndPoint primary)
         => _cluster.Replicas.About(_ids.GetValueOrDefault(primary, _primaryId));
 
     /// <inheritdoc/>
-    public void Refresh() => _cluster.Refresh();
+    public void ReportFailure(Exception failure)
+    {
+        if (RedisFailure.IsOnOtherNode(failure) || RedisFailure.IsUnblocked(failure))
+        {
+            _cluster.Refresh();
+        }
+    }
 
     /// <summary>
     /// Returns a section of <c>INFO</c> from the primary, and the primary's address. The shared connection cannot send
@@ -112,10 +114,19 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
         return (primary, info);
     }
 
-    /// <summary>Returns the primary's reply to <c>CLUSTER NODES</c>.</summary>
-    /// <exception cref="RedisUnavailableException">The primary did not answer.</exception>
-    public Task<string> ListNodesAsync(CancellationToken cancellationToken)
-        => _cluster.QueryAsync(Route.Primary!, ["CLUSTER", "NODES"], cancellationToken);
+    /// <inheritdoc/>
+    public async ValueTask<string[]> IdentifySlotsAsync(CancellationToken cancellationToken)
+    {
+        const int ConfigEpochColumn = 6;
+        var nodes = await _cluster.QueryAsync(Route.Primary!, ["CLUSTER", "NODES"], cancellationToken).ConfigureAwait(false);
+        var own = nodes.Split('\n').First(line => line.Contains("myself,", StringComparison.Ordinal));
+        if (own.EndsWith(']'))
+        {
+            throw new InvalidOperationException("The cluster is moving a slot. The migration continues afterwards.");
+        }
+
+        return own.Split(' ')[ConfigEpochColumn..];
+    }
 
     /// <summary>
     /// Returns the current primary if it has all writes that a former primary had when it was demoted. Returns null if
@@ -127,11 +138,19 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     /// it must copy all data again, and its stored ID changes.
     /// </remarks>
     /// <param name="former">The address of the former primary.</param>
+    /// <param name="failure">The error that ended the wait for its replicas; null if there was none.</param>
     /// <param name="bound">The maximum time to wait until the former primary replicates from the new one.</param>
-    public async Task<EndPoint?> FindSuccessorAsync(EndPoint former, TimeSpan bound)
+    public async ValueTask<EndPoint?> FindSuccessorAsync(EndPoint former, Exception? failure, TimeSpan bound)
     {
+        // During a switchover, a primary requests no acknowledgements. The wait ends when it is demoted.
+        var isDemoted = RedisFailure.IsUnblocked(failure) || (Route.IsSwitchingOver && !former.Equals(Route.Primary));
+        if (!isDemoted)
+        {
+            return null;
+        }
+
         var start = Route.Clock.GetTimestamp();
-        Refresh();
+        _cluster.Refresh();
         while (Route.Clock.GetElapsedTime(start) < bound)
         {
             var changed = Route.Changed;
@@ -150,6 +169,11 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
                 catch (RedisUnavailableException)
                 {
                     // The node may answer the next request.
+                }
+                catch (Exception)
+                {
+                    // Without proof, the writes count as unacknowledged.
+                    return null;
                 }
             }
 
@@ -183,7 +207,7 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await Connected.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (_connection is { } connection)
+        if (Route.Connection is { } connection)
         {
             await connection.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
         }
@@ -200,10 +224,5 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
         return ReplicationInfo.Parse(info);
     }
 
-    private async Task ConnectAsync()
-    {
-        var connection = await ConnectionAttempt.ConnectAsync(Options).ConfigureAwait(false);
-        Route.Attach(connection);
-        _connection = connection;
-    }
+    private async Task ConnectAsync() => Route.Connection = await ConnectionAttempt.ConnectAsync(Options).ConfigureAwait(false);
 }

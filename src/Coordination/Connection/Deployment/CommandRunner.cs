@@ -108,7 +108,7 @@ internal static class CommandRunner
     /// Sends exactly one command, so that nothing is sent after a cancellation. The second argument is true if the
     /// server needs the text of the script.
     /// </param>
-    /// <param name="key">The key that determines the shard of a retry; null to stay on this shard.</param>
+    /// <param name="key">The key that determines the shard of each attempt; null to stay on this shard.</param>
     /// <param name="repeatable">true to retry also after a lost reply.</param>
     /// <param name="isGuarded">true if the result counts only while this region is active.</param>
     /// <param name="timeout">The time for which failed attempts are retried.</param>
@@ -126,8 +126,6 @@ internal static class CommandRunner
         var start = primary.Clock.GetTimestamp();
         await primary.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
 
-        // The deployment may have turned out to be a cluster in the meantime.
-        var target = primary.Source is null ? primary.OwnerOf(key) : primary;
         var guard = primary.Guard;
         var byText = false;
         var mayBeApplied = false;
@@ -144,6 +142,9 @@ internal static class CommandRunner
             while (true)
             {
                 cancellationToken.ThrowIfCancellationRequested();
+
+                // The key may have moved to another shard, or the deployment may have turned out to be a cluster.
+                var target = primary.OwnerOf(key);
                 try
                 {
                     var result = await attemptAsync(target, byText).ConfigureAwait(false);
@@ -167,7 +168,6 @@ internal static class CommandRunner
                 {
                     mayBeApplied |= RedisFailure.Of(e) == RedisFailureKind.Unknown;
                     await target.WaitForRetryAsync(e, repeatable, start, timeout, cancellationToken).ConfigureAwait(false);
-                    target = primary.OwnerOf(key);
                     byText = false;
                     if (guard is not null && RedisFailure.Of(e) == RedisFailureKind.NotApplied)
                     {
@@ -213,7 +213,7 @@ internal static class CommandRunner
         try
         {
             var connection = primary.Connection;
-            if (primary.Source is null)
+            if (primary.Route is null)
             {
                 primary.Diagnosis.Refresh(connection);
             }
@@ -244,7 +244,7 @@ internal static class CommandRunner
     {
         var unknown = RedisFailure.Of(failed) == RedisFailureKind.Unknown;
         primary.Route?.Observer.OnCommandFailed(start);
-        primary.ReportFailure(failed);
+        primary.Source.ReportFailure(failed);
 
         // The client's own timeout of 5 s can expire slightly early, because its clock is coarse. A retry would then
         // take 5 s more.
@@ -256,7 +256,7 @@ internal static class CommandRunner
 
         if (isOutOfTime)
         {
-            var cause = primary.Source?.Refusal is null ? primary.Diagnosis.Error ?? failed : primary.NoPrimary();
+            var cause = primary.Source.Refusal is null ? primary.Diagnosis.Error ?? failed : primary.NoPrimary();
             throw new RedisUnavailableException(cause);
         }
 

@@ -82,7 +82,7 @@ internal static class DedicatedConnectionFactory
         var tunnel = new DedicatedTunnel(node, primary.Route, own.Tunnel is PrimaryTunnel outer ? outer.Inner : own.Tunnel);
         own.Tunnel = tunnel;
         FastReconnectPolicy.Use(own, primary.Route);
-        if (primary.Source is not ClusterShard && own.DefaultDatabase is null or 0)
+        if (!primary.Source.HasOwnCommandMap && own.DefaultDatabase is null or 0)
         {
             // Otherwise, the client would also send SELECT with each command that it has no method for, such as WAIT.
             own.CommandMap = s_withoutSelect;

@@ -13,7 +13,7 @@ namespace AspireRedis.Coordination;
 /// <see cref="EvaluateAsync"/> and <see cref="RunAsync"/> retry after a failover if this is safe. Otherwise, they throw
 /// an exception that indicates whether the command may have been applied.
 /// <para>
-/// A deployment that was created by <c>ConnectAsync</c>, <see cref="ConnectClusterAsync"/> or
+/// A deployment that was created by <c>ConnectAsync</c> or
 /// <c>AddRedisCoordination</c> follows every failover to the new primary. In a Redis Cluster, it also follows slots
 /// that move to another shard.
 /// </para>
@@ -25,8 +25,6 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 public sealed class RedisDeployment : IAsyncDisposable
 {
-    private readonly Func<ConfigurationOptions> _options;
-
     /// <summary>
     /// Initializes a new instance that uses an existing connection. It does not connect before it is first used.
     /// </summary>
@@ -54,15 +52,10 @@ public sealed class RedisDeployment : IAsyncDisposable
     {
         ArgumentNullException.ThrowIfNull(shared);
         ArgumentNullException.ThrowIfNull(options);
-        _options = options;
         Topology = new ExistingConnectionTopology(shared, options, guard?.Guard);
     }
 
-    private RedisDeployment(ConfigurationOptions options, DeploymentTopology topology)
-    {
-        _options = () => options;
-        Topology = topology;
-    }
+    private RedisDeployment(DeploymentTopology topology) => Topology = topology;
 
     /// <summary>
     /// Gets the shared connection. Do not send blocking commands through it. In a cluster, this is the connection to
@@ -94,10 +87,10 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>
     /// Gets the prefix of all channels (<c>channelPrefix</c> in the connection string); empty if there is none.
     /// </summary>
-    internal string ChannelPrefix => (string?)_options().ChannelPrefix ?? "";
+    internal string ChannelPrefix => (string?)Topology.Any.Options.ChannelPrefix ?? "";
 
     /// <summary>Gets the keys of the Redis user with which the deployment was first used.</summary>
-    internal UserKeys UserKeys => field ??= new(_options().User is { Length: > 0 } user ? user : "default");
+    internal UserKeys UserKeys => field ??= new(Topology.Any.Options.User is { Length: > 0 } user ? user : "default");
 
     /// <summary>
     /// Gets all primaries. In a cluster, these are the primaries that serve slots, and the list is empty until the
@@ -117,14 +110,9 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>Gets the topology that the options have selected. It owns the connections.</summary>
     internal DeploymentTopology Topology { get; }
 
-    /// <summary>Gets a task that completes when a slot of the cluster moves to another shard.</summary>
-    internal Task SlotMapChanged => Cluster.SlotMapChanged;
-
-    /// <summary>Gets the slots of the cluster that are moving to another shard key by key.</summary>
-    internal IReadOnlyList<int> MovingSlots => Cluster.MovingSlots;
-
     /// <summary>
-    /// Gets a task that completes after the first connection attempt or, for a cluster, when all shards are connected.
+    /// Gets a task that completes after the first connection attempt or, for a cluster, when all shards are connected
+    /// or 5 seconds have passed.
     /// </summary>
     internal Task Connected => Topology.WaitUntilConnectedAsync();
 
@@ -134,7 +122,8 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// </summary>
     internal bool IsDisconnected => Topology.Current.IsDisconnected;
 
-    private ClusterFollower Cluster => ((ClusterTopology)Topology.Current).Cluster;
+    /// <summary>Gets the state of the cluster. Requires <see cref="IsCluster"/>.</summary>
+    internal ClusterFollower Cluster => ((ClusterTopology)Topology.Current).Cluster;
 
     /// <summary>
     /// Returns the database that stores a key. It has the same limitations as <see cref="Database"/>.
@@ -163,12 +152,16 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// </param>
     /// <returns>The deployment. Dispose it to close its connections.</returns>
     /// <exception cref="ArgumentException">The options do not contain a server.</exception>
-    public static async Task<RedisDeployment> ConnectAsync(
+    public static Task<RedisDeployment> ConnectAsync(
         ConfigurationOptions options,
         ILoggerFactory? loggers = null,
         IWriteGuardProvider? guard = null)
+        => OpenAndWaitAsync(options, loggers, guard, isCluster: false);
+
+    internal static async Task<RedisDeployment> OpenAndWaitAsync(
+        ConfigurationOptions options, ILoggerFactory? loggers, IWriteGuardProvider? guard, bool isCluster)
     {
-        var deployment = Open(options, loggers ?? NullLoggerFactory.Instance, guard);
+        var deployment = Open(options, loggers ?? NullLoggerFactory.Instance, guard?.Guard, isCluster);
         try
         {
             await deployment.Connected.ConfigureAwait(false);
@@ -182,57 +175,8 @@ public sealed class RedisDeployment : IAsyncDisposable
     }
 
     /// <summary>Does the same as <c>ConnectAsync</c>, but returns immediately and connects in the background.</summary>
-    internal static RedisDeployment Open(ConfigurationOptions options, ILoggerFactory loggers, IWriteGuardProvider? guard)
-    {
-        var own = OwnOptions(options);
-        if (!string.IsNullOrEmpty(own.ServiceName))
-        {
-            var follower = new SentinelFollower(own, loggers.CreateLogger<SentinelFollower>(), TimeProvider.System);
-            return new(own, new SentinelTopology(own, follower, guard?.Guard));
-        }
-
-        // The servers of a standby region are replicas, which AddressTopology would mistake for a failover.
-        return new(own, guard is null ? AddressTopology.Open(own, loggers) : new OwnConnectionTopology(own, guard.Guard));
-    }
-
-    /// <summary>
-    /// Connects to a Redis Cluster with the settings of <see cref="RedisConnectionDefaults"/>. In a host, use
-    /// <c>AddRedisCoordination</c> instead.
-    /// </summary>
-    /// <remarks>
-    /// The deployment follows failovers, and slots that move to another shard. This method returns when all shards are
-    /// connected, or after 5 seconds at the latest. The deployment connects to the remaining shards when they become
-    /// available.
-    /// </remarks>
-    /// <param name="options">
-    /// Some of the nodes, and the credentials. The method does not modify the options. If you change the user or
-    /// password in them later, new connections use the new values.
-    /// </param>
-    /// <param name="loggers">The factory that creates the loggers; null to disable logging.</param>
-    /// <returns>The deployment. Dispose it to close its connections.</returns>
-    /// <exception cref="ArgumentException">
-    /// The options do not contain a server, or they contain a service name, a proxy, or a database other than 0.
-    /// </exception>
-    public static async Task<RedisDeployment> ConnectClusterAsync(
-        ConfigurationOptions options,
-        ILoggerFactory? loggers = null)
-    {
-        var deployment = ForCluster(options, loggers ?? NullLoggerFactory.Instance);
-        var timeout = Task.Delay(RedisPrimary.DefaultRetryTimeout, deployment.Clock);
-        await Task.WhenAny(deployment.Connected, timeout).ConfigureAwait(false);
-        return deployment;
-    }
-
-    /// <summary>
-    /// Does the same as <see cref="ConnectClusterAsync"/>, but returns immediately and connects in the background.
-    /// </summary>
-    internal static RedisDeployment ForCluster(ConfigurationOptions options, ILoggerFactory loggers)
-    {
-        var own = OwnOptions(options);
-        return new(own, new ClusterTopology(own, loggers));
-    }
-
-    private static ConfigurationOptions OwnOptions(ConfigurationOptions options)
+    /// <remarks>If <paramref name="isCluster"/> is false, a cluster is still detected when its first node answers.</remarks>
+    internal static RedisDeployment Open(ConfigurationOptions options, ILoggerFactory loggers, IWriteGuard? guard, bool isCluster)
     {
         ArgumentNullException.ThrowIfNull(options);
 
@@ -243,7 +187,20 @@ public sealed class RedisDeployment : IAsyncDisposable
 
         var own = CurrentCredentials.Copy(options);
         RedisConnectionDefaults.Apply(own);
-        return own;
+        if (isCluster)
+        {
+            return new(new ClusterTopology(own, loggers));
+        }
+
+        if (!string.IsNullOrEmpty(own.ServiceName))
+        {
+            var follower = new SentinelFollower(own, loggers.CreateLogger<SentinelFollower>(), TimeProvider.System);
+            guard?.Switched += follower.OnRegionSwitched;
+            return new(new OwnConnectionTopology(own, guard, follower));
+        }
+
+        // The servers of a standby region are replicas, which AddressTopology would mistake for a failover.
+        return new(guard is null ? AddressTopology.Open(own, loggers) : new OwnConnectionTopology(own, guard, new UnwatchedSource()));
     }
 
     /// <param name="connectionString">
@@ -259,9 +216,7 @@ public sealed class RedisDeployment : IAsyncDisposable
         ArgumentException.ThrowIfNullOrWhiteSpace(connectionString);
 
         var options = RedisConnectionString.Parse(connectionString);
-        return RedisConnectionString.IsOfCluster(connectionString, out _)
-            ? ConnectClusterAsync(options, loggers)
-            : ConnectAsync(options, loggers);
+        return OpenAndWaitAsync(options, loggers, guard: null, RedisConnectionString.IsOfCluster(connectionString, out _));
     }
 
     /// <summary>
@@ -342,7 +297,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// </summary>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     public Task WaitUntilActiveAsync(CancellationToken cancellationToken = default)
-        => Topology.Any.WaitUntilActiveAsync(cancellationToken);
+        => Topology.Any.Guard?.WaitUntilActiveAsync(cancellationToken) ?? Task.CompletedTask;
 
     /// <summary>
     /// Closes the connections that this deployment opened. A connection that you passed to the constructor stays open.
@@ -361,6 +316,14 @@ public sealed class RedisDeployment : IAsyncDisposable
         return Topology.Current.PrimaryOf(keys);
     }
 
+    /// <summary>Waits until the topology is known, and returns the primary that stores all keys of a script.</summary>
+    /// <inheritdoc cref="RedisPrimary.WaitUntilStartedAsync" path="/exception"/>
+    internal async ValueTask<RedisPrimary> PrimaryOfAsync(RedisKey[] keys, CancellationToken cancellationToken)
+    {
+        await WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
+        return PrimaryOf(keys);
+    }
+
     /// <summary>
     /// Waits until the topology is known, so that <see cref="PrimaryOf(RedisKey)"/> returns the right primary.
     /// </summary>
@@ -375,7 +338,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     {
         while (true)
         {
-            var changed = IsCluster ? SlotMapChanged : Task.Delay(Timeout.Infinite, cancellationToken);
+            var changed = IsCluster ? Cluster.SlotMapChanged : Task.Delay(Timeout.Infinite, cancellationToken);
             if (PrimaryOf(key) != from)
             {
                 return;

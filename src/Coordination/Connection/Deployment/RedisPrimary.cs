@@ -38,12 +38,6 @@ internal sealed class RedisPrimary(
     /// <inheritdoc cref="RedisDeployment.Clock"/>
     public TimeProvider Clock { get; init; } = TimeProvider.System;
 
-    /// <summary>
-    /// Gets the object that detects failovers if the deployment has a single address; null with Sentinels and in a
-    /// cluster.
-    /// </summary>
-    public AddressFollower? Address { get; init; }
-
     /// <summary>Gets the shared connection. Do not send blocking commands through it.</summary>
     /// <exception cref="RedisConnectionException">The connection has not been established yet.</exception>
     public IConnectionMultiplexer Connection
@@ -51,7 +45,7 @@ internal sealed class RedisPrimary(
         get
         {
             var connection = shared();
-            Route?.Attach(connection);
+            Route?.Connection = connection;
             return connection;
         }
     }
@@ -111,16 +105,13 @@ internal sealed class RedisPrimary(
     /// <summary>Gets or sets the reason why writes are currently not durable; null if none is known.</summary>
     public AckVerdict? FailedVerdict { get; set; }
 
-    /// <summary>Gets a value indicating whether the connections sign in as the Redis user <c>default</c>.</summary>
-    public bool IsDefaultUser => options().User is null or "" or "default";
-
     /// <summary>Gets the zero-based index of the shard.</summary>
     public int Index => index;
 
-    /// <summary>Gets the object that locates the primary; null for a server without Sentinels.</summary>
-    public IPrimarySource? Source { get; init; }
+    /// <summary>Gets the object that follows the primary through failovers.</summary>
+    public IPrimarySource Source { get; init; } = new UnwatchedSource();
 
-    /// <summary>Gets the object that locates the primary through Sentinels; null if there are no Sentinels.</summary>
+    /// <summary>Gets the reports of the Sentinels, for health checks and metrics; null if there are no Sentinels.</summary>
     public SentinelFollower? Follower => Source as SentinelFollower;
 
     /// <summary>Gets the guard that allows writes only in the active region; null if there are no regions.</summary>
@@ -151,7 +142,7 @@ internal sealed class RedisPrimary(
         var known = _capabilities;
         if (known is null || known.IsFaulted)
         {
-            known = Follower is null ? ServerCapabilities.ReadAsync(this) : Task.FromResult(ServerCapabilities.All);
+            known = Source.ImpliesReplication ? Task.FromResult(ServerCapabilities.All) : ServerCapabilities.ReadAsync(this);
             _capabilities = known;
         }
 
@@ -165,14 +156,8 @@ internal sealed class RedisPrimary(
     public RedisScript Guarded(RedisScript script)
         => guard is null || script.IsForAnyRegion ? script : script.Guarded(guard);
 
-    /// <summary>
-    /// Waits until the region of this deployment is active. Completes immediately if there are no regions.
-    /// </summary>
-    public Task WaitUntilActiveAsync(CancellationToken cancellationToken)
-        => guard?.WaitUntilActiveAsync(cancellationToken) ?? Task.CompletedTask;
-
     /// <summary>Gets the route for connections to the primary; null for a server without Sentinels.</summary>
-    public PrimaryRoute? Route => Source?.Route;
+    public PrimaryRoute? Route => Source.Route;
 
     /// <summary>Returns a section of <c>INFO</c> from the primary, and the address of the primary.</summary>
     /// <exception cref="RedisUnavailableException">The primary did not reply.</exception>
@@ -193,23 +178,10 @@ internal sealed class RedisPrimary(
         }
     }
 
-    /// <summary>
-    /// Reports the error of a command on a dedicated connection. If the error shows that the node was demoted or no
-    /// longer serves the slot, the new primary is looked up immediately.
-    /// </summary>
-    public void ReportFailure(Exception failure)
-    {
-        Address?.Refresh(failure);
-        if (Source is { } source && (RedisFailure.IsOnOtherNode(failure) || RedisFailure.IsUnblocked(failure)))
-        {
-            source.Refresh();
-        }
-    }
-
     public RedisConnectionException NoPrimary()
     {
-        var message = Source?.Refusal is { } refusal ? $"No primary is known: {refusal}" : "No primary is connected.";
-        return new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None, message);
+        var message = Source.Refusal is { } refusal ? $"No primary is known: {refusal}" : "No primary is connected.";
+        return RedisFailure.NotConnected(message);
     }
 
     /// <summary>

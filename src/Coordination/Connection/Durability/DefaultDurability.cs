@@ -33,9 +33,8 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
             return level;
         }
 
-        await deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
-        var primary = deployment.PrimaryOf(key);
-        if (_hasReplicas || primary.Follower is not null)
+        var primary = await deployment.PrimaryOfAsync([key], cancellationToken).ConfigureAwait(false);
+        if (_hasReplicas || primary.Source.ImpliesReplication)
         {
             return Durability.Replica;
         }
@@ -61,7 +60,7 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
         }
 
         // A cluster also lists the replicas that are cut off from the primary. One of them may have been promoted.
-        if (primary.Source is { } source && source.EvidenceAbout(primary.EndPoint).Replicas.Count > 0)
+        if (primary.Route?.Primary is { } node && primary.Source.EvidenceAbout(node).Replicas.Count > 0)
         {
             _hasReplicas = true;
             return;

@@ -103,23 +103,6 @@ internal sealed class DurableWriter : IAsyncDisposable
             return await _deployment.EvaluateAsync(script, keys, arguments, cancellationToken).ConfigureAwait(false);
         }
 
-        var primary = _deployment.PrimaryOf(keys);
-        return await primary
-            .TraceAsync(
-                script.Name,
-                span => WriteAsync(primary, script, keys, arguments, durability, span, cancellationToken))
-            .ConfigureAwait(false);
-    }
-
-    private async ValueTask<RedisResult> WriteAsync(
-        RedisPrimary primary,
-        RedisScript script,
-        RedisKey[] keys,
-        RedisValue[] arguments,
-        Durability durability,
-        Activity? span,
-        CancellationToken cancellationToken)
-    {
         if (durability is < Durability.Memory or > Durability.Region)
         {
             throw new ArgumentOutOfRangeException(
@@ -128,16 +111,20 @@ internal sealed class DurableWriter : IAsyncDisposable
                 "This level of durability does not exist.");
         }
 
-        await _deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
-        primary = _deployment.PrimaryOf(keys);
-        var capabilities = await primary.CapabilitiesAsync(cancellationToken).ConfigureAwait(false);
-        if (!capabilities.HasWait)
-        {
-            throw new DurabilityNotSupportedException(durability, ServerCapabilities.NoWait);
-        }
+        var primary = await _deployment.PrimaryOfAsync(keys, cancellationToken).ConfigureAwait(false);
+        return await primary.TraceAsync(script.Name, WriteAsync).ConfigureAwait(false);
 
-        var write = new DurableWrite(this, durability, span, cancellationToken);
-        return await primary.RunWithRetriesAsync(script, keys, arguments, write, cancellationToken).ConfigureAwait(false);
+        async ValueTask<RedisResult> WriteAsync(Activity? span)
+        {
+            var capabilities = await primary.CapabilitiesAsync(cancellationToken).ConfigureAwait(false);
+            if (!capabilities.HasWait)
+            {
+                throw new DurabilityNotSupportedException(durability, ServerCapabilities.NoWait);
+            }
+
+            var write = new DurableWrite(this, durability, span, cancellationToken);
+            return await primary.RunWithRetriesAsync(script, keys, arguments, write, cancellationToken).ConfigureAwait(false);
+        }
     }
 
     internal SharedWait WaitOf(RedisPrimary primary)

@@ -46,7 +46,7 @@ internal sealed class SharedWait : IAsyncDisposable
             s_observeInterval,
             primary.Clock,
             () => UseConnectionAsync(ObserveAsync),
-            primary.ReportFailure,
+            primary.Source.ReportFailure,
             stopped));
     }
 
@@ -157,7 +157,7 @@ internal sealed class SharedWait : IAsyncDisposable
 
         return RedisFailure.Of(failure) == RedisFailureKind.Final
             ? failure
-            : new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None, failure.Message, failure);
+            : RedisFailure.NotConnected(failure.Message, failure);
     }
 
     private async ValueTask ObserveAsync()
@@ -217,7 +217,8 @@ internal sealed class SharedWait : IAsyncDisposable
     /// </summary>
     private async Task<ReplicaAckPolicy> FindAckPolicyAsync(DedicatedConnection opened)
     {
-        var replication = _primary.Source is null ? await TryReadReplicationAsync(opened).ConfigureAwait(false) : null;
+        // Behind a single address, only the replication ID shows that another server has taken over.
+        var replication = _primary.Route is null ? await TryReadReplicationAsync(opened).ConfigureAwait(false) : null;
         var history = replication?.Id ?? _lastServer?.History ?? "";
         if (_lastServer is not { } last || !last.Node.Equals(opened.Node))
         {

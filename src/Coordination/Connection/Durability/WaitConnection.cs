@@ -65,7 +65,7 @@ internal sealed class WaitConnection(
         }
         catch (Exception e)
         {
-            primary.ReportFailure(e);
+            primary.Source.ReportFailure(e);
             acknowledgement = new Acknowledgement(Verdict: null, Failure: e);
         }
 
@@ -74,7 +74,8 @@ internal sealed class WaitConnection(
             return acknowledgement;
         }
 
-        return acknowledgement with { Successor = await FindSuccessorAsync(acknowledgement.Failure).ConfigureAwait(false) };
+        var successor = await primary.Source.FindSuccessorAsync(Node, acknowledgement.Failure, timeout).ConfigureAwait(false);
+        return acknowledgement with { Successor = successor };
     }
 
     /// <summary>
@@ -132,27 +133,6 @@ internal sealed class WaitConnection(
         return batch.TrueForAll(static attempt => attempt.Outcome.Task.IsFaulted);
     }
 
-    /// <summary>After a switchover of a shard, returns the new primary if it has all writes of this one; otherwise, null.</summary>
-    /// <remarks>During a switchover, a primary requests no acknowledgements. The wait ends when it is demoted.</remarks>
-    private async Task<EndPoint?> FindSuccessorAsync(Exception? failure)
-    {
-        if (primary.Source is not { } source)
-        {
-            return null;
-        }
-
-        var isDemoted = RedisFailure.IsUnblocked(failure) || (source.Route.IsSwitchingOver && !Node.Equals(source.Route.Primary));
-        try
-        {
-            return isDemoted ? await source.FindSuccessorAsync(Node, timeout).ConfigureAwait(false) : null;
-        }
-        catch (Exception)
-        {
-            // Without proof, the writes count as unacknowledged.
-            return null;
-        }
-    }
-
     /// <returns>null if all writes have failed.</returns>
     private async Task<AckVerdict?> WaitForReplicasAsync(List<WriteAttempt> batch, Task sending)
     {
@@ -195,7 +175,7 @@ internal sealed class WaitConnection(
 
     private AckVerdict Decide(PrimaryRole role)
     {
-        var evidence = primary.Source?.EvidenceAbout(Node) ?? ReplicaEvidence.None;
+        var evidence = primary.Source.EvidenceAbout(Node);
         if (primary.Guard is not { } guard)
         {
             return policy.Decide(role.Replicas, _offset, evidence);

@@ -135,6 +135,10 @@ public static class RedisFailure
     /// <summary>Returns true if a server ended a blocking command because the server's role changed.</summary>
     internal static bool IsUnblocked(Exception? exception) => exception.HasCode("UNBLOCKED");
 
+    /// <summary>Creates the error of a command that was not sent, because there is no connection.</summary>
+    internal static RedisConnectionException NotConnected(string message, Exception? cause = null)
+        => new(ConnectionFailureType.UnableToConnect, CommandFlags.None, message, cause);
+
     /// <summary>
     /// Returns true if an error reply starts with <paramref name="code"/>. Use this for errors without a
     /// <see cref="RedisErrorKind"/>, such as those from the library's own scripts.

@@ -19,7 +19,7 @@ namespace AspireRedis.Coordination.Connection;
 /// <param name="replyTimeout">The time to wait for a reply before the server is considered unavailable.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class AddressFollower(Tunnel? inner, TimeSpan replyTimeout, ILogger logger, TimeProvider clock)
-    : DelegatingTunnel(inner)
+    : DelegatingTunnel(inner), IPrimarySource
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_addressInterval = TimeSpan.FromSeconds(5);
@@ -41,7 +41,7 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan replyTimeout, ILog
     private volatile bool _hasRejectedWrite;
 
     /// <summary>Checks the server immediately. Call this when a command has failed.</summary>
-    public void Refresh(Exception failure)
+    public void ReportFailure(Exception failure)
     {
         if (failure is RedisServerException { Kind: RedisErrorKind.ReadOnly })
         {

@@ -5,11 +5,11 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Moves the shared connections from the old primary to the new one. Meanwhile, <see cref="PrimaryRoute.Gate"/> holds
+/// Moves the shared connection from the old primary to the new one. Meanwhile, <see cref="PrimaryRoute.Gate"/> holds
 /// back new commands.
 /// </summary>
 /// <remarks>
-/// First, each connection sends <c>ROLE</c> to the old primary. Redis replies in order, so this reply shows that all
+/// First, the connection sends <c>ROLE</c> to the old primary. Redis replies in order, so this reply shows that all
 /// earlier commands have been answered. Then the sockets are closed, and the clients reconnect to the new primary.
 /// <para>
 /// In a planned switchover, the old primary is still running, and is polled until it reports its demotion. After a
@@ -52,7 +52,11 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
         var nextChange = route.Changed;
         try
         {
-            await Task.WhenAll(route.Attached.Select(DrainAsync)).ConfigureAwait(false);
+            if (route.Connection is { } connection)
+            {
+                await DrainAsync(connection).ConfigureAwait(false);
+            }
+
             if (renew)
             {
                 route.CloseAll();
@@ -62,7 +66,7 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
                 route.Fence(dedicated: !planned);
             }
 
-            await Task.WhenAll(route.Attached.Select(WaitForNewPrimaryAsync)).ConfigureAwait(false);
+            await WaitForNewPrimaryAsync().ConfigureAwait(false);
         }
         finally
         {
@@ -127,10 +131,10 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
     /// The client takes a moment to notice that its socket was closed. Until then, it would accept commands and lose
     /// them, and their outcome would be unknown.
     /// </remarks>
-    private async Task WaitForNewPrimaryAsync(IConnectionMultiplexer connection)
+    private async Task WaitForNewPrimaryAsync()
     {
         var start = route.Clock.GetTimestamp();
-        while (true)
+        while (route.Connection is { } connection)
         {
             var remaining = s_stepTimeout - route.Clock.GetElapsedTime(start);
             if (remaining <= TimeSpan.Zero)

@@ -3,32 +3,38 @@ using System.Net;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Finds the current primary and directs connections to it. One implementation queries the Sentinels. The other queries
-/// the nodes of a Redis Cluster on behalf of one shard. Implementations are safe for concurrent use.
+/// Follows one primary through failovers: with Sentinels, in a shard of a cluster, or behind a single address. The
+/// default members describe a single address. Implementations are safe for concurrent use.
 /// </summary>
 internal interface IPrimarySource
 {
-    /// <summary>Gets the route that connections to the primary follow.</summary>
-    PrimaryRoute Route { get; }
+    /// <summary>Gets the route that connections follow; null if the address stays the same after a failover.</summary>
+    PrimaryRoute? Route => null;
 
     /// <summary>
     /// Gets the error that prevents the primary from being found, such as a missing permission; null if there is none
     /// or the primary is known.
     /// </summary>
-    string? Refusal { get; }
+    string? Refusal => null;
 
-    /// <summary>Waits until the primary is known, and returns its address.</summary>
-    /// <exception cref="TimeoutException">The primary was not found within <paramref name="bound"/>.</exception>
-    Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken);
+    /// <summary>Gets a value indicating whether replicas and all commands are assumed to exist, without asking the server.</summary>
+    bool ImpliesReplication => false;
+
+    /// <summary>Gets a value indicating whether dedicated connections must keep the command map of the shared one.</summary>
+    bool HasOwnCommandMap => false;
 
     /// <summary>Returns the latest reports about the replicas of a primary, which may be a former one.</summary>
-    ReplicaEvidence EvidenceAbout(EndPoint primary);
+    ReplicaEvidence EvidenceAbout(EndPoint primary) => ReplicaEvidence.None;
 
-    /// <summary>
-    /// Looks for the primary immediately. Call this when a node reports that another node serves the key.
-    /// </summary>
-    void Refresh();
+    /// <summary>Looks for the primary immediately if the error of a command suggests that it has changed.</summary>
+    void ReportFailure(Exception failure)
+    {
+    }
 
-    /// <summary>Returns the current primary if it is known to have all writes of a former one; otherwise, null.</summary>
-    Task<EndPoint?> FindSuccessorAsync(EndPoint former, TimeSpan bound) => Task.FromResult<EndPoint?>(null);
+    /// <summary>Returns the new primary if a switchover has ended a wait for replicas and lost no write; otherwise, null.</summary>
+    ValueTask<EndPoint?> FindSuccessorAsync(EndPoint former, Exception? failure, TimeSpan bound) => default;
+
+    /// <summary>Returns words that change whenever the primary gains or loses slots; empty if it has all keys.</summary>
+    /// <exception cref="InvalidOperationException">A slot is moving.</exception>
+    ValueTask<string[]> IdentifySlotsAsync(CancellationToken cancellationToken) => new([]);
 }

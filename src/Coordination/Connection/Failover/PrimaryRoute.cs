@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
-using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
@@ -24,15 +23,11 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
 
     private readonly Lock _lock = new();
     private readonly Dictionary<Socket, (EndPoint Node, bool Dedicated)> _sockets = [];
-
-    // Uses weak references, because a route can outlive its connections.
-    private readonly ConditionalWeakTable<IConnectionMultiplexer, object?> _attached = [];
     private readonly ChangeSignal _changed = new();
     private TaskCompletionSource? _gate;
     private int _gateHolders;
     private EndPoint? _former;
     private bool _planned;
-    private IConnectionMultiplexer? _lastAttached;
     private EndPoint? _primary;
     private long _changedAt;
 
@@ -87,21 +82,11 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
         }
     }
 
-    /// <summary>Gets the connections that follow this route.</summary>
-    public IReadOnlyList<IConnectionMultiplexer> Attached => [.. _attached.Select(entry => entry.Key)];
-
-    public void Attach(IConnectionMultiplexer connection)
+    /// <summary>Gets or sets the shared connection that follows this route; null until it is in use.</summary>
+    public IConnectionMultiplexer? Connection
     {
-        if (ReferenceEquals(Volatile.Read(ref _lastAttached), connection))
-        {
-            return;
-        }
-
-        lock (_lock)
-        {
-            _attached.AddOrUpdate(connection, null);
-            _lastAttached = connection;
-        }
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
     }
 
     /// <summary>Registers a newly connected socket.</summary>

@@ -10,11 +10,12 @@ namespace AspireRedis.Coordination.Connection;
 /// Directs each connection attempt of a client to the current primary. The client has a single endpoint, which is named
 /// after a Sentinel service or a shard. It keeps unsent commands and sends them after it reconnects.
 /// </summary>
-internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : DelegatingTunnel(inner)
+/// <param name="route">The route to the primary.</param>
+/// <param name="inner">The tunnel that the options had before.</param>
+/// <param name="waitForPrimaryAsync">Waits until the route has a primary.</param>
+internal sealed class PrimaryTunnel(PrimaryRoute route, Tunnel? inner, Func<CancellationToken, Task> waitForPrimaryAsync)
+    : DelegatingTunnel(inner)
 {
-    // The client abandons an attempt that takes too long, but does not cancel it. This timeout ends the attempt.
-    private static readonly TimeSpan s_primaryTimeout = TimeSpan.FromSeconds(1);
-
     private readonly ConcurrentDictionary<EndPoint, EndPoint> _nodes = new();
 
     /// <summary>
@@ -23,7 +24,6 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
     /// </summary>
     public void ApplyTo(ConfigurationOptions options, string name)
     {
-        var route = source.Route;
         options.SslClientAuthenticationOptions = NodeTls.Following(options, () => route.Primary);
         options.ServiceName = null;
         options.EndPoints.Clear();
@@ -40,7 +40,8 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
         EndPoint endpoint,
         CancellationToken cancellationToken)
     {
-        var node = await source.PrimaryAsync(s_primaryTimeout, cancellationToken).ConfigureAwait(false);
+        await waitForPrimaryAsync(cancellationToken).ConfigureAwait(false);
+        var node = route.Primary!;
         var address = await NodeAddress.ResolveAsync(node, Inner, cancellationToken).ConfigureAwait(false);
         if (address is not null)
         {
@@ -54,7 +55,7 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
     {
         if (socket.RemoteEndPoint is { } address && _nodes.TryGetValue(address, out var node))
         {
-            source.Route.Register(socket, node, dedicated: false);
+            route.Register(socket, node, dedicated: false);
         }
     }
 }

@@ -10,8 +10,6 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<ConnectionMonitor> logger) : IHostedService
 {
-    private static readonly TimeSpan s_clusterWait = TimeSpan.FromSeconds(5);
-
     // On a busy machine, the first connection takes several seconds. Services that start before it is ready would log failures.
     private static readonly TimeSpan s_startupWait = TimeSpan.FromSeconds(30);
 
@@ -23,8 +21,7 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
         if (deployment.Topology is not OwnConnectionTopology { Connecting: var connecting } own)
         {
             // The cluster client logs its own connections. An application that passes its own connection logs that connection itself.
-            var clusterTimeout = Task.Delay(s_clusterWait, deployment.Clock, cancellationToken);
-            await Task.WhenAny(deployment.Connected, clusterTimeout).ConfigureAwait(false);
+            await deployment.Connected.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             return;
         }
 

@@ -16,9 +16,7 @@ internal sealed class DeploymentInspector(RedisDeployment deployment) : IDeploym
         var primaries = deployment.Primaries;
         if (primaries.Count == 0)
         {
-            throw new RedisUnavailableException(new RedisConnectionException(
-                ConnectionFailureType.UnableToConnect,
-                CommandFlags.None,
+            throw new RedisUnavailableException(RedisFailure.NotConnected(
                 "No shard of the cluster is known."));
         }
 

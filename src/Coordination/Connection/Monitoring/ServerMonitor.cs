@@ -198,7 +198,7 @@ internal sealed class ServerMonitor(
     private async Task<string?> ReadAppendFsyncAsync(RedisPrimary primary)
     {
         // CONFIG GET reveals passwords, so the user of a service lacks it. An attempt would only fill the ACL log.
-        if (_isConfigRefused || !primary.IsDefaultUser)
+        if (_isConfigRefused || primary.Options.User is not (null or "" or "default"))
         {
             return null;
         }

@@ -61,6 +61,9 @@ internal sealed class NodeFields
     /// <summary>Returns the value of a field; null if the field is missing.</summary>
     public string? Find(string name) => _fields.GetValueOrDefault(name);
 
+    /// <summary>Returns true if a Sentinel reports a flag for the node, such as <c>s_down</c>.</summary>
+    public bool HasFlag(string flag) => this["flags"].Split(',').Contains(flag);
+
     /// <exception cref="IOException">The field is missing, or its value is not a number.</exception>
     public long Number(string name)
         => FindNumber(name) ?? throw new IOException($"The value of '{name}' in the node's reply is not a number.");

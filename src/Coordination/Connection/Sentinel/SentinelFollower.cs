@@ -44,6 +44,9 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
     private static readonly TimeSpan s_promotionPollInterval = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan s_settlePeriod = TimeSpan.FromSeconds(10);
 
+    // The client abandons a connection attempt that takes too long, but does not cancel it. This timeout ends the attempt.
+    private static readonly TimeSpan s_primaryTimeout = TimeSpan.FromSeconds(1);
+
     private readonly ILogger<SentinelFollower> _logger;
     private readonly BackgroundWork _watching;
     private readonly SemaphoreSlim _switchLock = new(1);
@@ -75,7 +78,7 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
         _logger = logger;
         _watching = new(this, WatchAsync);
         Route = new PrimaryRoute(new FailoverObserver(logger, clock), clock);
-        new PrimaryTunnel(this, options.Tunnel).ApplyTo(options, _service);
+        new PrimaryTunnel(Route, options.Tunnel, WaitForPrimaryAsync).ApplyTo(options, _service);
     }
 
     /// <summary>Gets the address of the current primary; null until the Sentinels report one.</summary>
@@ -90,6 +93,9 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
     /// <inheritdoc/>
     public string? Refusal => Route.Primary is null ? _refusal : null;
 
+    /// <inheritdoc/>
+    public bool ImpliesReplication => true;
+
     public async ValueTask DisposeAsync()
     {
         await _watching.DisposeAsync().ConfigureAwait(false);
@@ -97,20 +103,7 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
     }
 
     /// <inheritdoc/>
-    public async Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken)
-    {
-        _watching.Start();
-        await _primaryKnown.Task.WaitAsync(bound, cancellationToken).ConfigureAwait(false);
-        return Route.Primary!;
-    }
-
-    /// <inheritdoc/>
     public ReplicaEvidence EvidenceAbout(EndPoint primary) => _replicas.About(primary);
-
-    /// <summary>Does nothing, because Sentinels announce every change.</summary>
-    public void Refresh()
-    {
-    }
 
     /// <summary>
     /// Returns true if at least one Sentinel has last reported that it can reach a quorum and is not in TILT mode.
@@ -165,6 +158,12 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
             Route.Follow(primary, planned: false);
             _ = new ConnectionMigration(Route, planned: false, _logger, renew: true).RunAsync();
         }
+    }
+
+    private Task WaitForPrimaryAsync(CancellationToken cancellationToken)
+    {
+        _watching.Start();
+        return _primaryKnown.Task.WaitAsync(s_primaryTimeout, cancellationToken);
     }
 
     private NodeLink ProbeOf(EndPoint node) => new(node, reachedAt: null, _options, s_probeTimeout);

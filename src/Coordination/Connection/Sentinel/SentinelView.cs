@@ -142,7 +142,7 @@ internal sealed record SentinelView(
 
     private static TimeSpan? TimeSinceReplyOf(NodeFields primary)
     {
-        if (HasFlag(primary, "s_down") || HasFlag(primary, "failover_in_progress"))
+        if (primary.HasFlag("s_down") || primary.HasFlag("failover_in_progress"))
         {
             return null;
         }
@@ -159,7 +159,7 @@ internal sealed record SentinelView(
 
     private static ReplicaState StateOf(NodeFields server)
     {
-        if (HasFlag(server, "s_down"))
+        if (server.HasFlag("s_down"))
         {
             return ReplicaState.Down;
         }
@@ -172,6 +172,4 @@ internal sealed record SentinelView(
 
         return server.Find("role-reported") == "slave" ? ReplicaState.Running : ReplicaState.Promoted;
     }
-
-    private static bool HasFlag(NodeFields node, string flag) => node["flags"].Split(',').Contains(flag);
 }

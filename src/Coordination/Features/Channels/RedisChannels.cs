@@ -48,7 +48,7 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
 
         // Every node receives the messages of a channel that is not sharded. Its subscription follows a slot anyway,
         // because a shard without slots may leave the cluster.
-        Func<Task>? whenMoved = deployment.IsCluster ? () => deployment.SlotMapChanged : null;
+        Func<Task>? whenMoved = deployment.IsCluster ? () => deployment.Cluster.SlotMapChanged : null;
         var subscription = new ChannelSubscription<T>(
             () => deployment.PrimaryOf(SlotKeyOf(type)).Connection,
             whenMoved,

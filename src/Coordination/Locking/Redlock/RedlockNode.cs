@@ -235,9 +235,7 @@ internal sealed class RedlockNode : IAsyncDisposable
 
         if (!voter.Connection.IsConnected)
         {
-            return new RedisConnectionException(
-                ConnectionFailureType.UnableToConnect,
-                CommandFlags.None,
+            return RedisFailure.NotConnected(
                 "not connected");
         }
 

@@ -118,7 +118,7 @@ internal sealed class LeaseChannel(
     /// </summary>
     private async Task FollowAsync()
     {
-        var changed = deployment.SlotMapChanged;
+        var changed = deployment.Cluster.SlotMapChanged;
         var current = Volatile.Read(ref _subscription)!;
         var isServing = IsServing(current.Connection);
         if (!isServing || current.Confirmed.IsFaulted)

@@ -19,7 +19,7 @@ internal sealed class AddressTopology : OwnConnectionTopology
     private volatile bool _isReached;
 
     private AddressTopology(ConfigurationOptions options, AddressFollower address, ConfigurationOptions forCluster, ILoggerFactory loggers)
-        : base(options, guard: null, address: address)
+        : base(options, guard: null, address)
     {
         Any.Starting = Background.Run(() => DetectClusterAsync(forCluster, loggers));
         _watching = Background.Run(() => WatchAsync(address, options));
@@ -80,8 +80,7 @@ internal sealed class AddressTopology : OwnConnectionTopology
         try
         {
             _cluster = new ClusterTopology(options, loggers);
-            var timeout = Task.Delay(RedisPrimary.DefaultRetryTimeout, Any.Clock, _stopping.Token);
-            await Task.WhenAny(_cluster.WaitUntilConnectedAsync(), timeout).ConfigureAwait(false);
+            await _cluster.WaitUntilConnectedAsync().WaitAsync(_stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
         catch (ArgumentException e)
         {

@@ -22,7 +22,8 @@ internal sealed class ClusterTopology : DeploymentTopology
         }
 
         Cluster = new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), TimeProvider.System);
-        _unknownShard = new RedisPrimary(() => throw NoShard(), () => options, owner: PrimaryOf, index: -1);
+        _unknownShard = new RedisPrimary(
+            () => throw RedisFailure.NotConnected(ExplainMissingShard()), () => options, owner: PrimaryOf, index: -1);
     }
 
     public ClusterFollower Cluster { get; }
@@ -64,7 +65,8 @@ internal sealed class ClusterTopology : DeploymentTopology
         return PrimaryOfSlot(slot);
     }
 
-    public override Task WaitUntilConnectedAsync() => Cluster.TopologyReady;
+    public override Task WaitUntilConnectedAsync()
+        => Task.WhenAny(Cluster.TopologyReady, Task.Delay(RedisPrimary.DefaultRetryTimeout, Cluster.Clock));
 
     public override ValueTask DisposeAsync() => Cluster.DisposeAsync();
 
@@ -78,9 +80,6 @@ internal sealed class ClusterTopology : DeploymentTopology
 
     private RedisPrimary CreatePrimary(ClusterShard shard)
         => new(() => shard.Connection, () => shard.Options, owner: PrimaryOf, index: shard.Index) { Source = shard };
-
-    private RedisConnectionException NoShard()
-        => new(ConnectionFailureType.UnableToConnect, CommandFlags.None, ExplainMissingShard());
 
     private string ExplainMissingShard()
     {

@@ -23,7 +23,7 @@ internal abstract class DeploymentTopology : IAsyncDisposable
 
     public virtual RedisPrimary PrimaryOf(RedisKey[] keys) => Any;
 
-    /// <summary>Waits for the first connection attempt or, in a cluster, until all shards are connected.</summary>
+    /// <summary>Waits for the first connection attempt or, in a cluster, up to 5 seconds until all shards are connected.</summary>
     public virtual Task WaitUntilConnectedAsync() => Task.CompletedTask;
 
     public abstract ValueTask DisposeAsync();

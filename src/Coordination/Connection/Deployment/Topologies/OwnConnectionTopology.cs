@@ -3,17 +3,15 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Opens and owns one shared connection to one primary. Derived classes add a way to follow failovers.</summary>
+/// <summary>Opens and owns one shared connection to one primary. It also owns the source that follows failovers.</summary>
 internal class OwnConnectionTopology : DeploymentTopology
 {
-    public OwnConnectionTopology(
-        ConfigurationOptions options, IWriteGuard? guard, IPrimarySource? source = null, AddressFollower? address = null)
+    public OwnConnectionTopology(ConfigurationOptions options, IWriteGuard? guard, IPrimarySource source)
     {
         Connecting = ConnectionAttempt.ConnectAsync(options);
         Any = new RedisPrimary(GetConnection, () => options, guard, owner: key => Current.PrimaryOf(key))
         {
             Source = source,
-            Address = address,
         };
         Any.Starting = Task.WhenAny(Connecting, Task.Delay(RedisPrimary.DefaultRetryTimeout, Any.Clock));
     }
@@ -37,6 +35,11 @@ internal class OwnConnectionTopology : DeploymentTopology
         {
             await Connecting.Result.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
         }
+
+        if (Any.Source is IAsyncDisposable source)
+        {
+            await source.DisposeAsync().ConfigureAwait(false);
+        }
     }
 
     private ConnectionMultiplexer GetConnection()
@@ -46,9 +49,7 @@ internal class OwnConnectionTopology : DeploymentTopology
             return Connecting.Result;
         }
 
-        throw new RedisConnectionException(
-            ConnectionFailureType.UnableToConnect,
-            CommandFlags.None,
+        throw RedisFailure.NotConnected(
             Refusal?.Message ?? "This process has not been able to connect to Redis yet.",
             Connecting.Exception?.InnerException);
     }
