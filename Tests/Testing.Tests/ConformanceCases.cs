@@ -411,6 +411,18 @@ public abstract class ConformanceCases : TestHosts
     /// <summary>Lets a few seconds pass at most, after which the assertions must hold.</summary>
     protected abstract Task SoonAsync(Func<Task> assertions);
 
+    [Fact]
+    public async Task Running_group_starts_again_at_the_beginning_after_it_is_deleted()
+    {
+        await StartHandlerAsync();
+        await Events.PublishAsync(new Credited("ann"));
+        await SoonAsync(() => Assert.Single(Deliveries));
+
+        Assert.True(await Groups.DeleteAsync(Stream, "bank"));
+
+        await SoonAsync(() => Assert.Equal([0, 1], Deliveries.Select(delivery => delivery.Context.Generation)));
+    }
+
     private Task UntilWaitingAsync(string lease, int count)
         => SoonAsync(async () => Assert.Equal(count, (await Get<ILeaseInspector>().DescribeAsync(lease)).Waiting));
 

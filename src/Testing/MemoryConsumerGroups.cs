@@ -49,15 +49,17 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
 
         void Delete(StoredGroup found)
         {
-            if (found.Consumers.Count > 0)
-            {
-                throw new NotSupportedException(
-                    $"The group '{group}' cannot be deleted in memory while it runs. Stop its hosts first.");
-            }
-
             var stored = state.StreamOf(stream);
             stored.Generations[group] = found.Generation + 1;
-            stored.Groups.Remove(group);
+            if (found.Consumers.Count == 0)
+            {
+                stored.Groups.Remove(group);
+                return;
+            }
+
+            // As in Redis, a running instance creates the group again.
+            found.Resume();
+            found.StartAt(StartPosition.Beginning);
         }
     }
 

@@ -85,7 +85,7 @@ internal sealed class KeyClaim(
         CancellationToken cancellationToken)
     {
         StoredRequest? stored = null;
-        var own = await store.TransactAsync(work, RunAsync, transaction, cancellationToken).ConfigureAwait(false);
+        var own = await store.RunFinalAsync(work, RunAsync, transaction, cancellationToken).ConfigureAwait(false);
         if (own is not null)
         {
             _mayBeHeld = false;
@@ -136,7 +136,7 @@ internal sealed class KeyClaim(
     {
         try
         {
-            return await store.TransactAsync(work: null, RunAsync, s_withoutReplicas, default).ConfigureAwait(false);
+            return await store.RunSystemAsync(RunAsync, s_withoutReplicas, default).ConfigureAwait(false);
         }
         catch (TransactionRejectedException) when (expectsNewKey)
         {
@@ -211,7 +211,7 @@ internal sealed class KeyClaim(
 
         // The first commit may not be durable yet. This transaction only reads, but waits for the same servers.
         var transaction = new TransactionOptions { Durability = seen.Durability };
-        var durable = await store.TransactAsync(work: null, ReadAsync, transaction, cancellationToken).ConfigureAwait(false);
+        var durable = await store.RunSystemAsync(ReadAsync, transaction, cancellationToken).ConfigureAwait(false);
         if (IsOtherRequest(durable) || durable?.Response is not { } response)
         {
             return null;
@@ -265,7 +265,7 @@ internal sealed class KeyClaim(
 
     private Task<bool> ChangeIfHeldAsync(Action<Transaction> change)
     {
-        return store.TransactAsync(work: null, RunAsync, s_withoutReplicas, CancellationToken.None).Observed();
+        return store.RunSystemAsync(RunAsync, s_withoutReplicas, CancellationToken.None).Observed();
 
         async Task<bool> RunAsync(Transaction tx)
         {

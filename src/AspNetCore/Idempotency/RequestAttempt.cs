@@ -106,7 +106,7 @@ internal sealed class RequestAttempt(
         try
         {
             _final = claim is null
-                ? await store.TransactAsync(this, RenderAsync, transaction, cancellationToken).ConfigureAwait(false)
+                ? await store.RunFinalAsync(this, RenderAsync, transaction, cancellationToken).ConfigureAwait(false)
                 : await claim.CommitAsync(this, RenderAsync, transaction, cancellationToken).ConfigureAwait(false);
             return _final;
         }

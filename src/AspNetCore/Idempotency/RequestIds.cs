@@ -53,7 +53,7 @@ internal sealed class RequestIds(RedisStore store, TimeProvider clock)
     private async Task<Secret> GetOrAddAsync(string application, byte[] proposal, CancellationToken cancellationToken)
     {
         var key = StoredRequest.PrefixOf(application, HashTag.Default) + ":secret";
-        var bytes = await store.TransactAsync(work: null, RunAsync, options: null, cancellationToken).ConfigureAwait(false);
+        var bytes = await store.RunSystemAsync(RunAsync, options: null, cancellationToken).ConfigureAwait(false);
         var secret = new Secret(bytes, clock.GetTimestamp());
         _secrets[application] = secret;
         return secret;

@@ -44,5 +44,9 @@ internal sealed class AsyncOnlyLimiter(
         base.Dispose(disposing);
     }
 
-    protected override ValueTask DisposeAsyncCore() => inner.DisposeAsync();
+    protected override async ValueTask DisposeAsyncCore()
+    {
+        await inner.DisposeAsync().ConfigureAwait(false);
+        await base.DisposeAsyncCore().ConfigureAwait(false);
+    }
 }

@@ -50,6 +50,7 @@ internal sealed class DeploymentRegistration(IServiceCollection services, string
         Add(provider => RootOf(provider).ConsumerGroups);
         Add(provider => RootOf(provider).DeadLetters);
         Add(provider => RootOf(provider).Jobs);
+        Add(provider => RootOf(provider).Processes);
         Add<IProcesses>(provider => RootOf(provider).Processes);
         Add(provider => RootOf(provider).Redis.Commands);
     }

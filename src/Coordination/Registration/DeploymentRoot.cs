@@ -56,7 +56,10 @@ internal sealed class DeploymentRoot
             types.Events,
             types.Channels,
             Clock,
-            Logger<RedisStore>());
+            Logger<RedisStore>())
+        {
+            GetService = type => application.GetKeyedService(type, name),
+        };
         Processes = new ProcessClient(Store, application.GetKeyedServices<ProcessDefinition>(name));
         Publisher = new EventPublisher(Store);
         ConsumerGroups = backend.CreateConsumerGroups(types.Events);

@@ -30,7 +30,7 @@ internal sealed class ProcessRegistration<T>(RedisCoordinationBuilder redis, Pro
     private ProcessRoute<T> CreateRoute(EventType type, IServiceScopeFactory scopes)
     {
         using var scope = scopes.CreateScope();
-        var store = scope.ServiceProvider.Deployment(redis.ConnectionName).Store;
-        return new ProcessRoute<T>(type, scopes, ProcessWriter.Of<T>(store));
+        var processes = scope.ServiceProvider.Deployment(redis.ConnectionName).Processes;
+        return new ProcessRoute<T>(type, scopes, processes.WriterOf<T>());
     }
 }

@@ -225,7 +225,7 @@ public abstract class IndexCases : TestHosts
             {
                 var id = expiring.Order().ElementAt(random.Next(expiring.Count));
                 // As with an expiry, the key disappears without the store's knowledge.
-                await Get<DeploymentRoot>().Store.TransactAsync(null, tx =>
+                await Get<DeploymentRoot>().Store.RunSystemAsync(tx =>
                 {
                     tx.Write($"hold:{{default}}:{id}", null, null);
                     return Task.FromResult(true);

@@ -49,14 +49,16 @@ public abstract partial class OnceCases
         return new JobEvent(state.EventTag!, argument);
     }
 
-    private Task DeliverAgainAsync(JobEvent due)
+    private Task<bool> DeliverAgainAsync(JobEvent due)
     {
         var append = new Change.Append(Definition.Stream.Parts[0].Key, due.ToFields());
-        return Task.Run(() =>
+        return Root.Store.RunSystemAsync(AppendAsync, options: null, default);
+
+        Task<bool> AppendAsync(Transaction tx)
         {
-            UnitOfWork.Suppress();
-            return Root.Store.WriteAsync(tx => ((Transaction)tx).Add(append, layout: null));
-        });
+            tx.Add(append, layout: null);
+            return Task.FromResult(true);
+        }
     }
 
     private Task UntilJobsAreIdleAsync() => Eventually.TrueAsync(async () =>

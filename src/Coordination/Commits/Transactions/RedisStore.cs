@@ -24,8 +24,8 @@ internal sealed partial class RedisStore(
 
     public ChannelTypes Channels => channels;
 
-    /// <summary>Gets the process of each record type that has one. A higher layer defines and adds the values.</summary>
-    public Dictionary<RecordType, object> Processes { get; } = [];
+    /// <summary>Gets the function that returns a service of this deployment. Extension methods of a transaction need it.</summary>
+    public Func<Type, object?> GetService { get; init; } = _ => null;
 
     public TimeProvider Clock => clock;
 
@@ -63,7 +63,8 @@ internal sealed partial class RedisStore(
     public Task<T> RunAsync<T>(Func<Transaction, Task<T>> function, TransactionOptions? options, CancellationToken cancellationToken)
     {
         options ??= s_defaults;
-        return StartAsync(function, options, UnitOfWork.Of(options), usesMarks: false, cancellationToken);
+        var kind = options.IsRepeatable ? CommitKind.Repeatable : CommitKind.Plain;
+        return StartAsync(function, options, UnitOfWork.Of(kind), kind, cancellationToken);
     }
 
     /// <inheritdoc cref="RunAsync{T}"/>
@@ -78,9 +79,13 @@ internal sealed partial class RedisStore(
         }
     }
 
-    /// <summary>Runs a final commit, or a transaction on the library's own keys. It may write without <c>IsRepeatable</c>.</summary>
-    public Task<T> TransactAsync<T>(
-        UnitOfWork? work,
+    /// <inheritdoc cref="CommitKind.System"/>
+    public Task<T> RunSystemAsync<T>(Func<Transaction, Task<T>> function, TransactionOptions? options, CancellationToken cancellationToken)
+        => StartAsync(function, options ?? s_defaults, work: null, CommitKind.System, cancellationToken);
+
+    /// <inheritdoc cref="CommitKind.Final"/>
+    public Task<T> RunFinalAsync<T>(
+        UnitOfWork work,
         Func<Transaction, Task<T>> function,
         TransactionOptions? options,
         CancellationToken cancellationToken)
@@ -90,7 +95,7 @@ internal sealed partial class RedisStore(
             throw new ArgumentException("A final commit happens once, so it cannot be repeatable.", nameof(options));
         }
 
-        return StartAsync(function, options ?? s_defaults, work, usesMarks: true, cancellationToken);
+        return StartAsync(function, options ?? s_defaults, work, CommitKind.Final, cancellationToken);
     }
 
     public async Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
@@ -109,7 +114,7 @@ internal sealed partial class RedisStore(
         Func<Transaction, Task<T>> function,
         TransactionOptions options,
         UnitOfWork? work,
-        bool usesMarks,
+        CommitKind kind,
         CancellationToken cancellationToken)
     {
         options.Validate();
@@ -120,6 +125,6 @@ internal sealed partial class RedisStore(
                 + "IEventPublisher. Use the methods of its IRedisTransaction instead.");
         }
 
-        return new TransactionCall<T>(this, function, options, work, usesMarks).RunAsync(cancellationToken);
+        return new TransactionCall<T>(this, function, options, work, kind).RunAsync(cancellationToken);
     }
 }

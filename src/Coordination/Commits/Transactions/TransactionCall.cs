@@ -9,13 +9,13 @@ namespace AspireRedis.Coordination;
 /// <param name="function">The transaction's function.</param>
 /// <param name="options">The options.</param>
 /// <param name="work">The attempt of the handler, job or request that has made the call; null if there is none.</param>
-/// <param name="usesMarks">true if the call is a final commit, or changes only the library's own keys.</param>
+/// <param name="kind">The relation of the call to that attempt.</param>
 internal sealed class TransactionCall<T>(
     RedisStore store,
     Func<Transaction, Task<T>> function,
     TransactionOptions options,
     UnitOfWork? work,
-    bool usesMarks)
+    CommitKind kind)
 {
     // Redis runs no other command during a commit.
     private const int MaxChanges = 10_000;
@@ -27,7 +27,7 @@ internal sealed class TransactionCall<T>(
     /// <summary>Runs the function until it has committed, and returns its result.</summary>
     public async Task<T> RunAsync(CancellationToken cancellationToken)
     {
-        var telemetry = new TransactionTelemetry(_locks.Plan.Named, usesMarks);
+        var telemetry = new TransactionTelemetry(_locks.Plan.Named, kind);
         try
         {
             await RunUntilCommittedAsync(cancellationToken).ConfigureAwait(false);
@@ -64,11 +64,6 @@ internal sealed class TransactionCall<T>(
         catch (RedisServerException e)
         {
             throw new TransactionRejectedException(e);
-        }
-        catch (CoordinationException e) when (e.Outcome != WriteOutcome.NotApplied && _result is not null)
-        {
-            options.OnPossiblyApplied?.Invoke(_result);
-            throw;
         }
     }
 
@@ -142,7 +137,7 @@ internal sealed class TransactionCall<T>(
     private async Task<bool> CommitAsync(Commit commit, QueuedRun? queued, CancellationToken cancellationToken)
     {
         var committing = _locks.CommitAsync(commit, queued).Observed();
-        if (usesMarks)
+        if (kind == CommitKind.Final)
         {
             work?.SentCommit = committing;
         }
@@ -215,7 +210,7 @@ internal sealed class TransactionCall<T>(
 
         if (commit.HasChanges)
         {
-            work?.Guard(commit, mayWrite: usesMarks || options.IsRepeatable);
+            work?.Guard(commit, kind);
         }
 
         foreach (var layout in commit.Layouts)

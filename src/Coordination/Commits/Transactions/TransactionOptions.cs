@@ -51,9 +51,6 @@ public sealed class TransactionOptions
     /// <summary>Gets a value indicating whether a full Redis must accept the commit, because its work frees memory.</summary>
     internal bool EvenIfFull { get; init; }
 
-    /// <summary>Gets or sets a callback that receives the function's result if the call fails but may have committed.</summary>
-    internal Action<object>? OnPossiblyApplied { get; set; }
-
     internal void Validate()
     {
         ArgumentNullException.ThrowIfNull(Locks);

@@ -5,7 +5,7 @@ using AspireRedis.Coordination.Common;
 namespace AspireRedis.Coordination;
 
 /// <summary>The span and the metrics of one transaction.</summary>
-internal sealed class TransactionTelemetry(string[] namedLocks, bool usesMarks)
+internal sealed class TransactionTelemetry(string[] namedLocks, CommitKind kind)
 {
     private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
         "redis.transaction.duration", "Duration of transactions, including their waits, by outcome.");
@@ -56,6 +56,6 @@ internal sealed class TransactionTelemetry(string[] namedLocks, bool usesMarks)
             ? commit.Records.Select(RecordType.NameIn)
             : commit.Layouts.Select(layout => layout.Name);
         var subject = string.Join(", ", names.Distinct().Order(StringComparer.Ordinal));
-        return subject.Length == 0 && usesMarks ? "marks" : subject;
+        return subject.Length == 0 && kind is CommitKind.Final or CommitKind.System ? "marks" : subject;
     }
 }

@@ -4,10 +4,10 @@ namespace AspireRedis.Coordination;
 
 /// <summary>One attempt at work that may be repeated: a delivery or a request. Safe for concurrent use.</summary>
 /// <remarks>
-/// An attempt has at most one final commit. <see cref="Current"/> serves only to reject other writes that are not
-/// repeatable.
+/// An attempt has at most one final commit. Its other transactions find it through <see cref="Current"/>. It refuses
+/// their changes unless they are repeatable, and applies its fence and its memory policy to them.
 /// </remarks>
-/// <param name="remedy">The error text for such a write.</param>
+/// <param name="remedy">The error text for a refused write.</param>
 internal class UnitOfWork(string remedy)
 {
     private static readonly AsyncLocal<UnitOfWork?> s_current = new();
@@ -37,25 +37,22 @@ internal class UnitOfWork(string remedy)
     /// <summary>Gets or sets the final commit's call to Redis, which continues even if its caller cancels.</summary>
     public Task SentCommit { get; set; } = Task.CompletedTask;
 
-    /// <summary>Leaves the current attempt for the rest of the calling method, whose writes are the library's own.</summary>
-    public static void Suppress() => s_current.Value = null;
-
     /// <summary>
     /// Returns the attempt whose rules apply to a transaction. No rules apply to a repeatable write after the attempt
     /// has ended.
     /// </summary>
-    public static UnitOfWork? Of(TransactionOptions options)
+    public static UnitOfWork? Of(CommitKind kind)
     {
-        return options.IsRepeatable && Current is { _hasEnded: true } ? null : Current;
+        return kind == CommitKind.Repeatable && Current is { _hasEnded: true } ? null : Current;
     }
 
     /// <summary>Makes this the attempt of the calling method and of everything that it calls.</summary>
     public void Enter() => s_current.Value = this;
 
     /// <summary>Refuses changes that are neither final nor repeatable, and makes all others check the <see cref="Fence"/>.</summary>
-    public void Guard(Commit commit, bool mayWrite)
+    public void Guard(Commit commit, CommitKind kind)
     {
-        if (!mayWrite)
+        if (kind == CommitKind.Plain)
         {
             throw new InvalidOperationException($"Nothing was written. {remedy}");
         }

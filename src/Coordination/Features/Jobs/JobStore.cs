@@ -176,13 +176,25 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
         TransactionOptions options,
         CancellationToken cancellationToken)
     {
-        UnitOfWork.Suppress();
+        RecurringJobState? sent = null;
+        try
+        {
+            var state = await store.RunSystemAsync(RememberAsync, options, cancellationToken).ConfigureAwait(false);
+            Report(state);
+            return state;
+        }
+        catch (CoordinationException e) when (e.Outcome != WriteOutcome.NotApplied && sent is not null)
+        {
+            // If the change was applied although the call failed, a retry would have nothing to report.
+            Report(sent);
+            throw;
+        }
 
-        // If the change was applied although the call failed, a retry would have nothing to report.
-        options.OnPossiblyApplied = uncertain => Report((RecurringJobState)uncertain);
-        var state = await store.RunAsync(function, options, cancellationToken).ConfigureAwait(false);
-        Report(state);
-        return state;
+        async Task<RecurringJobState> RememberAsync(Transaction tx)
+        {
+            sent = await function(tx).ConfigureAwait(false);
+            return sent;
+        }
     }
 
     private async Task<RecurringJobState> ApplyAsync(

@@ -15,19 +15,22 @@ internal sealed class ProcessClient : IProcesses
     {
         _records = records;
         All = [.. definitions.Select(definition => new ProcessWriter(records, definition))];
-        foreach (var process in All)
-        {
-            records.Processes.Add(process.State, process);
-        }
     }
 
     public IReadOnlyList<ProcessWriter> All { get; }
+
+    /// <exception cref="InvalidOperationException">The application has not added the process.</exception>
+    public ProcessWriter WriterOf<T>()
+    {
+        return All.FirstOrDefault(writer => writer.State == _records.Records.Of<T>())
+            ?? throw new InvalidOperationException($"{typeof(T)} is not the state of a process. Call AddProcess for it.");
+    }
 
     public async Task<ProcessInfo<T>?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class
     {
         ArgumentException.ThrowIfNullOrEmpty(id);
-        var process = await ProcessWriter.Of<T>(_records).Store.GetAsync(id, cancellationToken).ConfigureAwait(false);
+        var process = await WriterOf<T>().Store.GetAsync(id, cancellationToken).ConfigureAwait(false);
         var state = await _records.GetAsync<T>(id, cancellationToken).ConfigureAwait(false);
         return process is null || state is null ? null : new ProcessInfo<T>(process, state);
     }
@@ -82,7 +85,7 @@ internal sealed class ProcessClient : IProcesses
         string? cursor = null,
         CancellationToken cancellationToken = default)
         where T : class
-        => ProcessWriter.Of<T>(_records).Store.ListAsync(status, stepName, cursor, cancellationToken);
+        => WriterOf<T>().Store.ListAsync(status, stepName, cursor, cancellationToken);
 
     public Task RetryAsync(ProcessInfo process, CancellationToken cancellationToken = default)
         => RepairAsync(process, ProcessCommand.Retry, cancellationToken);

@@ -63,6 +63,7 @@ public static class ProcessExtensions
     {
         var transaction = tx as Transaction
             ?? throw new ArgumentException("A process needs a real transaction. In tests, call UseInMemoryRedis.", nameof(tx));
-        return (transaction, ProcessWriter.Of<T>(transaction.Store));
+        var processes = (ProcessClient)transaction.Store.GetService(typeof(ProcessClient))!;
+        return (transaction, processes.WriterOf<T>());
     }
 }

@@ -30,13 +30,6 @@ internal sealed class ProcessWriter
 
     public ProcessStore Store { get; }
 
-    /// <exception cref="InvalidOperationException">The application has not added the process.</exception>
-    public static ProcessWriter Of<T>(RedisStore records)
-    {
-        return records.Processes.GetValueOrDefault(records.Records.Of<T>()) as ProcessWriter
-            ?? throw new InvalidOperationException($"{typeof(T)} is not the state of a process. Call AddProcess for it.");
-    }
-
     /// <exception cref="ArgumentException">The id is not valid for a record.</exception>
     public ProcessMessage CreateMessage(string id, ProcessCommand command)
     {

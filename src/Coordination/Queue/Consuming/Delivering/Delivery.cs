@@ -155,7 +155,7 @@ internal sealed class Delivery : UnitOfWork
     {
         MayHaveMark = true;
         return RunFinalCommitAsync(
-            () => _group.Marks.TransactAsync(this, tx => ApplyOnceAsync(tx, function), options, cancellationToken));
+            () => _group.Marks.RunFinalAsync(this, tx => ApplyOnceAsync(tx, function), options, cancellationToken));
     }
 
     /// <summary>Returns true if an earlier delivery has finished the event, so that only the acknowledgement is missing.</summary>
@@ -176,7 +176,7 @@ internal sealed class Delivery : UnitOfWork
 
         // Unlike the read above, a transaction waits until the mark is durable.
         MayHaveMark = true;
-        var mark = await _group.Marks.TransactAsync(work: null, Mark.ReadAsync, options: null, Token)
+        var mark = await _group.Marks.RunSystemAsync(Mark.ReadAsync, options: null, Token)
             .ConfigureAwait(false);
         return mark == Mark.Handled;
     }

@@ -196,7 +196,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     private static StoredEvent EventOf(StreamPart part, StreamEntryReply entry)
     {
         return new(
-            RedisDeadLetters.IdOf(part, entry.Id),
+            DeadLetterStore.IdOf(part, entry.Id),
             StreamFields.AppendedAt(entry.Id),
             StreamFields.ToText(entry.Fields));
     }

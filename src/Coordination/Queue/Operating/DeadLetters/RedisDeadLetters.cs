@@ -1,15 +1,11 @@
-using System.Globalization;
 using System.Runtime.CompilerServices;
-using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>Reads and changes the stream <c>KEY:dead</c> of each partition.</summary>
-internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes events, IRedisCommands commands) : IDeadLetters
+internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes events, IRedisCommands commands) : DeadLetterStore
 {
-    private const int MaxScanned = 100_000;
-
     // The fields that dead-letter.lua adds. They come first, because the event's fields may have the same names.
     private const int OwnFields = 7;
 
@@ -17,73 +13,13 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     private static readonly RedisScript s_delete
         = RedisScript.FromText("delete-dead-letter", "return redis.call('XDEL', KEYS[1], ARGV[1])").EvenIfFull;
 
-    public async Task<Page<DeadLetter>> ListAsync(
-        string stream,
-        DeadLetterFilter? filter = null,
-        string? cursor = null,
-        int count = 100,
-        CancellationToken cancellationToken = default)
-    {
-        OptionRange.Check(count, 1, IDeadLetters.MaxPage);
-        List<DeadLetter> items = [];
-        var batch = await ScanAsync(stream, filter, cursor, count, AddAsync, cancellationToken).ConfigureAwait(false);
-        return new(items, batch.Next);
-
-        Task<bool> AddAsync(DeadLetter letter)
-        {
-            items.Add(letter);
-            return Task.FromResult(true);
-        }
-    }
-
-    public Task<DeadLetterBatch> CountAsync(
-        string stream,
-        DeadLetterFilter? filter = null,
-        string? cursor = null,
-        CancellationToken cancellationToken = default)
-    {
-        return ScanAsync(stream, filter, cursor, int.MaxValue, static _ => Task.FromResult(true), cancellationToken);
-    }
-
-    public Task<DeadLetterBatch> RequeueAllAsync(
-        string stream,
-        DeadLetterFilter? filter = null,
-        string? cursor = null,
-        int count = IDeadLetters.MaxPage,
-        CancellationToken cancellationToken = default)
-    {
-        OptionRange.Check(count, 1, IDeadLetters.MaxPage);
-        return ScanAsync(stream, filter, cursor, count, TryRequeueAsync, cancellationToken);
-
-        async Task<bool> TryRequeueAsync(DeadLetter letter)
-        {
-            return await RequeueAsync(stream, letter.Id, cancellationToken).ConfigureAwait(false) is not null;
-        }
-    }
-
-    public Task<DeadLetterBatch> DeleteAllAsync(
-        string stream,
-        DeadLetterFilter filter,
-        string? cursor,
-        int count,
-        CancellationToken cancellationToken)
-    {
-        return ScanAsync(
-            stream,
-            filter,
-            cursor,
-            count,
-            letter => DeleteAsync(stream, letter.Id, cancellationToken),
-            cancellationToken);
-    }
-
-    public async Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken = default)
+    public override async Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken)
     {
         var found = await LoadAsync(stream, id, cancellationToken).ConfigureAwait(false);
         return found is null ? null : Read(found.Part, found.Entry);
     }
 
-    public async Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken = default)
+    public override async Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken)
     {
         if (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } location)
         {
@@ -121,7 +57,7 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         return await RequeueAsync(found.Part, [.. arguments], cancellationToken).ConfigureAwait(false);
     }
 
-    public async Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default)
+    public override async Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken)
     {
         if (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } location)
         {
@@ -136,7 +72,7 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     /// <summary>Returns the entry id of the newest dead letter in each partition, for <see cref="DeadLetterFilter.Until"/>.</summary>
     public async Task<string[]> NewestAsync(string stream, CancellationToken cancellationToken)
     {
-        var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
+        var parts = await PartsOfAsync(stream, cancellationToken).ConfigureAwait(false);
         return await Task.WhenAll(parts.Select(part => NewestAsync(part, cancellationToken))).ConfigureAwait(false);
     }
 
@@ -176,11 +112,6 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         static string? NullIfEmpty(RedisValue value) => value.IsNullOrEmpty ? null : value.ToString();
     }
 
-    public static string IdOf(StreamPart part, string entryId)
-    {
-        return part.Number is { } number ? string.Create(CultureInfo.InvariantCulture, $"{entryId}@{number}") : entryId;
-    }
-
     private static RedisKey KeyOf(StreamPart part) => StreamKeys.DeadLettersOf(part.Key);
 
     private async Task<string?> RequeueAsync(
@@ -205,107 +136,17 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         return entries is [var entry] ? new StoredLetter(location.Part, entry) : null;
     }
 
-    /// <summary>Returns the partition and the entry id that an id from <see cref="IdOf"/> consists of; null if it is invalid.</summary>
-    public async Task<(StreamPart Part, string EntryId)?> LocateAsync(
-        string stream,
-        string id,
-        CancellationToken cancellationToken)
-    {
-        ArgumentNullException.ThrowIfNull(id);
-        var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
-        var entryId = id.Split('@')[0];
-        var found = parts.FirstOrDefault(part => IdOf(part, entryId) == id);
-        if (found is null || !StreamEntryId.IsValid(entryId))
-        {
-            return null;
-        }
+    protected override Task<IReadOnlyList<StreamPart>> PartsOfAsync(string stream, CancellationToken cancellationToken)
+        => events.PartsOfAsync(stream, deployment, cancellationToken);
 
-        return (found, StreamEntryId.Normalise(entryId));
-    }
-
-    /// <summary>Calls a function for each matching dead letter, until it has returned true <paramref name="limit"/> times.</summary>
-    /// <remarks>
-    /// A cursor consists of the last dead letter so far, and the newest one that its partition had when the scan reached it. Newer ones are
-    /// skipped, because this scan may have requeued their events.
-    /// </remarks>
-    private async Task<DeadLetterBatch> ScanAsync(
-        string stream,
-        DeadLetterFilter? filter,
-        string? cursor,
-        int limit,
-        Func<DeadLetter, Task<bool>> visitAsync,
-        CancellationToken cancellationToken)
-    {
-        filter ??= new();
-        var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
-        if (filter.Until is { } limits && (limits.Length != parts.Count || !limits.All(StreamEntryId.IsValid)))
-        {
-            throw new ArgumentException("The 'until' must have an entry id for each partition.", nameof(filter));
-        }
-
-        var resumed = cursor is null ? null : await ParseAsync(stream, cursor, cancellationToken).ConfigureAwait(false);
-        var count = 0;
-        var scanned = 0;
-        foreach (var part in parts.Skip(resumed?.Part.Number ?? 0))
-        {
-            var range = part == resumed?.Part
-                ? resumed
-                : await RangeOfAsync(part, filter, cancellationToken).ConfigureAwait(false);
-            var letters = ReadAsync(part, range.After, range.Until, cancellationToken);
-            await foreach (var letter in letters.ConfigureAwait(false))
-            {
-                if (filter.Matches(letter) && await visitAsync(letter).ConfigureAwait(false))
-                {
-                    count++;
-                }
-
-                scanned++;
-                if (count == limit || scanned == MaxScanned)
-                {
-                    return new DeadLetterBatch(count, $"{letter.Id}/{range.Until}");
-                }
-            }
-        }
-
-        return new DeadLetterBatch(count, null);
-    }
-
-    private async Task<ScanRange> ParseAsync(string stream, string cursor, CancellationToken cancellationToken)
-    {
-        if (cursor.Split('/') is [var last, var newest]
-            && StreamEntryId.IsValid(newest)
-            && await LocateAsync(stream, last, cancellationToken).ConfigureAwait(false) is { } location)
-        {
-            return new ScanRange(location.Part, location.EntryId, newest);
-        }
-
-        throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
-    }
-
-    private async Task<ScanRange> RangeOfAsync(
-        StreamPart part,
-        DeadLetterFilter filter,
-        CancellationToken cancellationToken)
-    {
-        var until = filter.Until?[part.Number ?? 0];
-        if (filter.OlderThan is { } oldest)
-        {
-            until = await IdBeforeAsync(part, oldest, cancellationToken).ConfigureAwait(false);
-        }
-
-        until ??= await NewestAsync(part, cancellationToken).ConfigureAwait(false);
-        return new ScanRange(part, "0-0", until);
-    }
-
-    private async Task<string> NewestAsync(StreamPart part, CancellationToken cancellationToken)
+    protected override async Task<string> NewestAsync(StreamPart part, CancellationToken cancellationToken)
     {
         var entries = await EventBrowser.RangeAsync(
             deployment, KeyOf(part), "+", "-", 1, isWhole: false, cancellationToken).ConfigureAwait(false);
         return entries is [var newest] ? newest.Id : "0-0";
     }
 
-    /// <summary>Returns the lowest id that an entry of this age can have. Redis generates the ids, so the server's clock applies.</summary>
-    private async Task<string> IdBeforeAsync(StreamPart part, TimeSpan age, CancellationToken cancellationToken)
+    protected override async Task<long> ReadClockAsync(StreamPart part, CancellationToken cancellationToken)
     {
         var reply = await deployment.RunAsync(
             KeyOf(part),
@@ -313,12 +154,10 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
             repeatable: true,
             cancellationToken).ConfigureAwait(false);
         var time = (long[])reply!;
-        var now = (time[0] * 1000) + (time[1] / 1000);
-        return string.Create(CultureInfo.InvariantCulture, $"{Math.Max(0, now - (long)age.TotalMilliseconds)}-0");
+        return (time[0] * 1000) + (time[1] / 1000);
     }
 
-    /// <summary>Reads the dead letters in pages, from the one after <paramref name="after"/> up to <paramref name="until"/>.</summary>
-    private async IAsyncEnumerable<DeadLetter> ReadAsync(
+    protected override async IAsyncEnumerable<DeadLetter> ReadAsync(
         StreamPart part,
         string after,
         string until,
@@ -348,6 +187,4 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     }
 
     private sealed record StoredLetter(StreamPart Part, StreamEntryReply Entry);
-
-    private sealed record ScanRange(StreamPart Part, string After, string Until);
 }

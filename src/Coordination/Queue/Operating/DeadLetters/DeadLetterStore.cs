@@ -1,0 +1,192 @@
+using System.Globalization;
+using AspireRedis.Coordination.Common;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Filters and pages through dead letters. A subclass stores them, in Redis or in memory.</summary>
+internal abstract class DeadLetterStore : IDeadLetters
+{
+    private const int MaxScanned = 100_000;
+
+    public async Task<Page<DeadLetter>> ListAsync(
+        string stream,
+        DeadLetterFilter? filter = null,
+        string? cursor = null,
+        int count = 100,
+        CancellationToken cancellationToken = default)
+    {
+        OptionRange.Check(count, 1, IDeadLetters.MaxPage);
+        List<DeadLetter> items = [];
+        var batch = await ScanAsync(stream, filter, cursor, count, AddAsync, cancellationToken).ConfigureAwait(false);
+        return new(items, batch.Next);
+
+        Task<bool> AddAsync(DeadLetter letter)
+        {
+            items.Add(letter);
+            return Task.FromResult(true);
+        }
+    }
+
+    public Task<DeadLetterBatch> CountAsync(
+        string stream,
+        DeadLetterFilter? filter = null,
+        string? cursor = null,
+        CancellationToken cancellationToken = default)
+    {
+        return ScanAsync(stream, filter, cursor, int.MaxValue, static _ => Task.FromResult(true), cancellationToken);
+    }
+
+    public Task<DeadLetterBatch> RequeueAllAsync(
+        string stream,
+        DeadLetterFilter? filter = null,
+        string? cursor = null,
+        int count = IDeadLetters.MaxPage,
+        CancellationToken cancellationToken = default)
+    {
+        OptionRange.Check(count, 1, IDeadLetters.MaxPage);
+        return ScanAsync(stream, filter, cursor, count, TryRequeueAsync, cancellationToken);
+
+        async Task<bool> TryRequeueAsync(DeadLetter letter)
+        {
+            return await RequeueAsync(stream, letter.Id, cancellationToken).ConfigureAwait(false) is not null;
+        }
+    }
+
+    public Task<DeadLetterBatch> DeleteAllAsync(
+        string stream,
+        DeadLetterFilter filter,
+        string? cursor,
+        int count,
+        CancellationToken cancellationToken)
+    {
+        return ScanAsync(
+            stream,
+            filter,
+            cursor,
+            count,
+            letter => DeleteAsync(stream, letter.Id, cancellationToken),
+            cancellationToken);
+    }
+
+    public abstract Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken);
+
+    public abstract Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken);
+
+    public abstract Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken);
+
+    public static string IdOf(StreamPart part, string entryId)
+    {
+        return part.Number is { } number ? string.Create(CultureInfo.InvariantCulture, $"{entryId}@{number}") : entryId;
+    }
+
+    /// <summary>Returns the partition and the entry id that an id from <see cref="IdOf"/> consists of; null if it is invalid.</summary>
+    public async Task<(StreamPart Part, string EntryId)?> LocateAsync(
+        string stream,
+        string id,
+        CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(id);
+        var parts = await PartsOfAsync(stream, cancellationToken).ConfigureAwait(false);
+        var entryId = id.Split('@')[0];
+        var found = parts.FirstOrDefault(part => IdOf(part, entryId) == id);
+        if (found is null || !StreamEntryId.IsValid(entryId))
+        {
+            return null;
+        }
+
+        return (found, StreamEntryId.Normalise(entryId));
+    }
+
+    protected abstract Task<IReadOnlyList<StreamPart>> PartsOfAsync(string stream, CancellationToken cancellationToken);
+
+    /// <summary>Returns an entry id after which only future dead letters follow.</summary>
+    protected abstract Task<string> NewestAsync(StreamPart part, CancellationToken cancellationToken);
+
+    /// <summary>Returns the time in Unix milliseconds, by the clock that generates the entry ids.</summary>
+    protected abstract Task<long> ReadClockAsync(StreamPart part, CancellationToken cancellationToken);
+
+    /// <summary>Reads the dead letters from the one after <paramref name="after"/> up to <paramref name="until"/>.</summary>
+    protected abstract IAsyncEnumerable<DeadLetter> ReadAsync(
+        StreamPart part,
+        string after,
+        string until,
+        CancellationToken cancellationToken);
+
+    /// <summary>Calls a function for each matching dead letter, until it has returned true <paramref name="limit"/> times.</summary>
+    /// <remarks>
+    /// A cursor consists of the last dead letter so far, and the newest one that its partition had when the scan reached it. Newer ones are
+    /// skipped, because this scan may have requeued their events.
+    /// </remarks>
+    private async Task<DeadLetterBatch> ScanAsync(
+        string stream,
+        DeadLetterFilter? filter,
+        string? cursor,
+        int limit,
+        Func<DeadLetter, Task<bool>> visitAsync,
+        CancellationToken cancellationToken)
+    {
+        filter ??= new();
+        var parts = await PartsOfAsync(stream, cancellationToken).ConfigureAwait(false);
+        if (filter.Until is { } limits && (limits.Length != parts.Count || !limits.All(StreamEntryId.IsValid)))
+        {
+            throw new ArgumentException("The 'until' must have an entry id for each partition.", nameof(filter));
+        }
+
+        var resumed = cursor is null ? null : await ParseAsync(stream, cursor, cancellationToken).ConfigureAwait(false);
+        var count = 0;
+        var scanned = 0;
+        foreach (var part in parts.Skip(resumed?.Part.Number ?? 0))
+        {
+            var range = part == resumed?.Part
+                ? resumed
+                : await RangeOfAsync(part, filter, cancellationToken).ConfigureAwait(false);
+            var letters = ReadAsync(part, range.After, range.Until, cancellationToken);
+            await foreach (var letter in letters.ConfigureAwait(false))
+            {
+                if (filter.Matches(letter) && await visitAsync(letter).ConfigureAwait(false))
+                {
+                    count++;
+                }
+
+                scanned++;
+                if (count == limit || scanned == MaxScanned)
+                {
+                    return new DeadLetterBatch(count, $"{letter.Id}/{range.Until}");
+                }
+            }
+        }
+
+        return new DeadLetterBatch(count, null);
+    }
+
+    private async Task<ScanRange> ParseAsync(string stream, string cursor, CancellationToken cancellationToken)
+    {
+        if (cursor.Split('/') is [var last, var newest]
+            && StreamEntryId.IsValid(newest)
+            && await LocateAsync(stream, last, cancellationToken).ConfigureAwait(false) is { } location)
+        {
+            return new ScanRange(location.Part, location.EntryId, newest);
+        }
+
+        throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
+    }
+
+    private async Task<ScanRange> RangeOfAsync(
+        StreamPart part,
+        DeadLetterFilter filter,
+        CancellationToken cancellationToken)
+    {
+        var until = filter.Until?[part.Number ?? 0] ?? await NewestAsync(part, cancellationToken).ConfigureAwait(false);
+        if (filter.OlderThan is { } age)
+        {
+            var now = await ReadClockAsync(part, cancellationToken).ConfigureAwait(false);
+            var latest = Math.Max(0, now - (long)age.TotalMilliseconds);
+            string[] limits = [until, $"{latest}-{ulong.MaxValue}"];
+            until = limits.MinBy(StreamEntryId.Parse)!;
+        }
+
+        return new ScanRange(part, "0-0", until);
+    }
+
+    private sealed record ScanRange(StreamPart Part, string After, string Until);
+}
