@@ -45,7 +45,7 @@ public static class InboxExtensions
             ThrowIfInUse(database);
 
             // An earlier release of the handler may have made its final commit in Redis.
-            if (await delivery.TryResumeAsync(cancellationToken).ConfigureAwait(false))
+            if (await delivery.TryResumeAsync().WaitAsync(cancellationToken).ConfigureAwait(false))
             {
                 return false;
             }

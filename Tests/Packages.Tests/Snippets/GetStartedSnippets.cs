@@ -11,7 +11,7 @@ internal static class GetStartedSnippets
     public static async Task LockAsync(ISupplier supplier, IDatabase database)
     {
         #region lock
-        // Create these two once per process.
+        // Create these two once per instance.
         await using var redis = await RedisDeployment.ConnectAsync("localhost:6379");
         await using var locks = new RedisLeaseProvider(redis);
 

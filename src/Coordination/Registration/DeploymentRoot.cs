@@ -173,7 +173,7 @@ internal sealed class DeploymentRoot
         _application.GetService<HealthProbe>());
 
     private ConsumerGroupOptions OptionsOf(string group)
-        => _application.GetRequiredService<IOptionsMonitor<ConsumerGroupOptions>>().Get(DeploymentServices.OptionsNameOf(_key, group));
+        => _application.GetRequiredService<IOptionsFactory<ConsumerGroupOptions>>().Create(DeploymentServices.OptionsNameOf(_key, group));
 
     private ILogger<T> Logger<T>() => _application.GetRequiredService<ILogger<T>>();
 }

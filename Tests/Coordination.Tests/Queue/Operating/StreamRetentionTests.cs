@@ -75,14 +75,20 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
 
         await using var host = await TestHost.StartAsync(redis.ConnectionString, app => app
             .Configure(options => options.StreamRetentionPeriod = TimeSpan.FromMinutes(30))
-            .ConfigureEvent<Named>(events => events.Stream = "{foreign}")
-            .ConfigureEvent<Numbered>(events => (events.Stream, events.DeadLetterRetentionPeriod) = ("{aged}", TimeSpan.FromMinutes(30)))
+            .ConfigureEvent<Named>(events => (events.Stream, events.DeadLetterRetentionPeriod) = ("{foreign}", TimeSpan.FromMinutes(30)))
+            .ConfigureEvent<Numbered>(events =>
+            {
+                events.Stream = "{aged}";
+                events.RetentionPeriod = TimeSpan.FromMinutes(30);
+                events.DeadLetterRetentionPeriod = TimeSpan.FromMinutes(30);
+            })
             .Services.AddSingleton<TimeProvider>(clock));
 
         await Eventually.TrueAsync(async () =>
         {
             clock.Advance(TimeSpan.FromMinutes(1));
-            return await client.Database.StreamLengthAsync("{aged}:dead") == 1;
+            return await client.Database.StreamLengthAsync("{aged}:dead") == 1
+                && await client.Database.StreamLengthAsync("{foreign}:dead") == 1;
         }, "only the new dead letter is left");
         Assert.InRange(await client.Database.StreamLengthAsync("{aged}"), 1, Block);
         Assert.Equal(251, await client.Database.StreamLengthAsync("{foreign}"));

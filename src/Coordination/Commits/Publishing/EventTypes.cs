@@ -143,7 +143,7 @@ internal sealed class EventTypes
         var isNamed = (options.Name ?? options.Stream) is not null;
         var stream = _streams.GetOrAdd(name, _ => new EventStream(name, options.Partitions, type, isNamed)
         {
-            IsOwned = sharing.Exists(other => (other.RetentionPeriod ?? other.DeadLetterRetentionPeriod) is not null),
+            IsOwned = sharing.Exists(other => other.RetentionPeriod is not null),
             RetentionPeriod = sharing.Max(other => other.RetentionPeriod) ?? _retentionPeriod,
             DeadLetterRetentionPeriod = sharing.Max(other => other.DeadLetterRetentionPeriod),
         });

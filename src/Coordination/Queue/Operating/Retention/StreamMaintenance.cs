@@ -54,7 +54,7 @@ internal sealed class StreamMaintenance(
         async Task RunAsync()
         {
             await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-            foreach (var stream in events.Streams.Where(stream => stream.IsOwned))
+            foreach (var stream in events.Streams.Where(stream => stream.IsOwned || stream.DeadLetterRetentionPeriod is not null))
             {
                 foreach (var part in stream.Parts)
                 {
@@ -97,7 +97,7 @@ internal sealed class StreamMaintenance(
         }
 
         var trimmer = new StreamTrimmer(deployment);
-        var removed = await trimmer.TrimAsync(part.Key, stream.RetentionPeriod, stopping).ConfigureAwait(false);
+        var removed = stream.IsOwned ? await trimmer.TrimAsync(part.Key, stream.RetentionPeriod, stopping).ConfigureAwait(false) : 0;
         if (removed > 0)
         {
             logger.LogInformation(
