@@ -66,7 +66,7 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
             new("dead_group", "g"), new("dead_entry_id", "1-1"), new("dead_reason", "no"), new("dead_deliveries", 1),
             new("dead_at_ms", hourAgo), new("dead_trace_id", ""), new("dead_stack_trace", ""),
         ];
-        foreach (var key in (string[])["{foreign}", "{aged}", "{aged}:dead"])
+        foreach (var key in (string[])["{foreign}", "{foreign}:dead", "{aged}", "{aged}:dead"])
         {
             await Task.WhenAll(Enumerable.Range(0, 250).Select(i => client.Database.StreamAddAsync(key, letter, $"{hourAgo}-{i}")));
             await client.Database.StreamAddAsync(key, letter);
