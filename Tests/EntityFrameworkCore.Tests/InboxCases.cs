@@ -198,7 +198,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         app.Redis.Redeliver<Numbered>();
         await app.Redis.WaitUntilIdleAsync();
 
-        Assert.Single(app.Redis.DeadLetters());
+        Assert.Empty(app.Redis.DeadLetters());
         Assert.Empty(app.Redis.Published<Said>());
     }
 

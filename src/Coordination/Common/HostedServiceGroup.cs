@@ -2,7 +2,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Common;
 
-/// <summary>Runs hosted services that are chosen only when the host starts. They start in order, and stop in reverse.</summary>
+/// <summary>Runs hosted services that are chosen only when the host starts. They start in order, and stop together.</summary>
 internal sealed class HostedServiceGroup(IHostedService[] services) : BackgroundService
 {
     public IEnumerable<IHostedService> Services => services;
@@ -17,13 +17,8 @@ internal sealed class HostedServiceGroup(IHostedService[] services) : Background
         await base.StartAsync(cancellationToken).ConfigureAwait(false);
     }
 
-    public override async Task StopAsync(CancellationToken cancellationToken)
-    {
-        foreach (var service in Services.Reverse())
-        {
-            await service.StopAsync(cancellationToken).ConfigureAwait(false);
-        }
-    }
+    public override Task StopAsync(CancellationToken cancellationToken)
+        => Task.WhenAll(services.Select(service => service.StopAsync(cancellationToken)));
 
     public override void Dispose()
     {

@@ -58,6 +58,27 @@ public sealed class ProcessTests : ProcessHosts
     }
 
     [Fact]
+    public async Task Slow_commit_does_not_count_as_a_timeout_of_its_step()
+    {
+        Returns("flight", call =>
+        {
+            call.Context.OnCommit(_ => PassDeadlineAsync());
+            return call.Trip;
+        });
+        await DeployAsync("flight", step => step.Timeout = TimeSpan.FromSeconds(10));
+        await BeginAsync();
+
+        Assert.Equal(Completed, await StatusAfterAsync(TimeSpan.FromHours(1)));
+        Assert.Equal("flight", CallNames);
+
+        Task PassDeadlineAsync()
+        {
+            ((TestClock)_redis.Clock).Advance(TimeSpan.FromSeconds(11));
+            return Task.CompletedTask;
+        }
+    }
+
+    [Fact]
     public async Task Timeout_of_a_step_follows_the_fake_clock()
     {
         On["flight"] = async call =>

@@ -150,6 +150,12 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         try
         {
             var next = await call.WaitAsync(Token).ConfigureAwait(false);
+            if (next.DecideAsync is null)
+            {
+                // The step has succeeded, so a slow commit must not count as its timeout. The commit has its own.
+                delivery.Run.StopTimer();
+            }
+
             await CommitAsync((tx, process) => StoreAsync(tx, process, next)).ConfigureAwait(false);
         }
         catch (Exception e)

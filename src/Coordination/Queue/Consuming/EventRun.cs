@@ -116,6 +116,9 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
         _cancellation.CancelAfter(timeout);
     }
 
+    /// <summary>Removes the time limit of the running handler.</summary>
+    public void StopTimer() => _cancellation.CancelAfter(Timeout.InfiniteTimeSpan);
+
     /// <summary>Recognizes a cancellation or a timeout, and applies a retry policy: by default, the group's.</summary>
     public DeliveryDecision Decide(EntryAttempts attempts, Exception failure, RetryPolicy? retries = null)
     {
@@ -249,7 +252,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
 
             // Any event of a hung batch could be the cause.
             DeferRunning();
-            _cancellation.CancelAfter(Timeout.InfiniteTimeSpan);
+            StopTimer();
             _version++;
             HasEnded = true;
         }

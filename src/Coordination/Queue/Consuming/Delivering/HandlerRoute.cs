@@ -9,9 +9,13 @@ internal abstract class HandlerRoute<T, THandler>(EventType type, IServiceScopeF
 {
     public override async Task<DeliveryDecision> GiveUpAsync(Delivery delivery)
     {
-        if (typeof(THandler).IsAssignableTo(typeof(IGiveUpHandler<T>))
-            && !delivery.KeepsCrashing
-            && !await HandlerScope.IsHandledInSqlAsync(scopes, delivery).ConfigureAwait(false))
+        var hasGiveUpHandler = typeof(THandler).IsAssignableTo(typeof(IGiveUpHandler<T>));
+        if (hasGiveUpHandler && await HandlerScope.IsHandledInSqlAsync(scopes, delivery).ConfigureAwait(false))
+        {
+            return delivery.Handled();
+        }
+
+        if (hasGiveUpHandler && !delivery.KeepsCrashing)
         {
             await CallAsync(delivery, NotifyAsync).ConfigureAwait(false);
         }
