@@ -8,7 +8,7 @@ internal sealed class ResponseBuffer(HttpResponse response) : MemoryStream
 {
     private const int MaxBytes = 1024 * 1024;
 
-    // Includes refused bytes, so that an endpoint that catches the exception cannot store an incomplete body.
+    // Also counts the bytes of writes that threw. Otherwise, an endpoint could catch the exception and store a truncated body.
     private long _offeredBytes;
 
     public override void Write(byte[] buffer, int offset, int count)

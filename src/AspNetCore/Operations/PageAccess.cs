@@ -97,7 +97,7 @@ internal sealed class PageAccess(OperatorPageOptions options, HttpContext contex
     }
 
     /// <summary>
-    /// Repeats the check of the middleware, which <c>AllowAnonymous</c> on a surrounding route group would turn off.
+    /// Authorizes the request again, because <c>AllowAnonymous</c> on a route group would bypass the middleware.
     /// </summary>
     private async Task<bool> IsAuthorizedAsync(string? policy)
     {

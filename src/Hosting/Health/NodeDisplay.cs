@@ -20,7 +20,7 @@ internal sealed class NodeDisplay(RedisDeploymentResource deployment, RedisNode 
             return WithReport(snapshot, report);
         }
 
-        // A running node that does not respond keeps its last properties. A stopped node has no role.
+        // A running node that does not respond keeps its last known properties. A stopped node has no role.
         if (snapshot.IsRunning())
         {
             return WithState(snapshot, isDegraded: true);

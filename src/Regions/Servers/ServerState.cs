@@ -17,7 +17,7 @@ internal sealed record ServerState(NodeLink Link, NodeFields Fields, NodeFields 
     /// <summary>Gets the latest stamp in the server's data.</summary>
     public required RegionStamp Stamp { get; init; }
 
-    /// <summary>Gets the last stamp that the server's data has from the previously active region.</summary>
+    /// <summary>Gets the last timestamp that this server replicated from the previously active region.</summary>
     public required RegionStamp Former { get; init; }
 
     /// <summary>Gets the write permit that is being handed over to the other region; null if there is none.</summary>

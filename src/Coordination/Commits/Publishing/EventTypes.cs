@@ -43,7 +43,7 @@ internal sealed class EventTypes
     /// <summary>Returns the description of a type; null if this instance has not used it as an event.</summary>
     public EventType? Find(Type type) => _types.GetValueOrDefault(type);
 
-    /// <summary>Returns a stream of this instance. Any other stream is assumed to be in the default partition.</summary>
+    /// <summary>Returns the stream with this name. An unknown stream is assumed to be in the default partition.</summary>
     public EventStream StreamOf(string stream)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(stream);

@@ -14,6 +14,6 @@ public sealed class StreamDecodeException : PermanentFailureException
     {
     }
 
-    /// <summary>Gets the format that this instance does not know; null if the entry is malformed.</summary>
+    /// <summary>Gets the unrecognized format; null if the entry is malformed.</summary>
     internal EventFormat? UnknownFormat { get; init; }
 }

@@ -136,7 +136,7 @@ internal sealed class TransactionIndexes(Transaction tx)
 
     private string KeyOf(RecordType type, string list) => type.IndexKeyOf(list, Partition);
 
-    /// <summary>Throws if a write would undo a migration. Otherwise, notes in the catalog which changes the write uses.</summary>
+    /// <summary>Throws if a write would undo a migration. Otherwise, adds this code's declarations to the catalog.</summary>
     private async ValueTask CheckCatalogAsync(RecordType type)
     {
         var catalog = await ReadCatalogAsync(type, Partition).ConfigureAwait(false);

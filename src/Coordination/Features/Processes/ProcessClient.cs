@@ -2,7 +2,7 @@ using System.Runtime.CompilerServices;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Reads and repairs the processes of all types that this instance has added to one deployment.</summary>
+/// <summary>Reads and repairs processes. It knows the process types that the application has added to one deployment.</summary>
 internal sealed class ProcessClient : IProcesses
 {
     private const int MinPollMilliseconds = 10;

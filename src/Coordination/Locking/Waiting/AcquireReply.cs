@@ -53,7 +53,7 @@ internal readonly record struct AcquireReply
         };
     }
 
-    /// <summary>Converts a reply to PTTL. Another library's lock may never expire, and then counts as the longest lease.</summary>
+    /// <summary>Converts a reply to PTTL. A lock without an expiry is treated as a lease with the maximum TTL.</summary>
     public static TimeSpan ExpiryOf(long ttlMilliseconds)
         => ttlMilliseconds < 0 ? LeaseOptions.MaxTtl : TimeSpan.FromMilliseconds(ttlMilliseconds + 1);
 }

@@ -54,7 +54,7 @@ local function new_intake(call, budget, tickets, settler)
   end
 
   -- Puts new entries into their lanes. If a run is given, it gets the entries that have no tenant and need not wait.
-  -- Returns these entries, and the ids of those that got a ticket.
+  -- Returns these entries, and the ids of the entries that must wait.
   function intake.sort(entries, run)
     local tenant_of, lane_of, names, skipped = {}, {}, {}, {}
     for i, entry in ipairs(entries) do

@@ -14,7 +14,7 @@ local function call_for_all(command, key, list)
   end
 end
 
--- Converts an entry id to a text that sorts in the same order.
+-- Converts an entry id to a string that sorts in the same order.
 local function rank_of(id)
   local dash = string.find(id, '-', 1, true)
   return string.char(64 + dash) .. string.sub(id, 1, dash) .. string.char(64 + #id - dash) .. string.sub(id, dash + 1)

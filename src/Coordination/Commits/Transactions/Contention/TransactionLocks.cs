@@ -29,7 +29,7 @@ internal sealed class TransactionLocks(RedisStore store, TransactionOptions opti
         return run;
     }
 
-    /// <summary>Waits until a run is the first in its line, and its round holds the locks.</summary>
+    /// <summary>Waits until the transaction is the first in the queue, and this instance holds its locks.</summary>
     public async Task AcquireAsync(QueuedRun run, CancellationToken deadline, CancellationToken cancellationToken)
     {
         if (!run.Started.Task.IsCompleted)

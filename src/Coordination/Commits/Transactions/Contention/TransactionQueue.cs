@@ -3,7 +3,7 @@ using AspireRedis.Coordination.Common;
 namespace AspireRedis.Coordination;
 
 /// <summary>Queues the transactions of one instance after a conflict, in one line for each lock. Safe for concurrent use.</summary>
-/// <remarks>In each line, only one run at a time waits for the lock in Redis, or runs its function.</remarks>
+/// <remarks>For each lock, only one transaction at a time waits in Redis or runs its function.</remarks>
 internal sealed class TransactionQueue(IStorage storage)
 {
     private const int MaxPrefetchedRuns = 128;
@@ -23,7 +23,7 @@ internal sealed class TransactionQueue(IStorage storage)
         }
     }
 
-    /// <summary>Adds a run to its line. The caller must later call <see cref="LeaveAsync"/>.</summary>
+    /// <summary>Queues a transaction for the lock that it needs. The caller must later call <see cref="LeaveAsync"/>.</summary>
     public void Join(QueuedRun run)
     {
         lock (_lock)
@@ -71,7 +71,7 @@ internal sealed class TransactionQueue(IStorage storage)
         }
     }
 
-    /// <summary>Removes a run from its round and its line. Calling this again has no effect.</summary>
+    /// <summary>Removes a transaction from the queue, and ends its use of the locks. Calling this again has no effect.</summary>
     public async Task LeaveAsync(QueuedRun run, bool hasCommitted)
     {
         bool isLastOfRound;

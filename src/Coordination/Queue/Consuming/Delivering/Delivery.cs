@@ -75,7 +75,7 @@ internal sealed class Delivery : UnitOfWork
     /// <summary>Gets or sets a value indicating whether this attempt has found a mark, or has tried to write one.</summary>
     public bool MayHaveMark { get; set; }
 
-    /// <summary>Gets or sets the decision to wait for an instance that has code which this one lacks.</summary>
+    /// <summary>Gets or sets the result for a process step that only another instance can run.</summary>
     public DeliveryDecision? WaitForCode { get; set; }
 
     private EventType? Type { get; init; }

@@ -6,7 +6,7 @@ internal sealed record RetryPolicy(int MaxAttempts, TimeSpan RetryDelay, TimeSpa
     // Limits the retry delay during an outage, so that the group resumes soon after Redis is available again.
     private const int MaxOutageDoublings = 4;
 
-    /// <summary>Returns the delay. Unless the handler has chosen it, it is randomly shortened by up to half.</summary>
+    /// <summary>Randomly shortens the retry delay by up to half, unless the handler has chosen the delay.</summary>
     public static TimeSpan DelayWithJitter(DeliveryDecision decision)
     {
         var jitter = decision.Outcome == EntryOutcome.Deferred ? 0 : Random.Shared.NextDouble() / 2;
