@@ -6,6 +6,8 @@ namespace AspireRedis.Hosting.Health;
 /// <summary>Checks a cluster. A cluster is healthy if every slot has a primary, all nodes agree, and every replica is in sync.</summary>
 internal sealed class ClusterHealth(RedisClusterResource cluster) : DeploymentHealth(cluster)
 {
+    private readonly HashSet<string> _shownShards = [];
+
     public override DeploymentStatus Describe(NodeReports reports)
     {
         var primaries = cluster.Layout.Nodes
@@ -23,10 +25,16 @@ internal sealed class ClusterHealth(RedisClusterResource cluster) : DeploymentHe
             var slots = DashboardProperty.Text(reports[primary]!.Slots!);
             if (slots.Length == 0)
             {
-                status.Show($"redis.{shard}", shard, "no slots");
+                // Aspire keeps the last value of a property, so a shard that has lost its slots needs an update.
+                if (_shownShards.Contains(shard))
+                {
+                    status.Show($"redis.{shard}", shard, "no slots");
+                }
+
                 continue;
             }
 
+            _shownShards.Add(shard);
             status.Show($"redis.{shard}", shard, $"{cluster.GetResourceName(primary)}, {slots}");
 
             // The dashboard shows URLs by default, but not these properties.
