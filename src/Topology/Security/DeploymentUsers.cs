@@ -21,7 +21,7 @@ internal sealed class DeploymentUsers(string secret)
     /// </summary>
     public const string Application = "app";
 
-    /// <summary>The user for the replicas, and for the standby region's server that replicates from this region.</summary>
+    /// <summary>The Redis user with which replicas log in, including those in the standby region.</summary>
     public const string Replication = "repl";
 
     /// <summary>The user for the Sentinels.</summary>

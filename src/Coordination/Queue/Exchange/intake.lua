@@ -96,7 +96,7 @@ local function new_intake(call, budget, tickets, settler)
       intake.sort(entries)
       count = count - #entries
     end
-    -- Sorting must not use up the budget for handing out.
+    -- The bytes that were read for sorting must not count towards the size limit of the reply.
     budget.reset_bytes()
   end
 

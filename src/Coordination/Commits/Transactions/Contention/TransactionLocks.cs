@@ -8,7 +8,7 @@ internal sealed class TransactionLocks(RedisStore store, TransactionOptions opti
     // A crashed instance blocks its records for this time. A short time is safe, because the commit checks the locks.
     private const int LockTtlSeconds = 3;
 
-    private readonly long _start = Stopwatch.GetTimestamp();
+    private readonly Deadline _deadline = new(TimeProvider.System, options.Timeout);
     private readonly long _ticket = store.Queue.NextTicket();
     private string? _awaitedLock;
 
@@ -97,7 +97,7 @@ internal sealed class TransactionLocks(RedisStore store, TransactionOptions opti
     {
         // A lease's own timeout is not enough: it waits longer if Redis does not respond, and it follows the clock of a test.
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        limit.CancelAfter(TimeLeft() + TimeSpan.FromMilliseconds(50));
+        limit.CancelAfter(_deadline.Remaining + TimeSpan.FromMilliseconds(50));
         try
         {
             foreach (var name in Plan.Locks)
@@ -106,7 +106,7 @@ internal sealed class TransactionLocks(RedisStore store, TransactionOptions opti
                 var leaseOptions = new LeaseOptions
                 {
                     Ttl = TimeSpan.FromSeconds(LockTtlSeconds),
-                    WaitTimeout = TimeLeft(),
+                    WaitTimeout = _deadline.Remaining,
                     OnlyFencedWrites = true,
                     EvenIfFull = run.LastCommit.EvenIfFull,
                 };
@@ -122,12 +122,6 @@ internal sealed class TransactionLocks(RedisStore store, TransactionOptions opti
             cancellationToken.ThrowIfCancellationRequested();
             throw TimedOut();
         }
-    }
-
-    private TimeSpan TimeLeft()
-    {
-        var left = options.Timeout - Stopwatch.GetElapsedTime(_start);
-        return left > TimeSpan.Zero ? left : TimeSpan.Zero;
     }
 
     private Task<CommitOutcome> SendWithoutLocksAsync(Commit commit)

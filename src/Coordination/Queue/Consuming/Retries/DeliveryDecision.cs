@@ -2,7 +2,7 @@ namespace AspireRedis.Coordination.Queue;
 
 /// <summary>The end of a delivery, and what follows it.</summary>
 /// <param name="Outcome">The outcome of the delivery.</param>
-/// <param name="Attempts">The new counts of failed deliveries; null to keep the stored ones.</param>
+/// <param name="Attempts">The event's updated failure counts; null if they have not changed.</param>
 /// <param name="Delay">The longest time before the retry.</param>
 /// <param name="Cause">The exception that has ended the attempt; null if there is none.</param>
 internal readonly record struct DeliveryDecision(

@@ -3,7 +3,7 @@ using System.Diagnostics.Metrics;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Counts what happens to the events of consumer groups. The spans of handlers are in <c>HandlerTelemetry</c>.</summary>
+/// <summary>Counts deliveries, retries and dead letters. The spans of handlers are in <c>HandlerTelemetry</c>.</summary>
 internal static class StreamMetrics
 {
     public static readonly Counter<long> DeadLettered = CoordinationDiagnostics.Meter.CreateCounter<long>(
