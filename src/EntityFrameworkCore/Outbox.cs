@@ -131,20 +131,6 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
         (database, token) => database.NewRows(name).Concat(database.DueRetries(name, Now)).AnyAsync(token),
         cancellationToken);
 
-    public async Task<bool> HasHandledAsync(string deliveryId, CancellationToken cancellationToken)
-    {
-        var id = InboxMark.IdOf(deliveryId);
-        try
-        {
-            var mark = await UseAsync((database, token) => database.FindMarkAsync(id, token), cancellationToken).ConfigureAwait(false);
-            return mark is not null;
-        }
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested)
-        {
-            throw new InboxUnavailableException(name, e);
-        }
-    }
-
     public static string TableOf(DbContext database)
     {
         var table = database.Set<OutboxEvent>().EntityType.GetSchemaQualifiedTableName();

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Queue;
 using AspireRedis.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore.Infrastructure;
@@ -43,6 +44,7 @@ public static class OutboxBuilderExtensions
         redis.AddLeaderService<OutboxRelay<TContext>>($"outbox:{name}", lease => lease.Ttl = options.LeaseTtl);
         services.AddSingleton(provider => new Outbox<TContext>(name, options, redis.ConnectionName, provider));
         services.AddSingleton<IOutbox>(OutboxOf);
+        services.AddSingleton<IInbox>(provider => new Inbox(OutboxOf(provider)));
         services.AddHostedService<OutboxMonitor<TContext>>();
         services.ConfigureDbContext<TContext>((provider, database) =>
         {

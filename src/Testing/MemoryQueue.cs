@@ -64,23 +64,6 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
         }
     }
 
-    /// <summary>Returns a function that loses one reply. Each attempt completes one more write than the one before.</summary>
-    private static Func<Exception?> FaultOfNextAttempt(OpenEntry open)
-    {
-        var writesLeft = open.ProvokedFaults + 1;
-        return () =>
-        {
-            if (Interlocked.Decrement(ref writesLeft) != 0)
-            {
-                return null;
-            }
-
-            open.ProvokedFaults++;
-            open.HasProvokedFault = true;
-            return new RedisOutcomeUnknownException(new TimeoutException("The test has set FailAfterEachWrite."));
-        };
-    }
-
     private ExchangeReply Exchange(ExchangeRequest request)
     {
         var part = group.Stream.Parts[request.Partition];
@@ -248,14 +231,13 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
             tenant.HeldUntil = (tenant.HeldUntil > earliest ? tenant.HeldUntil : earliest) + interval;
         }
 
-        var work = new RunningWork(state, group.Options.HandlerTimeout);
+        var work = new RunningWork(state, entries[0]);
         var run = new EventRun(group, part, $"{state.RunCount}", Stored.Generation, [.. entries.Select(Deliver)])
         {
             OnStart = () => RunningWork.Current = work,
         };
         entries.ForEach(open => open.Run = run);
         state.Set(run.Fence, new StoredValue(EventRun.FenceVersion, ReadOnlyMemory<byte>.Empty));
-        work.Run = run;
         _runs.Add(run.Id, new Assignment(run, entries, work));
         return run;
     }
@@ -269,10 +251,7 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
             open.Lane = ChooseLane(open.Entry);
         }
 
-        return new QueuedEvent(open.Entry.Id, open.Entry.Fields, open.Lane, open.Attempts, open.IsRepeated)
-        {
-            FaultAfterWrite = state.Settings.FailAfterEachWrite ? FaultOfNextAttempt(open) : null,
-        };
+        return new QueuedEvent(open.Entry.Id, open.Entry.Fields, open.Lane, open.Attempts, open.IsRepeated);
     }
 
     private sealed record Assignment(EventRun Run, List<OpenEntry> Entries, RunningWork Work);

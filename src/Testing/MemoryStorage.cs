@@ -40,7 +40,7 @@ internal sealed class MemoryStorage(
             if (result.IsApplied)
             {
                 Apply(commit);
-                isReplyLost = TryLoseReply(commit);
+                isReplyLost = TryLoseReply(commit) || TryFailAttempt(commit);
             }
 
             return result;
@@ -48,7 +48,8 @@ internal sealed class MemoryStorage(
 
         if (isReplyLost)
         {
-            throw new RedisOutcomeUnknownException(new TimeoutException("The test has called LoseNextReply."));
+            throw new RedisOutcomeUnknownException(
+                new TimeoutException("The test has called LoseNextReply, or has set FailAfterEachWrite."));
         }
 
         return outcome;
@@ -189,6 +190,12 @@ internal sealed class MemoryStorage(
     {
         var type = state.RepliesToLose.Find(type => WritesRecord(commit, type) || PublishesEvent(commit, type));
         return type is not null && state.RepliesToLose.Remove(type);
+    }
+
+    private bool TryFailAttempt(Commit commit)
+    {
+        var isWriteOfAttempt = commit is { HasChanges: true, Kind: not CommitKind.System } && UnitOfWork.Of(commit.Kind) is not null;
+        return state.Settings.FailAfterEachWrite && isWriteOfAttempt && RunningWork.Current?.TryFailWrite() == true;
     }
 
     private bool WritesRecord(Commit commit, Type type)

@@ -1,15 +1,14 @@
-using AspireRedis.Coordination.Queue;
-
 namespace AspireRedis.Testing;
 
 /// <summary>One call of a handler, which may be sleeping on a <see cref="TestClock"/>.</summary>
 /// <remarks>Use the properties only under the lock of <see cref="MemoryState"/>.</remarks>
-internal sealed class RunningWork(MemoryState state, TimeSpan? timeout = null)
+internal sealed class RunningWork(MemoryState state, OpenEntry? entry = null)
 {
     private static readonly AsyncLocal<RunningWork?> s_current = new();
 
     private readonly List<(Task Delay, DateTimeOffset End)> _delays = [];
-    private readonly List<DateTimeOffset> _timers = [state.Now + timeout ?? default];
+    private readonly List<DateTimeOffset> _timers = [];
+    private int _writes;
 
     public static RunningWork? Current
     {
@@ -17,27 +16,26 @@ internal sealed class RunningWork(MemoryState state, TimeSpan? timeout = null)
         set => s_current.Value = value;
     }
 
-    public EventRun? Run { get; set; }
-
     /// <summary>
     /// Gets a value indicating whether the handler is waiting for the clock, so that a test must not wait for it.
     /// </summary>
     public bool IsAsleep => _delays.Exists(sleep => !sleep.Delay.IsCompleted && sleep.End > state.Now);
 
     /// <summary>Gets the times at which the handler wakes up or is cancelled.</summary>
-    public IEnumerable<DateTimeOffset> Deadlines
-    {
-        get
-        {
-            if (!IsAsleep)
-            {
-                return [];
-            }
+    public IEnumerable<DateTimeOffset> Deadlines => IsAsleep ? _timers.Where(deadline => deadline > state.Now) : [];
 
-            return _timers
-                .Append(Run?.LimitedUntil ?? default)
-                .Where(deadline => deadline > state.Now);
+    /// <summary>Counts a write, and returns true if it must fail. Each attempt completes one more than the one before.</summary>
+    public bool TryFailWrite()
+    {
+        _writes++;
+        if (entry is null || entry.HasProvokedFault || _writes <= entry.ProvokedFaults)
+        {
+            return false;
         }
+
+        entry.ProvokedFaults++;
+        entry.HasProvokedFault = true;
+        return true;
     }
 
     /// <summary>Notes a timer that the handler has created.</summary>

@@ -94,7 +94,7 @@ public abstract class ProcessCases : ProcessHosts
         On["hotel"] = _ =>
         {
             On.Clear();
-            throw new InboxUnavailableException("orders", new IOException());
+            throw new Coordination.Queue.InboxUnavailableException("orders", new IOException());
         };
         await DeployAsync("hotel", step => step.MaxAttempts = 1);
 

@@ -6,6 +6,8 @@ internal sealed class Commit
     /// <summary>Gets or sets the hash tag of all keys.</summary>
     public string Partition { get; set; } = HashTag.Default;
 
+    public CommitKind Kind { get; init; }
+
     /// <summary>Gets the durability; null for the default.</summary>
     public Durability? Durability { get; init; }
 

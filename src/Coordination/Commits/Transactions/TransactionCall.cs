@@ -90,6 +90,7 @@ internal sealed class TransactionCall<T>(
     {
         var commit = new Commit
         {
+            Kind = kind,
             Durability = options.Durability,
             MayExceedMemory = options.EvenIfFull || work is { MayExceedMemory: true },
             EarlierRuns = _lastCommit is null ? 0 : _lastCommit.EarlierRuns + 1,
@@ -122,11 +123,6 @@ internal sealed class TransactionCall<T>(
         }
 
         error?.Throw();
-        if (commit.HasChanges && work?.FaultAfterWrite?.Invoke() is { } fault)
-        {
-            throw fault;
-        }
-
         return true;
     }
 
@@ -210,7 +206,7 @@ internal sealed class TransactionCall<T>(
 
         if (commit.HasChanges)
         {
-            work?.Guard(commit, kind);
+            work?.Guard(commit);
         }
 
         foreach (var layout in commit.Layouts)

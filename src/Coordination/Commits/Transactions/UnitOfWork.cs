@@ -22,9 +22,6 @@ internal class UnitOfWork(string remedy)
     /// <summary>Gets the field that each write in its partition checks; null if there is none.</summary>
     public WriteFence? Fence { get; init; }
 
-    /// <summary>Gets a function that returns an exception for a write that has committed, or null. Only tests in memory set it.</summary>
-    public Func<Exception?>? FaultAfterWrite { get; init; }
-
     /// <summary>Gets a value indicating whether a full Redis accepts the writes, because the work frees memory.</summary>
     public bool MayExceedMemory { get; init; }
 
@@ -50,9 +47,9 @@ internal class UnitOfWork(string remedy)
     public void Enter() => s_current.Value = this;
 
     /// <summary>Refuses changes that are neither final nor repeatable, and makes all others check the <see cref="Fence"/>.</summary>
-    public void Guard(Commit commit, CommitKind kind)
+    public void Guard(Commit commit)
     {
-        if (kind == CommitKind.Plain)
+        if (commit.Kind == CommitKind.Plain)
         {
             throw new InvalidOperationException($"Nothing was written. {remedy}");
         }

@@ -8,6 +8,10 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>One call of a job's code, which is cancelled when it must end.</summary>
+/// <remarks>
+/// A job does not use the timer of <see cref="AttemptLimit"/>, because the consumer would then abandon a job that ignores
+/// its token, although it still holds its lease.
+/// </remarks>
 internal sealed class JobAttempt(
     JobDefinition job,
     RecurringJobState state,
@@ -35,8 +39,7 @@ internal sealed class JobAttempt(
         var watching = WatchForCancellationAsync(ending, ended.Token);
         DescribeSpan();
 
-        delivery.Token = ending.Token;
-        var run = delivery.CallAsync(environment.Scopes, CallAsync);
+        var run = delivery.CallAsync(environment.Scopes, CallAsync, ending.Token);
         await environment.Alarms.WatchAsync(run, job.Name, $"The job {_id}", ending.Token).ConfigureAwait(false);
         var result = new AttemptResult(RecurringJobOutcome.Succeeded);
         try

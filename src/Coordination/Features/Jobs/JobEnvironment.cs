@@ -9,7 +9,7 @@ internal sealed record JobEnvironment(
     JobAlarms Alarms,
     RegionRole Region,
     ILeaseProvider Leases,
-    RedisStore Marks,
+    RedisStore Records,
     IConsumerGroups Groups,
     IServiceScopeFactory Scopes,
     TimeProvider Clock,

@@ -32,7 +32,7 @@ internal sealed class JobHandler : EventRoute
         }
 
         var routes = new EventRoutes([this], options);
-        Group = new GroupContext(job.Stream, routes, options, environment.Marks, environment.Clock, environment.Logger);
+        Group = new GroupContext(job.Stream, routes, options, environment.Records, environment.Clock, environment.Logger);
         Monitor = new JobMonitor(job, Group, environment);
     }
 

@@ -73,11 +73,10 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         if (writer.Definition.Find(process.Step) is not { } step || (process.IsUndoing && !step.HasUndo))
         {
             var part = process.IsUndoing ? "the undo of the step" : "the step";
-            var lack = new PermanentFailureException($"The service lacks {part} '{process.Step}'.");
+            var reason = $"The service lacks {part} '{process.Step}'.";
             var format = new EventFormat(Name, Version: 1, Code: ProcessDefinition.CodeOf(process.Step, process.IsUndoing));
-            delivery.WaitForCode = new(EntryOutcome.Unreadable, Cause: lack) { UnknownFormat = format };
-            await NoteWaitAsync(lack.Message).ConfigureAwait(false);
-            return;
+            await NoteWaitAsync(reason).ConfigureAwait(false);
+            throw new StreamDecodeException(reason) { UnknownFormat = format };
         }
 
         try
@@ -145,7 +144,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         var stateBefore = writer.State.Schema.Serialize(state);
         var started = Records.Clock.GetTimestamp();
         var outcome = "error";
-        delivery.Run.LimitTime(step.Options.Timeout, $"The step has exceeded its Timeout of {step.Options.Timeout}.");
+        delivery.Run.Limit.StartTimer(step.Options.Timeout, $"The step has exceeded its Timeout of {step.Options.Timeout}.");
         var call = CallAsync();
         try
         {
@@ -153,7 +152,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
             if (next.DecideAsync is null)
             {
                 // The step has succeeded, so a slow commit must not count as its timeout. The commit has its own.
-                delivery.Run.StopTimer();
+                delivery.Run.Limit.StopTimer();
             }
 
             await CommitAsync((tx, process) => StoreAsync(tx, process, next)).ConfigureAwait(false);

@@ -7,8 +7,18 @@ namespace AspireRedis.Coordination;
 internal sealed class ProcessRoute<T>(EventType type, IServiceScopeFactory scopes, ProcessWriter writer) : EventRoute(type)
     where T : class
 {
-    public override Task<DeliveryDecision> HandleAsync(Delivery delivery)
-        => CallAsync(delivery, process => process.HandleAsync());
+    public override async Task<DeliveryDecision> HandleAsync(Delivery delivery)
+    {
+        try
+        {
+            return await CallAsync(delivery, process => process.HandleAsync()).ConfigureAwait(false);
+        }
+        catch (StreamDecodeException e) when (e.UnknownFormat is not null)
+        {
+            // Only another instance has the code of the step.
+            return new DeliveryDecision(EntryOutcome.Unreadable, Cause: e) { UnknownFormat = e.UnknownFormat };
+        }
+    }
 
     public override async Task<DeliveryDecision> GiveUpAsync(Delivery delivery)
     {

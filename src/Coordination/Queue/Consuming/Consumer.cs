@@ -152,7 +152,7 @@ internal sealed class Consumer
                 _worker.ExpectSlowHandlers();
             }
 
-            if (run.IgnoresCancellation())
+            if (!run.HasEnded && run.Limit.IsOverdue())
             {
                 run.End();
             }

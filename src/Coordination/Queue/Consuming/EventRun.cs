@@ -1,11 +1,9 @@
 using System.Diagnostics;
-using System.Diagnostics.CodeAnalysis;
 
 namespace AspireRedis.Coordination.Queue;
 
 /// <summary>A few events of one tenant, which one worker handles in order. Safe for concurrent use.</summary>
 /// <remarks>The worker records the outcomes here, and the consumer reports them to the queue.</remarks>
-[SuppressMessage("Design", "CA1001", Justification = "A handler that ignores its token may outlive the run.")]
 internal sealed class EventRun(GroupContext group, StreamPart part, string id, long generation, QueuedEvent[] events)
 {
     /// <summary>The version that <see cref="Fence"/> has while the run belongs to its consumer.</summary>
@@ -14,18 +12,12 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
     /// <summary>The age at which a run returns its unstarted events, so that a slow handler does not hold them back.</summary>
     public static readonly TimeSpan MaxAge = TimeSpan.FromMilliseconds(50);
 
-    // The time that a cancelled handler gets to end.
-    private static readonly TimeSpan s_gracePeriod = TimeSpan.FromSeconds(1);
-
     private readonly Lock _lock = new();
     private readonly long _receivedAt = Stopwatch.GetTimestamp();
     private readonly DeliveryDecision[] _decisions = new DeliveryDecision[events.Length];
-    private readonly CancellationTokenSource _cancellation = new(Timeout.InfiniteTimeSpan, group.Clock);
     private HashSet<string>? _stoppedLanes;
     private TaskCompletionSource? _saving;
     private RunReport? _confirmed;
-    private long? _cancelledAt;
-    private string? _timeoutMessage;
     private int _next;
 
     // Counts the changes that the queue must learn of.
@@ -52,14 +44,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
     /// <summary>Gets a callback that runs in the worker's context. Only the queue in memory has one.</summary>
     public Action? OnStart { get; init; }
 
-    /// <summary>Gets the handlers' token. It is cancelled by <see cref="Cancel"/> or on a timeout.</summary>
-    public CancellationToken Token => _cancellation.Token;
-
-    /// <summary>Gets a value indicating whether the consumer has cancelled the run, which is no fault of its events.</summary>
-    public bool IsCancelled { get; private set; }
-
-    /// <summary>Gets the deadline of the last <see cref="LimitTime"/>, at which a test's fake clock must stop.</summary>
-    public DateTimeOffset LimitedUntil { get; private set; }
+    public AttemptLimit Limit { get; } = new(group.Clock);
 
     public bool HasEnded { get; private set; }
 
@@ -73,13 +58,13 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
 
     public TimeSpan Age => Stopwatch.GetElapsedTime(_receivedAt);
 
-    /// <summary>Returns the events for the next call of a handler, and starts its time limit. Returns none at the end.</summary>
+    /// <summary>Returns the events for the next call of a handler. Returns none at the end.</summary>
     public ArraySegment<QueuedEvent> TakeNext()
     {
         lock (_lock)
         {
             // The rate limits count runs, so a run may then make only one call.
-            if (_next > 0 && (group.Options.HasRateLimit || Token.IsCancellationRequested || Age > MaxAge))
+            if (_next > 0 && (group.Options.HasRateLimit || Limit.Token.IsCancellationRequested || Age > MaxAge))
             {
                 ReturnRest();
             }
@@ -102,34 +87,16 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
             }
             while (batchRoute is not null && MayJoinBatch(batchRoute));
 
-            _timeoutMessage = null;
-            _cancellation.CancelAfter(group.Options.HandlerTimeout ?? Timeout.InfiniteTimeSpan);
             return new ArraySegment<QueuedEvent>(events, first, _next - first);
         }
     }
 
-    /// <summary>Replaces the time limit of the running handler.</summary>
-    public void LimitTime(TimeSpan timeout, string message)
-    {
-        _timeoutMessage = message;
-        LimitedUntil = group.Clock.GetUtcNow() + timeout;
-        _cancellation.CancelAfter(timeout);
-    }
-
-    /// <summary>Removes the time limit of the running handler.</summary>
-    public void StopTimer() => _cancellation.CancelAfter(Timeout.InfiniteTimeSpan);
-
     /// <summary>Recognizes a cancellation or a timeout, and applies a retry policy: by default, the group's.</summary>
     public DeliveryDecision Decide(EntryAttempts attempts, Exception failure, RetryPolicy? retries = null)
     {
-        if (failure is OperationCanceledException && Token.IsCancellationRequested)
-        {
-            var message = _timeoutMessage ?? $"The handler has exceeded the HandlerTimeout of {group.Options.HandlerTimeout}.";
-            failure = new TimeoutException(message, failure);
-        }
-
+        failure = Limit.Explain(failure);
         retries ??= group.Options.Retries;
-        return IsCancelled ? new(EntryOutcome.Cancelled, attempts, Cause: failure) : retries.Decide(attempts, failure);
+        return Limit.IsInterrupted ? new(EntryOutcome.Cancelled, attempts, Cause: failure) : retries.Decide(attempts, failure);
     }
 
     /// <summary>Records the outcome of an event. Unless it was a success, the rest of its lane returns to the queue.</summary>
@@ -190,7 +157,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
             ReturnRest();
             _version++;
             _saving = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            return _saving.Task.WaitAsync(Token);
+            return _saving.Task.WaitAsync(Limit.Token);
         }
     }
 
@@ -217,21 +184,8 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
             }
 
             Shorten();
-            IsCancelled |= !Token.IsCancellationRequested;
-            _ = _cancellation.CancelAsync();
+            Limit.Interrupt();
         }
-    }
-
-    /// <summary>Returns true if a handler still runs although an earlier call found its token cancelled long ago.</summary>
-    public bool IgnoresCancellation()
-    {
-        if (HasEnded || !Token.IsCancellationRequested)
-        {
-            return false;
-        }
-
-        _cancelledAt ??= Stopwatch.GetTimestamp();
-        return Stopwatch.GetElapsedTime(_cancelledAt.Value) >= s_gracePeriod;
     }
 
     /// <summary>Frees the worker. An event whose handler is still running counts as cancelled or timed out.</summary>
@@ -252,7 +206,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
 
             // Any event of a hung batch could be the cause.
             DeferRunning();
-            StopTimer();
+            Limit.StopTimer();
             _version++;
             HasEnded = true;
         }

@@ -7,7 +7,7 @@ internal sealed record GroupContext(
     EventStream Stream,
     EventRoutes Routes,
     ConsumerGroupOptions Options,
-    RedisStore Marks,
+    RedisStore Store,
     TimeProvider Clock,
     ILogger Logger)
 {
@@ -19,7 +19,7 @@ internal sealed record GroupContext(
     /// <summary>Gets a value indicating whether the group also serves its tenants in another stream.</summary>
     public bool SharesTenants { get; init; }
 
-    public CommitPartitions CommitPartitions { get; } = new(Marks, Stream.Name, Options);
+    public CommitPartitions CommitPartitions { get; } = new(Store, Stream.Name, Options);
 
     public GroupFailures Failures { get; } = new(Options.Group, Clock, Logger);
 

@@ -10,9 +10,6 @@ namespace AspireRedis.Coordination.Queue;
 /// <param name="IsRepeated">true after a retry, a takeover or a requeue. The handler may then have committed already.</param>
 internal sealed record QueuedEvent(string Id, NameValueEntry[] Fields, string Lane, EntryAttempts Attempts, bool IsRepeated)
 {
-    /// <inheritdoc cref="UnitOfWork.FaultAfterWrite"/>
-    public Func<Exception?>? FaultAfterWrite { get; init; }
-
     public bool IsDeleted => Fields.Length == 0;
 
     public string? EventName => Field(StreamFields.RawEventType);

@@ -129,7 +129,7 @@ internal sealed class RedisQueue(
             .Where(mark => mark.Partition != HashTag.Of(own.Key));
         foreach (var ofPartition in marks.GroupBy(mark => mark.Partition))
         {
-            _ = group.Marks.RunSystemAsync(tx => ExpireAsync(tx, ofPartition), options, default).Observed();
+            _ = group.Store.RunSystemAsync(tx => ExpireAsync(tx, ofPartition), options, default).Observed();
         }
 
         Task<bool> ExpireAsync(Transaction tx, IEnumerable<Mark> handled)

@@ -31,8 +31,7 @@ internal sealed class Delivery : UnitOfWork
         _queued = queued;
         MayExceedMemory = group.Options.MayExceedMemory;
         Fence = new WriteFence(run.Fence, EventRun.FenceVersion);
-        FaultAfterWrite = queued.FaultAfterWrite;
-        Token = run.Token;
+        Token = run.Limit.Token;
         Context = new EventContext(queued.Field(StreamFields.RawEventId) ?? $"{run.Part.Key}:{queued.Id}")
         {
             DeliveryCount = Attempts.Counted,
@@ -51,8 +50,8 @@ internal sealed class Delivery : UnitOfWork
 
     public EntryAttempts Attempts => _queued.Attempts;
 
-    /// <summary>Gets or sets the handler's token. A job replaces it, because it has more reasons to end.</summary>
-    public CancellationToken Token { get; set; }
+    /// <summary>Gets the handler's token.</summary>
+    public CancellationToken Token { get; private set; }
 
     public EventContext Context { get; }
 
@@ -74,9 +73,6 @@ internal sealed class Delivery : UnitOfWork
 
     /// <summary>Gets or sets a value indicating whether this attempt has found a mark, or has tried to write one.</summary>
     public bool MayHaveMark { get; set; }
-
-    /// <summary>Gets or sets the result for a process step that only another instance can run.</summary>
-    public DeliveryDecision? WaitForCode { get; set; }
 
     private EventType? Type { get; init; }
 
@@ -112,13 +108,19 @@ internal sealed class Delivery : UnitOfWork
     }
 
     /// <summary>Calls a handler. Throws if it fails before its final commit.</summary>
-    public async Task<DeliveryDecision> CallAsync(IServiceScopeFactory scopes, Func<IServiceProvider, Task> handlerAsync)
+    /// <param name="scopes">Creates the handler's service scope.</param>
+    /// <param name="handlerAsync">The call.</param>
+    /// <param name="ending">A token for a call that has more reasons to end than its <see cref="AttemptLimit"/>.</param>
+    public async Task<DeliveryDecision> CallAsync(
+        IServiceScopeFactory scopes,
+        Func<IServiceProvider, Task> handlerAsync,
+        CancellationToken? ending = null)
     {
+        Token = ending ?? Token;
         Token.ThrowIfCancellationRequested();
         try
         {
-            await HandlerScope.RunAsync(scopes, this, handlerAsync).ConfigureAwait(false);
-            CommitFailure?.Throw();
+            await CallInScopeAsync(scopes, handlerAsync).ConfigureAwait(false);
         }
         catch (Exception e) when (HasCommitted)
         {
@@ -144,7 +146,7 @@ internal sealed class Delivery : UnitOfWork
             Token.ThrowIfCancellationRequested();
         }
 
-        return WaitForCode ?? Handled();
+        return Handled();
     }
 
     /// <inheritdoc cref="AttemptContext.CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
@@ -155,7 +157,7 @@ internal sealed class Delivery : UnitOfWork
     {
         MayHaveMark = true;
         return RunFinalCommitAsync(
-            () => _group.Marks.RunFinalAsync(this, tx => ApplyOnceAsync(tx, function), options, cancellationToken));
+            () => _group.Store.RunFinalAsync(this, tx => ApplyOnceAsync(tx, function), options, cancellationToken));
     }
 
     /// <summary>Returns true if an earlier delivery has finished the event, so that only the acknowledgement is missing.</summary>
@@ -168,7 +170,7 @@ internal sealed class Delivery : UnitOfWork
                 .ConfigureAwait(false);
         }
 
-        var stored = await _group.Marks.Storage.ReadAsync(Mark.Key, Token).ConfigureAwait(false);
+        var stored = await _group.Store.Storage.ReadAsync(Mark.Key, Token).ConfigureAwait(false);
         if (stored.Value is null)
         {
             return false;
@@ -176,9 +178,30 @@ internal sealed class Delivery : UnitOfWork
 
         // Unlike the read above, a transaction waits until the mark is durable.
         MayHaveMark = true;
-        var mark = await _group.Marks.RunSystemAsync(Mark.ReadAsync, options: null, Token)
+        var mark = await _group.Store.RunSystemAsync(Mark.ReadAsync, options: null, Token)
             .ConfigureAwait(false);
         return mark == Mark.Handled;
+    }
+
+    private async Task CallInScopeAsync(IServiceScopeFactory scopes, Func<IServiceProvider, Task> handlerAsync)
+    {
+        Enter();
+        var scope = scopes.CreateAsyncScope();
+        await using var disposal = scope.ConfigureAwait(false);
+        try
+        {
+            await RunAsync(() => handlerAsync(scope.ServiceProvider)).ConfigureAwait(false);
+            CommitFailure?.Throw();
+        }
+        catch (Exception e)
+        {
+            foreach (var inbox in scope.ServiceProvider.GetServices<IInbox>())
+            {
+                await inbox.ThrowIfOutageAsync(this, e).ConfigureAwait(false);
+            }
+
+            throw;
+        }
     }
 
     /// <summary>Runs the application's function, and keeps its changes only if no earlier commit has left its mark.</summary>

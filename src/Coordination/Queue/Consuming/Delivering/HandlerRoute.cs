@@ -10,7 +10,7 @@ internal abstract class HandlerRoute<T, THandler>(EventType type, IServiceScopeF
     public override async Task<DeliveryDecision> GiveUpAsync(Delivery delivery)
     {
         var hasGiveUpHandler = typeof(THandler).IsAssignableTo(typeof(IGiveUpHandler<T>));
-        if (hasGiveUpHandler && await HandlerScope.IsHandledInSqlAsync(scopes, delivery).ConfigureAwait(false))
+        if (hasGiveUpHandler && await IsInInboxAsync(delivery).ConfigureAwait(false))
         {
             return delivery.Handled();
         }
@@ -28,6 +28,20 @@ internal abstract class HandlerRoute<T, THandler>(EventType type, IServiceScopeF
 
     protected Task<DeliveryDecision> CallAsync(Delivery delivery, Func<THandler, Task> callAsync)
         => delivery.CallAsync(scopes, scope => callAsync(scope.GetRequiredService<THandler>()));
+
+    private async Task<bool> IsInInboxAsync(Delivery delivery)
+    {
+        using var scope = scopes.CreateScope();
+        foreach (var inbox in scope.ServiceProvider.GetServices<IInbox>())
+        {
+            if (await inbox.HasHandledAsync(delivery).ConfigureAwait(false))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
 }
 
 /// <summary>The route to an <see cref="IEventHandler{T}"/>.</summary>

@@ -17,6 +17,7 @@ internal sealed class Worker(GroupContext group, Action wake)
     private static readonly TimeSpan s_runTime = EventRun.MaxAge / 5;
 
     private readonly HandlerTelemetry _telemetry = new(group);
+    private readonly string _timeoutMessage = $"The handler has exceeded the HandlerTimeout of {group.Options.HandlerTimeout}.";
     private volatile int _measuredLength = 1;
     private EventRun? _lastTry;
 
@@ -33,6 +34,7 @@ internal sealed class Worker(GroupContext group, Action wake)
         while (run.TakeNext() is { Count: > 0 } events)
         {
             calls++;
+            run.Limit.StartTimer(group.Options.HandlerTimeout, _timeoutMessage);
             if (events.Count > 1)
             {
                 await DeliverBatchAsync(run, events).ConfigureAwait(false);

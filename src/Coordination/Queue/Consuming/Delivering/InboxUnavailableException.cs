@@ -1,5 +1,5 @@
-namespace AspireRedis.Coordination;
+namespace AspireRedis.Coordination.Queue;
 
-/// <summary>The exception that is thrown when a SQL inbox cannot be read. It does not count as a failed delivery.</summary>
+/// <summary>The exception that is thrown when an inbox cannot be read. It does not count as a failed delivery.</summary>
 internal sealed class InboxUnavailableException(string name, Exception cause)
     : InvalidOperationException($"The inbox '{name}' cannot be read. {cause.Message}", cause);

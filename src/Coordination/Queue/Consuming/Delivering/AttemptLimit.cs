@@ -1,0 +1,64 @@
+using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
+
+namespace AspireRedis.Coordination.Queue;
+
+/// <summary>
+/// Cancels a worker's current attempt on a timeout or on the consumer's request, and knows which of them has happened.
+/// Safe for concurrent use.
+/// </summary>
+/// <remarks>The attempts of one <see cref="EventRun"/> share it, because a run ends with its first cancelled attempt.</remarks>
+[SuppressMessage("Design", "CA1001", Justification = "A handler that ignores its token may outlive the run.")]
+internal sealed class AttemptLimit(TimeProvider clock)
+{
+    // The time that a cancelled handler gets to end.
+    private static readonly TimeSpan s_gracePeriod = TimeSpan.FromSeconds(1);
+
+    private readonly CancellationTokenSource _cancellation = new();
+    private ITimer? _timer;
+    private string? _timeoutMessage;
+    private long? _cancelledAt;
+
+    public CancellationToken Token => _cancellation.Token;
+
+    /// <summary>Gets a value indicating whether the consumer has cancelled the attempt, which is no fault of its event.</summary>
+    public bool IsInterrupted { get; private set; }
+
+    /// <summary>Starts a time limit, which replaces the previous one.</summary>
+    public void StartTimer(TimeSpan? timeout, string message)
+    {
+        StopTimer();
+        _timeoutMessage = message;
+        if (timeout is { } dueTime)
+        {
+            _timer = clock.CreateTimer(_ => _cancellation.Cancel(), state: null, dueTime, Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    public void StopTimer() => _timer?.Dispose();
+
+    public void Interrupt()
+    {
+        IsInterrupted |= !Token.IsCancellationRequested;
+        _ = _cancellation.CancelAsync();
+    }
+
+    /// <summary>Returns true if an earlier call found the token cancelled so long ago that the handler should have ended.</summary>
+    public bool IsOverdue()
+    {
+        if (!Token.IsCancellationRequested)
+        {
+            return false;
+        }
+
+        _cancelledAt ??= Stopwatch.GetTimestamp();
+        return Stopwatch.GetElapsedTime(_cancelledAt.Value) >= s_gracePeriod;
+    }
+
+    /// <summary>Replaces a cancellation by this limit with a <see cref="TimeoutException"/>.</summary>
+    public Exception Explain(Exception failure)
+    {
+        var hasTimedOut = failure is OperationCanceledException && Token.IsCancellationRequested;
+        return hasTimedOut ? new TimeoutException(_timeoutMessage, failure) : failure;
+    }
+}
