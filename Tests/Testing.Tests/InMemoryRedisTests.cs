@@ -240,6 +240,28 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
+    public async Task Channel_handler_that_keeps_failing_on_a_gap_degrades_the_health_until_it_succeeds()
+    {
+        _clock = new TestClock();
+        await StartAsync(redis => redis.ConfigureChannel<Audited>(channel => channel.Capacity = 1));
+        var subscriber = new FailingSubscriber();
+        await using var subscription = await Get<IChannels>().SubscribeAsync(subscriber);
+        await Store.WriteAsync(tx => Enumerable.Range(0, 3).ToList().ForEach(n => tx.Send(new Audited($"{n}"))));
+
+        Assert.Equal(HealthStatus.Healthy, await HealthAfterAsync(seconds: 50));
+        Assert.Equal(HealthStatus.Degraded, await HealthAfterAsync(seconds: 20));
+        subscriber.Fails = false;
+        Assert.Equal(HealthStatus.Healthy, await HealthAfterAsync(seconds: 2));
+
+        async Task<HealthStatus> HealthAfterAsync(int seconds)
+        {
+            await Redis.AdvanceAsync(TimeSpan.FromSeconds(seconds));
+            var report = await Get<HealthCheckService>().CheckHealthAsync();
+            return report.Entries["consumers"].Status;
+        }
+    }
+
+    [Fact]
     public async Task Timer_also_works_with_the_real_clock_but_advancing_it_throws()
     {
         _clock = TimeProvider.System;
@@ -305,5 +327,15 @@ public sealed class InMemoryRedisTests : TestHosts
             _ = dueTime == Jump && TimerStarted.TrySetResult();
             return timer;
         }
+    }
+
+    private sealed class FailingSubscriber : IChannelHandler<Audited>
+    {
+        public bool Fails { get; set; } = true;
+
+        public Task HandleAsync(Audited message, CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public Task HandleGapAsync(ChannelGap gap, CancellationToken cancellationToken)
+            => Fails ? throw new IOException() : Task.CompletedTask;
     }
 }

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 namespace AspireRedis.AspNetCore;
 
 /// <summary>
-/// Checks whether this service's consumer groups work, and keep up with their streams. The result is degraded at worst,
+/// Checks whether this service's consumer groups and channel handlers work, and keep up. The result is degraded at worst,
 /// never unhealthy. A restart would not reduce a backlog, and the service can still respond to requests.
 /// </summary>
 internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOptions options)
@@ -14,7 +14,15 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
         var queries = root.Consumers.Registrations.Select(own => FindProblemsAsync(own.Stream, own.Group, deadline));
         var found = await Task.WhenAll(queries).ConfigureAwait(false);
         var problems = found.SelectMany(ofGroup => ofGroup);
-        return DeploymentHealthCheck.ResultOf(root.Consumers.Failures.Concat(problems));
+        return DeploymentHealthCheck.ResultOf([.. root.Consumers.Failures, .. problems, .. FindStuckChannels()]);
+    }
+
+    private IEnumerable<string> FindStuckChannels()
+    {
+        var now = root.Clock.GetUtcNow();
+        return root.Types.Channels.All
+            .Where(channel => channel.BusySince.Values.Any(since => now - since > options.MaxSilence))
+            .Select(channel => $"A handler of channel {channel.Name} is stuck, or cannot subscribe.");
     }
 
     private async Task<IEnumerable<string>> FindProblemsAsync(string stream, string group, CancellationToken deadline)

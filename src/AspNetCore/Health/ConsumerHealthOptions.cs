@@ -17,7 +17,8 @@ public sealed class ConsumerHealthOptions
 
     /// <summary>
     /// Gets or sets the maximum time for which no consumer in the group reads entries, although some were not delivered
-    /// yet. This includes the consumers in other instances of the service. Default 1 min.
+    /// yet. This includes the consumers in other instances of the service. The same limit applies to a channel handler
+    /// that takes no more messages. Default 1 min.
     /// </summary>
     public TimeSpan MaxSilence { get; set; } = TimeSpan.FromMinutes(1);
 

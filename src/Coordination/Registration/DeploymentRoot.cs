@@ -142,7 +142,7 @@ internal sealed class DeploymentRoot
     public ChannelHandlerService<TMessage, THandler> CreateChannelHandlerService<TMessage, THandler>()
         where TMessage : class
         where THandler : class, IChannelHandler<TMessage>
-        => new(Backend.Region, Backend.Channels, _scopes, Clock, Logger<THandler>());
+        => new(Backend.Region, Types.Channels.Of(typeof(TMessage)), Backend.Channels, _scopes, Clock, Logger<THandler>());
 
     public LeaderService CreateLeaderService(
         string leaseName,

@@ -7,7 +7,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Describes the channel of a message type. Immutable and safe for concurrent use.</summary>
+/// <summary>Describes the channel of a message type. Safe for concurrent use.</summary>
 /// <param name="Name">The name of the channel and of the message type.</param>
 /// <param name="IsSharded">true for a sharded channel.</param>
 /// <param name="Capacity">The value of <see cref="ChannelOptions.Capacity"/>.</param>
@@ -17,6 +17,9 @@ internal sealed record ChannelType(string Name, bool IsSharded, int Capacity, Js
     /// <summary>Gets the channel in Redis, without the connection's prefix.</summary>
     public RedisChannel Channel { get; }
         = IsSharded ? RedisChannel.Sharded(HashTag.OrDefault(Name)) : RedisChannel.Literal(Name);
+
+    /// <summary>Gets the time since which each busy subscriber of this instance cannot take the next message.</summary>
+    public ConcurrentDictionary<object, DateTimeOffset> BusySince { get; } = new();
 
     /// <summary>Returns the payload for a message, and its span. End the span when the message has been sent.</summary>
     public (byte[] Payload, Activity? Span) Prepare(object value, Activity? parent)
@@ -42,6 +45,8 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, ChannelOptions> con
 {
     private readonly ConcurrentDictionary<Type, ChannelType> _types = new();
     private readonly ConcurrentDictionary<string, Type> _names = new(StringComparer.Ordinal);
+
+    public IEnumerable<ChannelType> All => _types.Values;
 
     /// <exception cref="InvalidOperationException">The type has no valid and unique name.</exception>
     public ChannelType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);

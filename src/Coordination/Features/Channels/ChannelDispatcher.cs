@@ -19,8 +19,10 @@ internal sealed class ChannelDispatcher<T>(
     public async Task HandleNextAsync(ChannelBuffer buffer, CancellationToken ending)
     {
         var (payload, gap) = await buffer.TakeAsync(ending).ConfigureAwait(false);
+        channel.BusySince[this] = clock.GetUtcNow();
         var handling = gap is null ? HandleMessageAsync(payload, ending) : HandleGapAsync(gap, ending);
-        await handling.ConfigureAwait(false);
+        await handling.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        channel.BusySince.TryRemove(this, out _);
     }
 
     /// <summary>Reports a gap until the handler succeeds. Otherwise, the handler's data could stay stale forever.</summary>

@@ -10,6 +10,7 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal sealed class ChannelHandlerService<T, THandler>(
     RegionRole region,
+    ChannelType channel,
     IChannels channels,
     IServiceScopeFactory scopes,
     TimeProvider clock,
@@ -47,6 +48,7 @@ internal sealed class ChannelHandlerService<T, THandler>(
 
     private async Task SubscribeAsync(CancellationToken stopping)
     {
+        channel.BusySince.TryAdd(this, clock.GetUtcNow());
         var subscription = await channels.SubscribeAsync(this, stopping).ConfigureAwait(false);
         await using var disposal = subscription.ConfigureAwait(false);
 
@@ -56,6 +58,7 @@ internal sealed class ChannelHandlerService<T, THandler>(
             await HandleGapAsync(new ChannelGap(ChannelGapReason.Interrupted, 0), stopping).ConfigureAwait(false);
         }
 
+        channel.BusySince.TryRemove(this, out _);
         await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(false);
     }
 
