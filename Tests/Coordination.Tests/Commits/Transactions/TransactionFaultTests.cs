@@ -315,14 +315,14 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         await old.Store.TransactAsync(tx => tx.CreditAsync("a"));
         proxy.Redirect(empty.ConnectionString);
         proxy.DisconnectClients();
+
+        // The instance must restore the key without another write, because one may already be on its way.
+        await using var direct = await ConnectionMultiplexer.ConnectAsync(empty.ConnectionString);
         await Eventually.TrueAsync(
-            async () =>
-            {
-                await old.Store.TransactAsync(tx => tx.CreditAsync("a"));
-                return await old.Database.KeyExistsAsync($"{_name}:partitions");
-            },
+            () => direct.GetDatabase().KeyExistsAsync($"{_name}:partitions"),
             "the instance has noticed the new connection",
             TimeSpan.FromSeconds(30));
+        await old.Store.TransactAsync(tx => tx.CreditAsync("a"));
         await old.Get<DeploymentRoot>().Reporter.ReportAsync(default);
 
         await using var current = await TestHost.StartAsync(

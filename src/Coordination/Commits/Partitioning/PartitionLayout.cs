@@ -29,6 +29,7 @@ internal sealed class PartitionLayout(
     private long _nextCheck;
     private volatile bool _isStored;
     private volatile string? _storedChanges;
+    private volatile RedisDeployment? _writtenTo;
 
     /// <summary>Gets the hash tags of the partitions, ordered by number.</summary>
     public IReadOnlyList<string> Tags { get; }
@@ -81,6 +82,11 @@ internal sealed class PartitionLayout(
     /// <exception cref="RedisUnavailableException">No primary replied in time.</exception>
     public ValueTask EnsureAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
     {
+        if (store)
+        {
+            _writtenTo = deployment;
+        }
+
         if (!_isStored)
         {
             return new ValueTask(CompareAsync(deployment, store, cancellationToken));
@@ -173,9 +179,16 @@ internal sealed class PartitionLayout(
     // The server may have lost the key. Without it, a later release would take its new indexes for complete.
     private void OnReconnected(object? sender, ConnectionFailedEventArgs restored)
     {
-        if (restored.ConnectionType == ConnectionType.Interactive)
+        if (restored.ConnectionType != ConnectionType.Interactive)
         {
-            _isStored = false;
+            return;
+        }
+
+        _isStored = false;
+        if (_writtenTo is { } deployment)
+        {
+            // A write may have passed the check before the connection was lost, and no other write may follow it.
+            _ = Background.Start(() => RecheckAsync(deployment, store: true));
         }
     }
 }
