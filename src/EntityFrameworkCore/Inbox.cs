@@ -1,4 +1,5 @@
 using System.Data.Common;
+using AspireRedis.Coordination;
 using AspireRedis.Coordination.Queue;
 
 namespace AspireRedis.EntityFrameworkCore;
