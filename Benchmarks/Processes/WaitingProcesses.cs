@@ -46,7 +46,7 @@ internal static class WaitingProcesses
                 await root.Store.WriteAsync(tx => Array.ForEach(ids, id => tx.Start(id, new Trip("Oslo"))));
             }
             await Eventually.TrueAsync(
-                async () => await root.ConsumerGroups.DescribeAsync("process:trip", "process-trip") is { Pending: 0 }
+                async () => await root.Backend.ConsumerGroups.DescribeAsync("process:trip", "process-trip") is { Pending: 0 }
                     && await root.Processes.All[0].Store.CountAsync(ProcessStatus.Running) == 0,
                 "all processes wait",
                 TimeSpan.FromMinutes(5));

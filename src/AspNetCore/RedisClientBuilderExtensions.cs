@@ -98,7 +98,7 @@ public static class RedisClientBuilderExtensions
         AddTelemetry(builder.Services, settings);
         if (!settings.DisableHealthChecks)
         {
-            DeploymentHealthCheck.AddTo(builder.Services.AddHealthChecks(), builder.Services.KeyOf(connectionName));
+            DeploymentHealthCheck.AddTo(builder.Services.AddHealthChecks(), builder.Services.IdOf(connectionName));
         }
 
         return redis;

@@ -68,10 +68,12 @@ public static class InMemoryRedisServiceCollectionExtensions
 
     private static void Replace(IServiceCollection services, string name, Func<IServiceProvider, InMemoryRedis> create)
     {
-        var key = services.KeyOf(name);
+        var key = services.IdOf(name).ServiceKey;
 
         // A request for the connection now throws an exception that explains why there is none.
-        services.Replace(ServiceDescriptor.KeyedSingleton(key, (provider, _) => provider.Deployment(name).Redis.Deployment));
+        services.Replace(ServiceDescriptor.KeyedSingleton<RedisDeployment>(key, (_, _) => throw new NotSupportedException(
+            $"UseInMemoryRedis has replaced the deployment '{name}', so there is no server for scripts, commands or the "
+            + "operators' page. Run this test against real Redis, or register your own IRedisCommands.")));
 
         services.Replace(ServiceDescriptor.KeyedSingleton(key, (provider, _) => create(provider)));
         if (key is null)

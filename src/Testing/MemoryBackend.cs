@@ -20,6 +20,8 @@ internal sealed class MemoryBackend(
     private readonly MemoryLeaseProviders _semaphores = new(state);
     private readonly MemoryRateLimiters _rateLimiters = new(state);
 
+    public bool IsInMemory => true;
+
     public RegionRole Region { get; } = new(deployment: null);
 
     public IStorage Storage { get; } = new MemoryStorage(state, types.Records, types.Events, types.Options);
@@ -40,15 +42,9 @@ internal sealed class MemoryBackend(
 
     public IChannels Channels { get; } = new MemoryChannels(state, types.Channels, loggers.CreateLogger<RedisChannels>());
 
-    public IConsumerGroups CreateConsumerGroups(EventTypes events)
-    {
-        return new MemoryConsumerGroups(state, events);
-    }
+    public IConsumerGroups ConsumerGroups { get; } = new MemoryConsumerGroups(state, types.Events);
 
-    public IDeadLetters CreateDeadLetters(EventTypes events)
-    {
-        return new MemoryDeadLetters(state, events);
-    }
+    public IDeadLetters DeadLetters { get; } = new MemoryDeadLetters(state, types.Events);
 
     public IEventQueue CreateQueue(GroupContext group) => new MemoryQueue(state, host(), group);
 

@@ -84,7 +84,7 @@ public sealed class OperatorPageTests
     public async Task Instance_without_heartbeats_is_shown_as_stopped_until_it_is_replaced()
     {
         await using var host = await StartAsync();
-        var reporter = host.Get<DeploymentRoot>().Reporter;
+        var reporter = host.Get<InstanceReporter>();
         var database = host.Get<RedisDeployment>().Database;
         var reports = host.Get<RedisDeployment>().UserKeys.Reports;
         await reporter.ReportAsync(default);
@@ -111,7 +111,7 @@ public sealed class OperatorPageTests
         await using var other = await StartAsync(host.ConnectionString, configure: services => services.AddHealthChecks()
             .AddCheck("gateway", () => HealthCheckResult.Degraded("The gateway is slow."))
             .AddCheck("disk", () => throw new IOException("The disk is missing.")));
-        await other.Get<DeploymentRoot>().Reporter.ReportAsync(default);
+        await other.Get<InstanceReporter>().ReportAsync(default);
 
         var instances = await InstancesAsync(host, "Orders.Api");
 

@@ -63,7 +63,7 @@ public sealed class ServiceIsolationTests
         await using var servers = await OwnServers.StartAsync();
         await using var bank = await StartAsync(servers, new RedisAccessRules("bank"));
         await using var other = await StartAsync(servers, new RedisAccessRules("other"));
-        var json = JsonSerializer.Serialize(other.Get<DeploymentRoot>().Reporter.Describe(), ReportJson.Default.InstanceReport);
+        var json = JsonSerializer.Serialize(other.Get<InstanceReporter>().Describe(), ReportJson.Default.InstanceReport);
         var tomorrow = DateTimeOffset.UtcNow.AddDays(1).ToUnixTimeMilliseconds();
 
         await other.Database.HashSetAsync(new UserKeys("other").Reports, "forged", $"{tomorrow} {json}");
@@ -79,7 +79,7 @@ public sealed class ServiceIsolationTests
         await using var page = await StartAsync(servers, new RedisAccessRules("page").ForgetsServices());
         await using var other = await StartAsync(servers, new RedisAccessRules("other"));
         await using var retired = await StartAsync(servers, new RedisAccessRules("retired"));
-        var report = retired.Get<DeploymentRoot>().Reporter.Describe() with { Id = "old", Service = "Retired" };
+        var report = retired.Get<InstanceReporter>().Describe() with { Id = "old", Service = "Retired" };
         var json = JsonSerializer.Serialize(report, ReportJson.Default.InstanceReport);
         await retired.Database.HashSetAsync(new UserKeys("retired").Reports, report.Id, $"1000 {json}");
 
@@ -104,7 +104,7 @@ public sealed class ServiceIsolationTests
     public void Rule_that_would_cover_the_receipts_of_other_services_is_refused()
         => Assert.Throws<ArgumentException>(() => new RedisAccessRules("git").Records("commit"));
 
-    private static InstanceReports ReportsOf(TestHost host) => host.Get<DeploymentRoot>().Redis.Instances;
+    private static InstanceReports ReportsOf(TestHost host) => host.Get<RedisBackend>().Instances;
 
     private static async Task RefusedAsync(Task command)
     {
@@ -117,7 +117,7 @@ public sealed class ServiceIsolationTests
     {
         await servers.Server.ExecuteAsync(default, ["ACL", "SETUSER", rules.User, "on", ">secret", .. rules.ToString().Split(' ')]);
         var host = await TestHost.StartAsync($"{servers.ConnectionString},user={rules.User},password=secret", configure);
-        await host.Get<DeploymentRoot>().Reporter.ReportAsync(default);
+        await host.Get<InstanceReporter>().ReportAsync(default);
         return host;
     }
 

@@ -94,7 +94,7 @@ public sealed class RestoreTests
                 "job payout is due",
             ],
             result.Repeats);
-        var reporter = service.Services.Deployment().Reporter;
+        var reporter = service.Services.GetRequiredService<InstanceReporter>();
         await Eventually.TrueAsync(
             () => reporter.Describe().FailedChecks
                 .Count(check => check.Description!.Contains(RestoreHold.Key, StringComparison.Ordinal)) == 3,

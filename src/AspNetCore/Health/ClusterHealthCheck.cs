@@ -10,9 +10,9 @@ namespace AspireRedis.AspNetCore;
 /// </summary>
 internal static class ClusterHealthCheck
 {
-    public static async Task<HealthCheckResult> CheckAsync(DeploymentRoot root, CancellationToken deadline)
+    public static async Task<HealthCheckResult> CheckAsync(RedisBackend redis, CancellationToken deadline)
     {
-        var shards = await root.Backend.Inspector.DescribeShardsAsync(deadline).WaitAsync(deadline).ConfigureAwait(false);
+        var shards = await redis.Inspector.DescribeShardsAsync(deadline).WaitAsync(deadline).ConfigureAwait(false);
         if (shards.All(shard => shard.Status is null))
         {
             return HealthCheckResult.Unhealthy("No shard in the cluster responds.");
@@ -31,7 +31,7 @@ internal static class ClusterHealthCheck
             }
         }
 
-        if (root.Redis.Deployment.Cluster.MovingSlots is [_, ..] moving)
+        if (redis.Deployment.Cluster.MovingSlots is [_, ..] moving)
         {
             problems.Add(
                 $"Slot {string.Join(", ", moving)}: moving key by key. "

@@ -29,7 +29,7 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
     {
         try
         {
-            var status = await root.ConsumerGroups.DescribeAsync(stream, group, deadline).ConfigureAwait(false);
+            var status = await root.Backend.ConsumerGroups.DescribeAsync(stream, group, deadline).ConfigureAwait(false);
             return FindProblems(stream, group, status);
         }
         catch (Exception e) when (e.IsRedisError() || e is OperationCanceledException)

@@ -17,15 +17,17 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
 
     private static readonly string[] s_names = ["redis", "redis-server", "consumers", "processes", "jobs", "records"];
 
-    /// <summary>Adds the checks of a deployment. The key is null for the first deployment of a host.</summary>
-    public static void AddTo(IHealthChecksBuilder health, string? key)
+    private RedisBackend Redis => services.GetRequiredKeyedService<RedisBackend>(root.Id.Name);
+
+    /// <summary>Adds the checks of a deployment.</summary>
+    public static void AddTo(IHealthChecksBuilder health, DeploymentId id)
     {
         foreach (var name in s_names)
         {
             // If one of these checks fails, a restart of the service does not help.
             health.Add(new HealthCheckRegistration(
-                key is null ? name : $"{name}:{key}",
-                services => new DeploymentHealthCheck(services.Deployment(key), services, name),
+                id.IsFirst ? name : $"{name}:{id.Name}",
+                services => new DeploymentHealthCheck(services.Deployment(id.Name), services, name),
                 name == "redis" ? HealthStatus.Unhealthy : HealthStatus.Degraded,
                 tags: ["ready"]));
         }
@@ -68,10 +70,10 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
 
     private async Task<HealthCheckResult> CheckAsync(CancellationToken deadline) => name switch
     {
-        "redis" or "redis-server" when root.Backend is not RedisBackend => HealthCheckResult.Healthy("The data is in memory."),
-        "redis" when root.Redis.Deployment.IsCluster => await ClusterHealthCheck.CheckAsync(root, deadline).ConfigureAwait(false),
-        "redis" => await RedisHealthCheck.CheckAsync(root.Redis.Deployment.Primaries[0], deadline).ConfigureAwait(false),
-        "redis-server" => new ServerHealthCheck(root, Get<ServerHealthOptions>()).Check(),
+        "redis" or "redis-server" when root.Backend.IsInMemory => HealthCheckResult.Healthy("The data is in memory."),
+        "redis" when Redis.Deployment.IsCluster => await ClusterHealthCheck.CheckAsync(Redis, deadline).ConfigureAwait(false),
+        "redis" => await RedisHealthCheck.CheckAsync(Redis.Deployment.Primaries[0], deadline).ConfigureAwait(false),
+        "redis-server" => new ServerHealthCheck(Redis, root.Clock, Get<ServerHealthOptions>()).Check(),
         "consumers" => await new ConsumerHealthCheck(root, Get<ConsumerHealthOptions>()).CheckAsync(deadline).ConfigureAwait(false),
         "processes" => await new ProcessHealthCheck(root.Processes, root.Clock).CheckAsync(deadline).ConfigureAwait(false),
         "jobs" => ResultOf(root.JobService.Problems.Take(MaxJobProblems)),

@@ -9,14 +9,14 @@ namespace AspireRedis.AspNetCore;
 /// is unhealthy only if the library cannot work with a server at all. If Redis fails, the health check <c>redis</c>
 /// reports it. This check sends no commands, but uses the latest readings from <see cref="ServerMonitor"/>.
 /// </summary>
-internal sealed class ServerHealthCheck(DeploymentRoot root, ServerHealthOptions options)
+internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, ServerHealthOptions options)
 {
     // The monitor queries the servers every 5 s, so an older reading means that several queries have failed.
     private static readonly TimeSpan s_maxReadingAge = TimeSpan.FromSeconds(30);
 
     public HealthCheckResult Check()
     {
-        var servers = root.Redis.Readings.OrderBy(r => r.Key).Select(r => r.Value).ToList();
+        var servers = redis.Readings.OrderBy(r => r.Key).Select(r => r.Value).ToList();
         if (servers.Count == 0)
         {
             return HealthCheckResult.Healthy("No primary has been checked yet.");
@@ -28,13 +28,13 @@ internal sealed class ServerHealthCheck(DeploymentRoot root, ServerHealthOptions
         }
 
         var problems = servers.SelectMany(FindProblems);
-        var durabilityProblems = root.Redis.Deployment.Primaries.SelectMany(FindDurabilityProblems);
+        var durabilityProblems = redis.Deployment.Primaries.SelectMany(FindDurabilityProblems);
         return DeploymentHealthCheck.ResultOf(problems.Union(durabilityProblems));
     }
 
     private IEnumerable<string> FindProblems(ServerReading reading)
     {
-        var age = root.Clock.GetUtcNow() - reading.At;
+        var age = clock.GetUtcNow() - reading.At;
         if (age > s_maxReadingAge)
         {
             return [$"{reading.Node} has not reported its state for {age.TotalSeconds:0} s."];

@@ -117,7 +117,7 @@ internal static class PageActions
 
     public static async Task<object> ForgetServiceAsync(PageScope scope, ServiceRequest request)
     {
-        var count = await scope.Root.Redis.Instances.ForgetAsync(request.Name, scope.Aborted).ConfigureAwait(false);
+        var count = await scope.Redis.Instances.ForgetAsync(request.Name, scope.Aborted).ConfigureAwait(false);
         return RequireFound(count > 0, $"The service '{request.Name}' has no stopped instance.");
     }
 

@@ -103,21 +103,21 @@ internal static class PageQueries
 
     public static async Task<object> GetLocksAsync(PageScope scope)
     {
-        var finder = new LeaseFinder(scope.Root.Redis.Deployment);
+        var finder = new LeaseFinder(scope.Redis.Deployment);
         return await finder.FindAsync(scope.Query["cursor"], scope.Aborted).ConfigureAwait(false);
     }
 
     public static async Task<object> GetServersAsync(PageScope scope)
     {
-        var inspector = scope.Root.Backend.Inspector;
+        var inspector = scope.Redis.Inspector;
         var shards = await inspector.DescribeShardsAsync(scope.Aborted).ConfigureAwait(false);
-        var memory = scope.Root.Redis.Readings.Values.Select(reading => new
+        var memory = scope.Redis.Readings.Values.Select(reading => new
         {
             reading.Node,
             Used = reading.Memory,
             Max = reading.MaxMemory,
         });
-        var failovers = scope.Root.Redis.Deployment.Primaries
+        var failovers = scope.Redis.Deployment.Primaries
             .SelectMany(primary => primary.Route?.Observer.Recent ?? [])
             .OrderByDescending(report => report.At);
 

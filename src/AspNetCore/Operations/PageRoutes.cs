@@ -4,6 +4,7 @@ using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.AspNetCore.Operations;
@@ -165,7 +166,9 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
     private async Task<PageScope> ReadScopeAsync(HttpContext context)
     {
         var root = context.RequestServices.Deployment(options.ConnectionName);
-        var scope = new PageScope(root, options, context);
+        var redis = context.RequestServices.GetRequiredKeyedService<RedisBackend>(options.ConnectionName);
+        var reporter = context.RequestServices.GetRequiredKeyedService<InstanceReporter>(options.ConnectionName);
+        var scope = new PageScope(root, redis, reporter, options, context);
         await scope.ReadReportsAsync().ConfigureAwait(false);
         return scope;
     }

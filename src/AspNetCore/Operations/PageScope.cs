@@ -6,9 +6,16 @@ namespace AspireRedis.AspNetCore.Operations;
 /// <summary>
 /// One request of the page, and the streams and jobs that it may use: those that any instance has reported.
 /// </summary>
-internal sealed class PageScope(DeploymentRoot root, OperatorPageOptions options, HttpContext context)
+internal sealed class PageScope(
+    DeploymentRoot root,
+    RedisBackend redis,
+    InstanceReporter reporter,
+    OperatorPageOptions options,
+    HttpContext context)
 {
-    public DeploymentRoot Root => root;
+    public RedisStore Store => root.Store;
+
+    public RedisBackend Redis => redis;
 
     public OperatorPageOptions Options => options;
 
@@ -21,22 +28,22 @@ internal sealed class PageScope(DeploymentRoot root, OperatorPageOptions options
     public CancellationToken Aborted => context.RequestAborted;
 
     /// <summary>Gets the running instances, and the last instance of each service that has no running one.</summary>
-    public List<InstanceReport> Instances { get; private set; } = [root.Reporter.Describe()];
+    public List<InstanceReport> Instances { get; private set; } = [reporter.Describe()];
 
     /// <summary>
     /// Gets the reason why <see cref="Instances"/> may be incomplete or out of date; null if there is none.
     /// </summary>
-    public string? Failure { get; private set; } = root.Reporter.Failure;
+    public string? Failure { get; private set; } = reporter.Failure;
 
     public EventTypes Events { get; private set; } = root.Types.Events;
 
-    public RecordBrowser Records => new(root.Redis.Deployment, root.Backend.Storage);
+    public RecordBrowser Records => new(redis.Deployment, redis.Storage);
 
-    public EventBrowser Browser => new(root.Redis.Deployment, Events);
+    public EventBrowser Browser => new(redis.Deployment, Events);
 
-    public RedisConsumerGroups Groups => root.Redis.CreateConsumerGroups(Events);
+    public RedisConsumerGroups Groups => redis.CreateConsumerGroups(Events);
 
-    public RedisDeadLetters DeadLetters => root.Redis.CreateDeadLetters(Events);
+    public RedisDeadLetters DeadLetters => redis.CreateDeadLetters(Events);
 
     public RecurringJobs Jobs
     {
@@ -56,7 +63,7 @@ internal sealed class PageScope(DeploymentRoot root, OperatorPageOptions options
         var own = Instances[0];
         try
         {
-            var stored = await root.Redis.Instances.ReadAllAsync(Aborted).ConfigureAwait(false);
+            var stored = await redis.Instances.ReadAllAsync(Aborted).ConfigureAwait(false);
             var all = stored
                 .Where(report => report.Id != own.Id)
                 .OrderByDescending(report => report.At)

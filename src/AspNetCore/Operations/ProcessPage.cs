@@ -99,6 +99,6 @@ internal static class ProcessPage
         var reported = scope.Instances.SelectMany(instance => instance.Processes).Where(type => type.Name == name);
         var fullest = reported.MaxBy(type => type.Steps.Count)
             ?? throw PageProblem.NotFound($"No service has reported a process named '{name}'.");
-        return new ProcessStore(scope.Root.Store, fullest);
+        return new ProcessStore(scope.Store, fullest);
     }
 }

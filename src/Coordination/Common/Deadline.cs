@@ -5,6 +5,8 @@ internal readonly struct Deadline(TimeProvider clock, TimeSpan timeout)
 {
     private readonly long _start = clock.GetTimestamp();
 
+    public TimeSpan Timeout => timeout;
+
     /// <summary>Gets the time that is left; zero after the deadline.</summary>
     public TimeSpan Remaining
     {

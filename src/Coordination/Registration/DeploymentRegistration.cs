@@ -8,11 +8,8 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.Coordination;
 
 /// <summary>Registers the <see cref="DeploymentRoot"/> of one deployment, and exposes its parts as services.</summary>
-internal sealed class DeploymentRegistration(IServiceCollection services, string name, bool isFirst)
+internal sealed class DeploymentRegistration(IServiceCollection services, DeploymentId id)
 {
-    // The services of the first deployment have no key.
-    private readonly string? _key = isFirst ? null : name;
-
     public void Register()
     {
         AddRoot();
@@ -23,11 +20,12 @@ internal sealed class DeploymentRegistration(IServiceCollection services, string
     private void AddRoot()
     {
         // Only the first deployment can belong to a region.
-        var guarded = isFirst ? services : null;
-        Add(provider => DeploymentFactory.Connect(provider, name, guarded));
+        var guarded = id.IsFirst ? services : null;
+        Add(provider => DeploymentFactory.Connect(provider, id.Name, guarded));
 
-        services.AddKeyedSingleton(name, (provider, _) => CreateTypes(provider));
-        services.AddKeyedSingleton<IBackend>(name, (provider, _) => CreateBackend(provider));
+        Add(CreateTypes);
+        Add(CreateBackend);
+        services.AddKeyedSingleton<IBackend>(id.Name, (provider, _) => RedisOf(provider));
         Add(provider => BackendOf(provider).Storage);
         Add(provider => BackendOf(provider).JobClock);
         Add(CreateRoot);
@@ -46,57 +44,63 @@ internal sealed class DeploymentRegistration(IServiceCollection services, string
         Add<IRedisStore>(provider => RootOf(provider).Store);
         Add(provider => RootOf(provider).Migrations);
         Add<IRecordMigrations>(provider => RootOf(provider).Migrations);
-        Add(provider => RootOf(provider).Publisher);
-        Add(provider => RootOf(provider).ConsumerGroups);
-        Add(provider => RootOf(provider).DeadLetters);
+        Add<IEventPublisher>(provider => new EventPublisher(RootOf(provider).Store));
+        Add(provider => BackendOf(provider).ConsumerGroups);
+        Add(provider => BackendOf(provider).DeadLetters);
         Add(provider => RootOf(provider).Jobs);
-        Add(provider => RootOf(provider).Processes);
         Add<IProcesses>(provider => RootOf(provider).Processes);
-        Add(provider => RootOf(provider).Redis.Commands);
+        Add(provider => RedisOf(provider).Commands);
+        Add(provider => RootOf(provider).CreateReporter(RedisOf(provider)));
     }
 
     private void AddHostedServices()
     {
         // Services stop in reverse order. The jobs stop after the consumers, because their runs may take a while.
-        services.AddSingleton<IHostedService>(provider => new HostedServiceGroup(RootOf(provider).CreateServerServices()));
+        services.AddSingleton<IHostedService>(provider => new HostedServiceGroup(CreateServerServices(provider)));
         services.AddSingleton<IHostedService>(provider => RootOf(provider).JobService);
         services.AddSingleton<IHostedService>(provider => RootOf(provider).Consumers);
     }
 
+    private IHostedService[] CreateServerServices(IServiceProvider provider) => BackendOf(provider).IsInMemory
+        ? []
+        : RootOf(provider).CreateServerServices(RedisOf(provider), provider.GetRequiredKeyedService<InstanceReporter>(id.Name));
+
     private DeploymentTypes CreateTypes(IServiceProvider provider)
-        => new(provider.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(name));
+        => new(provider.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(id.Name));
 
     private RedisBackend CreateBackend(IServiceProvider provider) => new(
-        provider.GetRequiredKeyedService<RedisDeployment>(_key),
-        provider.GetRequiredKeyedService<DeploymentTypes>(name),
+        provider.GetRequiredKeyedService<RedisDeployment>(id.ServiceKey),
+        provider.GetRequiredKeyedService<DeploymentTypes>(id.Name),
         provider.GetRequiredService<IOptions<DurableWriterOptions>>(),
         provider.GetRequiredService<TimeProvider>(),
         provider.GetRequiredService<ILoggerFactory>());
 
     private DeploymentRoot CreateRoot(IServiceProvider provider)
     {
-        var types = provider.GetRequiredKeyedService<DeploymentTypes>(name);
+        var types = provider.GetRequiredKeyedService<DeploymentTypes>(id.Name);
 
         // The container disposes services in reverse order. Resolved here, the leases outlive all users of the root.
-        var leases = provider.GetRequiredKeyedService<ILeaseProvider>(_key);
-        return new DeploymentRoot(name, _key, types, BackendOf(provider), leases, provider);
+        var leases = provider.GetRequiredKeyedService<ILeaseProvider>(id.ServiceKey);
+        return new DeploymentRoot(id, types, BackendOf(provider), leases, provider);
     }
 
-    private IBackend BackendOf(IServiceProvider provider) => provider.GetRequiredKeyedService<IBackend>(name);
+    private IBackend BackendOf(IServiceProvider provider) => provider.GetRequiredKeyedService<IBackend>(id.Name);
 
-    private DeploymentRoot RootOf(IServiceProvider provider) => provider.Deployment(name);
+    private RedisBackend RedisOf(IServiceProvider provider) => provider.GetRequiredKeyedService<RedisBackend>(id.Name);
+
+    private DeploymentRoot RootOf(IServiceProvider provider) => provider.Deployment(id.Name);
 
     private void Add<T>(Func<IServiceProvider, T> create)
         where T : class
     {
-        if (isFirst)
+        if (id.IsFirst)
         {
             services.TryAddSingleton(create);
-            services.AddKeyedSingleton(name, (provider, _) => provider.GetRequiredService<T>());
+            services.AddKeyedSingleton(id.Name, (provider, _) => provider.GetRequiredService<T>());
         }
         else
         {
-            services.TryAddKeyedSingleton(name, (provider, _) => create(provider));
+            services.TryAddKeyedSingleton(id.Name, (provider, _) => create(provider));
         }
     }
 }

@@ -10,47 +10,41 @@ namespace AspireRedis.Coordination;
 /// The composition root of one deployment: creates the features on top of its <see cref="IBackend"/>.
 /// </summary>
 /// <remarks>
-/// Each part receives the other parts as constructor arguments, so it cannot get a part of another deployment. The
-/// service key is the connection name.
+/// Each part receives the other parts as constructor arguments, so it cannot get a part of another deployment.
+/// Parts that need a Redis server receive the <see cref="RedisBackend"/>, which is a separate service.
 /// </remarks>
 internal sealed class DeploymentRoot
 {
-    private readonly string? _key;
     private readonly IServiceProvider _application;
     private readonly IServiceScopeFactory _scopes;
     private readonly JobEnvironment _jobEnvironment;
 
-    // These parts are created on first use, because they need the services of a host.
+    // The consumers are created on first use, because they need the services of a host.
     private readonly Lazy<ConsumerGroupService> _consumers;
-    private readonly Lazy<InstanceReporter> _reporter;
 
-    /// <param name="name">The connection name.</param>
-    /// <param name="key">The key of the public services; null for the first deployment.</param>
+    /// <param name="id">The id of the deployment.</param>
     /// <param name="types">The types of the deployment.</param>
     /// <param name="backend">The backend of the deployment.</param>
     /// <param name="leases">The leases that transactions and jobs acquire.</param>
     /// <param name="application">The services that all deployments share, such as the clock and the loggers.</param>
     public DeploymentRoot(
-        string name,
-        string? key,
+        DeploymentId id,
         DeploymentTypes types,
         IBackend backend,
         ILeaseProvider leases,
         IServiceProvider application)
     {
-        _key = key;
         _application = application;
         _scopes = application.GetRequiredService<IServiceScopeFactory>();
         _consumers = new(CreateConsumers);
-        _reporter = new(CreateReporter);
 
-        Name = name;
+        Id = id;
         Types = types;
         Backend = backend;
         Clock = application.GetRequiredService<TimeProvider>();
 
         Store = new RedisStore(
-            application.GetRequiredKeyedService<IStorage>(name),
+            application.GetRequiredKeyedService<IStorage>(id.Name),
             leases,
             types.Records,
             types.Events,
@@ -58,18 +52,18 @@ internal sealed class DeploymentRoot
             Clock,
             Logger<RedisStore>())
         {
-            GetService = type => application.GetKeyedService(type, name),
+            // The processes need the store, so they are created after it.
+            ProcessWriterOf = state => Processes!.WriterOf(state),
         };
-        Processes = new ProcessClient(Store, application.GetKeyedServices<ProcessDefinition>(name));
-        Publisher = new EventPublisher(Store);
-        ConsumerGroups = backend.CreateConsumerGroups(types.Events);
-        DeadLetters = backend.CreateDeadLetters(types.Events);
+        Processes = new ProcessClient(Store, application.GetKeyedServices<ProcessDefinition>(id.Name));
 
-        var jobs = application.GetKeyedServices<JobDefinition>(name).Concat(RecordMigrations.DefineJobs(types.Records, name)).ToList();
-        JobStore = new JobStore(Store, application.GetRequiredKeyedService<IJobClock>(name), jobs, Logger<JobStore>());
+        var jobs = application.GetKeyedServices<JobDefinition>(id.Name)
+            .Concat(RecordMigrations.DefineJobs(types.Records, id.Name))
+            .ToList();
+        JobStore = new JobStore(Store, application.GetRequiredKeyedService<IJobClock>(id.Name), jobs, Logger<JobStore>());
         var alarms = new JobAlarms(Clock, Logger<JobAlarms>());
         _jobEnvironment = new JobEnvironment(
-            JobStore, alarms, backend.Region, leases, Store, ConsumerGroups, _scopes, Clock, Logger<JobHandler>());
+            JobStore, alarms, backend.Region, leases, Store, backend.ConsumerGroups, _scopes, Clock, Logger<JobHandler>());
         JobService = new JobService(_jobEnvironment, backend.CreateQueue);
         Jobs = new RecurringJobs(JobService, JobStore);
         Migrations = new RecordMigrations(
@@ -81,29 +75,17 @@ internal sealed class DeploymentRoot
             Logger<RecordMigrations>());
     }
 
-    public string Name { get; }
+    public DeploymentId Id { get; }
 
     public DeploymentTypes Types { get; }
 
     public IBackend Backend { get; }
-
-    /// <summary>Gets the backend, for features that need a Redis server.</summary>
-    /// <exception cref="NotSupportedException">The deployment runs in memory.</exception>
-    public RedisBackend Redis => Backend as RedisBackend ?? throw new NotSupportedException(
-        $"UseInMemoryRedis has replaced the deployment '{Name}', so there is no server for scripts, commands or the "
-        + "operators' page. Run this test against real Redis, or register your own IRedisCommands.");
 
     public TimeProvider Clock { get; }
 
     public RedisStore Store { get; }
 
     public ProcessClient Processes { get; }
-
-    public IEventPublisher Publisher { get; }
-
-    public IConsumerGroups ConsumerGroups { get; }
-
-    public IDeadLetters DeadLetters { get; }
 
     public ConsumerGroupService Consumers => _consumers.Value;
 
@@ -115,26 +97,19 @@ internal sealed class DeploymentRoot
 
     public RecordMigrations Migrations { get; }
 
-    public InstanceReporter Reporter => _reporter.Value;
-
-    /// <summary>Creates the background work that monitors and maintains the servers. A deployment in memory has none.</summary>
-    public IHostedService[] CreateServerServices()
+    /// <summary>Creates the background work that monitors and maintains the servers.</summary>
+    public IHostedService[] CreateServerServices(RedisBackend redis, InstanceReporter reporter)
     {
-        if (Backend is not RedisBackend redis)
-        {
-            return [];
-        }
-
         // The connection monitor comes first, because the other services need the connection when they start.
         var deployment = redis.Deployment;
         return
         [
             new ConnectionMonitor(deployment, Logger<ConnectionMonitor>()),
-            new ServerMonitor(deployment, redis.Readings, redis.Durability, Clock, Logger<ServerMonitor>(), _key),
+            new ServerMonitor(deployment, redis.Readings, redis.Durability, Clock, Logger<ServerMonitor>(), Id.ServiceKey),
             new ServerRequirements(deployment, Types.Options.Durability ?? Durability.Memory, Logger<ServerRequirements>()),
             new StreamMaintenance(deployment, Types.Events, redis.CreateDeadLetters(Types.Events), Clock, Logger<StreamMaintenance>()),
             new IndexSweeper(deployment, Store, Logger<IndexSweeper>()),
-            Reporter,
+            reporter,
             Migrations,
         ];
     }
@@ -150,6 +125,17 @@ internal sealed class DeploymentRoot
         Func<IServiceProvider, BackgroundService> create)
         => new(leaseName, options, create, _jobEnvironment, Logger<LeaderService>());
 
+    public InstanceReporter CreateReporter(RedisBackend redis) => new(
+        redis.Deployment,
+        Types.Events,
+        Processes,
+        Consumers,
+        JobService,
+        Migrations,
+        Clock,
+        _application.GetService<IHostEnvironment>(),
+        _application.GetService<HealthProbe>());
+
     private ConsumerGroupService CreateConsumers() => new(
         Types.Options.Handlers,
         Types.Events,
@@ -161,19 +147,8 @@ internal sealed class DeploymentRoot
         _scopes,
         _application.GetService<IHostApplicationLifetime>());
 
-    private InstanceReporter CreateReporter() => new(
-        Redis.Deployment,
-        Types.Events,
-        Processes,
-        Consumers,
-        JobService,
-        Migrations,
-        Clock,
-        _application.GetService<IHostEnvironment>(),
-        _application.GetService<HealthProbe>());
-
     private ConsumerGroupOptions OptionsOf(string group)
-        => _application.GetRequiredService<IOptionsFactory<ConsumerGroupOptions>>().Create(DeploymentServices.OptionsNameOf(_key, group));
+        => _application.GetRequiredService<IOptionsFactory<ConsumerGroupOptions>>().Create(Id.OptionsNameOf(group));
 
     private ILogger<T> Logger<T>() => _application.GetRequiredService<ILogger<T>>();
 }

@@ -12,9 +12,9 @@ internal static class DeploymentServices
         return [.. roots.Select(root => (string)root.ServiceKey!)];
     }
 
-    /// <summary>Returns the key of a deployment's public services; null for the first deployment.</summary>
+    /// <summary>Returns the id of a deployment.</summary>
     /// <exception cref="InvalidOperationException">The deployment was not added.</exception>
-    public static string? KeyOf(this IServiceCollection services, string connectionName)
+    public static DeploymentId IdOf(this IServiceCollection services, string connectionName)
     {
         var names = services.DeploymentNames();
         if (!names.Contains(connectionName))
@@ -22,11 +22,8 @@ internal static class DeploymentServices
             throw new InvalidOperationException($"Call AddRedisCoordination(\"{connectionName}\") first.");
         }
 
-        return connectionName == names[0] ? null : connectionName;
+        return new(connectionName, connectionName == names[0]);
     }
-
-    /// <summary>Returns the name of a group's options, which differs between deployments.</summary>
-    public static string OptionsNameOf(string? key, string group) => key is null ? group : $"{key}:{group}";
 
     /// <summary>Returns the root of a deployment.</summary>
     /// <param name="provider">The services of the application.</param>

@@ -5,6 +5,8 @@ namespace AspireRedis.Coordination;
 /// <summary>The parts of a deployment that depend on where its data is: in Redis or, in tests, in memory.</summary>
 internal interface IBackend
 {
+    bool IsInMemory { get; }
+
     RegionRole Region { get; }
 
     IStorage Storage { get; }
@@ -25,9 +27,9 @@ internal interface IBackend
 
     IChannels Channels { get; }
 
-    IConsumerGroups CreateConsumerGroups(EventTypes events);
+    IConsumerGroups ConsumerGroups { get; }
 
-    IDeadLetters CreateDeadLetters(EventTypes events);
+    IDeadLetters DeadLetters { get; }
 
     /// <summary>Returns the running instances of all services.</summary>
     Task<List<RecordWriter>> ListWritersAsync(CancellationToken cancellationToken);

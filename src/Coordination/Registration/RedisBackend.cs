@@ -35,6 +35,8 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
         Inspector = new DeploymentInspector(deployment);
         Channels = new RedisChannels(deployment, types.Channels, loggers.CreateLogger<RedisChannels>());
         Commands = new RedisCommands(deployment, Writer, Durability, _leases);
+        ConsumerGroups = CreateConsumerGroups(types.Events);
+        DeadLetters = CreateDeadLetters(types.Events);
     }
 
     public RedisDeployment Deployment { get; }
@@ -48,6 +50,8 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
     public ServerReadings Readings { get; } = new();
 
     public InstanceReports Instances { get; }
+
+    public bool IsInMemory => false;
 
     public RegionRole Region { get; }
 
@@ -69,6 +73,10 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
 
     public IChannels Channels { get; }
 
+    public IConsumerGroups ConsumerGroups { get; }
+
+    public IDeadLetters DeadLetters { get; }
+
     public RedisConsumerGroups CreateConsumerGroups(EventTypes events)
         => new(Deployment, events, Commands, Instances.CountConsumersAsync);
 
@@ -82,11 +90,6 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
         var running = reports.FindAll(report => report.IsRunning);
         return running.ConvertAll(report => new RecordWriter(report.Service, report.Process, report.RecordChanges));
     }
-
-    IConsumerGroups IBackend.CreateConsumerGroups(EventTypes events)
-        => CreateConsumerGroups(events);
-
-    IDeadLetters IBackend.CreateDeadLetters(EventTypes events) => CreateDeadLetters(events);
 
     public async ValueTask DisposeAsync()
     {

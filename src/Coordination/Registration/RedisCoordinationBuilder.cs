@@ -137,7 +137,7 @@ public sealed class RedisCoordinationBuilder
     {
         Services.TryAddScoped<THandler>();
         Services.AddSingleton<IHostedService>(
-            provider => RootOf(provider).CreateChannelHandlerService<TMessage, THandler>());
+            provider => provider.Deployment(ConnectionName).CreateChannelHandlerService<TMessage, THandler>());
         return this;
     }
 
@@ -166,7 +166,17 @@ public sealed class RedisCoordinationBuilder
         Action<LeaseOptions>? configure = null)
         where TService : BackgroundService
     {
-        AddLeader(name, configure, scope => scope.GetRequiredService<TService>());
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+
+        var options = new LeaseOptions();
+        configure?.Invoke(options);
+        options.Validate();
+
+        var leaseName = $"leader:{name}";
+        LeaseKeys.Validate(leaseName);
+        Reserve(leaseName);
+        Services.AddSingleton<IHostedService>(provider => provider.Deployment(ConnectionName)
+            .CreateLeaderService(leaseName, options, scope => scope.GetRequiredService<TService>()));
         Services.TryAddScoped<TService>();
         return this;
     }
@@ -221,7 +231,7 @@ public sealed class RedisCoordinationBuilder
     }
 
     internal void ConfigureGroup(string group, Action<ConsumerGroupOptions> configure)
-        => Services.Configure(DeploymentServices.OptionsNameOf(Services.KeyOf(ConnectionName), group), configure);
+        => Services.Configure(Services.IdOf(ConnectionName).OptionsNameOf(group), configure);
 
     private RedisCoordinationBuilder Add<[DynamicallyAccessedMembers(Constructors)] THandler>(
         HandlerRegistration handler,
@@ -237,26 +247,6 @@ public sealed class RedisCoordinationBuilder
 
         return Configure(options => options.Handlers.Add(handler));
     }
-
-    private void AddLeader(
-        string name,
-        Action<LeaseOptions>? configure,
-        Func<IServiceProvider, BackgroundService> create)
-    {
-        ArgumentException.ThrowIfNullOrWhiteSpace(name);
-
-        var options = new LeaseOptions();
-        configure?.Invoke(options);
-        options.Validate();
-
-        var leaseName = $"leader:{name}";
-        LeaseKeys.Validate(leaseName);
-        Reserve(leaseName);
-        Services.AddSingleton<IHostedService>(
-            provider => RootOf(provider).CreateLeaderService(leaseName, options, create));
-    }
-
-    private DeploymentRoot RootOf(IServiceProvider provider) => provider.Deployment(ConnectionName);
 
     /// <summary>Reserves the name of a leader service or a job, and lets its constructor request the lease.</summary>
     private void Reserve(string name)

@@ -53,11 +53,10 @@ public static class RedisCoordinationServiceCollectionExtensions
             return builder;
         }
 
-        services.AddOptions();
         services.AddLogging();
         services.TryAddSingleton(TimeProvider.System);
         services.PostConfigure<RedisCoordinationOptions>(connectionName, options => options.Complete());
-        new DeploymentRegistration(services, connectionName, isFirst: names.Count == 0).Register();
+        new DeploymentRegistration(services, new DeploymentId(connectionName, IsFirst: names.Count == 0)).Register();
         return builder;
     }
 }

@@ -82,7 +82,7 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
         await using var client = await ConnectAsync(source, stopping);
         while (source == (FindActiveRegion(notifications) ?? source))
         {
-            await UpdateAsync(client.Deployment(), stopping);
+            await UpdateAsync(client.Deployment().Store, client.GetRequiredService<RedisBackend>(), stopping);
             var pageUrl = OperatorPageLink.Find(application.Resources, source);
             foreach (var row in AllRows())
             {
@@ -108,22 +108,22 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
 
     private List<StatusRow> AllRows() => [_failovers, _locks, _processes, .. _groups.Values];
 
-    private async Task UpdateAsync(DeploymentRoot root, CancellationToken stopping)
+    private async Task UpdateAsync(RedisStore store, RedisBackend backend, CancellationToken stopping)
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         timeout.CancelAfter(s_timeout);
         var outdated = AllRows();
         try
         {
-            await _failovers.UpdateAsync(root.Redis.Deployment, timeout.Token);
+            await _failovers.UpdateAsync(backend.Deployment, timeout.Token);
             outdated.Remove(_failovers);
 
-            var reports = await root.Redis.Instances.ReadAllAsync(timeout.Token);
+            var reports = await backend.Instances.ReadAllAsync(timeout.Token);
             _locks.Update(reports);
             outdated.Remove(_locks);
 
-            await _processes.UpdateAsync(root.Store, reports, timeout.Token);
-            await UpdateGroupsAsync(root, reports, timeout.Token);
+            await _processes.UpdateAsync(store, reports, timeout.Token);
+            await UpdateGroupsAsync(store, backend, reports, timeout.Token);
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)
         {
@@ -132,15 +132,15 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
         }
     }
 
-    private async Task UpdateGroupsAsync(DeploymentRoot root, List<InstanceReport> reports, CancellationToken token)
+    private async Task UpdateGroupsAsync(RedisStore store, RedisBackend backend, List<InstanceReport> reports, CancellationToken token)
     {
         var streams = reports
             .OrderByDescending(report => report.At)
             .SelectMany(report => report.Streams)
             .Select(stream => new EventStream(stream.Name, stream.Partitions));
-        var events = root.Types.Events.With(streams);
-        var groups = root.Redis.CreateConsumerGroups(events);
-        var deadLetters = root.Redis.CreateDeadLetters(events);
+        var events = store.Events.With(streams);
+        var groups = backend.CreateConsumerGroups(events);
+        var deadLetters = backend.CreateDeadLetters(events);
         var statuses = await groups.ListAsync(token);
         var byName = statuses.ToLookup(status => status.Group, _groups.Comparer);
         foreach (var group in byName.Where(group => !_groups.ContainsKey(group.Key)))

@@ -238,7 +238,7 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
     private async Task DeleteKeysAsync(RedisDeployment deployment)
     {
         // Otherwise, the page for operators would list the doctor as a service that has stopped.
-        var instance = _services!.Deployment(null).Reporter.Describe().Id;
+        var instance = _services!.GetRequiredService<InstanceReporter>().Describe().Id;
         var reports = deployment.UserKeys.Reports;
         await deployment.RunAsync(reports, database => database.HashDeleteAsync(reports, instance), repeatable: true);
         var others = await deployment.RunAsync(reports, database => database.HashValuesAsync(reports), repeatable: true);

@@ -16,7 +16,9 @@ public sealed class ServerHealthTests
         DiskLimit.PrepareForChildren();
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         using var host = await StartAsync(own.ConnectionString);
-        var monitor = host.Services.Deployment().CreateServerServices().OfType<ServerMonitor>().Single();
+        var monitor = host.Services.Deployment()
+            .CreateServerServices(host.Services.GetRequiredService<RedisBackend>(), host.Services.GetRequiredService<InstanceReporter>())
+            .OfType<ServerMonitor>().Single();
         var database = host.Services.GetRequiredService<RedisDeployment>().Database;
         var limits = host.Services.GetRequiredService<IOptions<ServerHealthOptions>>().Value;
         limits.RemindFor = TimeSpan.FromMilliseconds(1);

@@ -39,6 +39,22 @@ public abstract class HistoryCases : TestHosts
     }
 
     [Fact]
+    public async Task Append_that_fails_at_once_prevents_the_commit_even_if_it_is_not_awaited()
+    {
+        await StartAsync(redis => Declare(redis));
+        await AppendAsync(10);
+
+        await Assert.ThrowsAsync<VersionConflictException>(() => Store.TransactAsync(async tx =>
+        {
+            // The first append reads the record, so the second does not wait for Redis.
+            await tx.AppendAsync<Account>("ann", new Credited("ann"));
+            _ = tx.AppendAsync<Account>("ann", new Credited("ann"), expectedVersion: 0);
+        }));
+
+        Assert.Equal(10, await BalanceAsync());
+    }
+
+    [Fact]
     public async Task Event_sourced_record_changes_only_through_its_declared_events()
     {
         await StartAsync(redis => Declare(redis, hasIndex: false));

@@ -323,7 +323,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
             "the instance has noticed the new connection",
             TimeSpan.FromSeconds(30));
         await old.Store.TransactAsync(tx => tx.CreditAsync("a"));
-        await old.Get<DeploymentRoot>().Reporter.ReportAsync(default);
+        await old.Get<InstanceReporter>().ReportAsync(default);
 
         await using var current = await TestHost.StartAsync(
             empty.ConnectionString, app => app.Named(_name).Record<Account>(record => record.OrderedIndex("all")));

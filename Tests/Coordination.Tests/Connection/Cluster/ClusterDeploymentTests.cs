@@ -105,7 +105,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
         using (var host = builder.Build())
         {
             await host.StartAsync();
-            await host.Services.Deployment().Redis.Writer
+            await host.Services.GetRequiredService<RedisBackend>().Writer
                 .EvaluateAsync(s_count, ["hosted"], [], Durability.Replica, default);
             await host.StopAsync();
         }

@@ -82,7 +82,7 @@ public sealed class ClusterScalingTests
         {
             await other.UntilHealthAsync(check, HealthStatus.Healthy);
         }
-        Assert.Equal(3, other.Get<DeploymentRoot>().Redis.Readings.Count);
+        Assert.Equal(3, other.Get<RedisBackend>().Readings.Count);
 
         // Two workers in different hosts compete for each account and its lock.
         async Task WorkAsync(int worker)

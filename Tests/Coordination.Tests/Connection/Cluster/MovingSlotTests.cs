@@ -38,7 +38,7 @@ public sealed class MovingSlotTests(ClusterFixture redis) : IClassFixture<Cluste
     {
         // The job waits for this instance, so only the test advances the migration.
         await using var old = await TestHost.StartAsync(redis.ConnectionString);
-        await old.Get<DeploymentRoot>().Reporter.ReportAsync(default);
+        await old.Get<InstanceReporter>().ReportAsync(default);
         await old.Store.WriteAsync(tx => Enumerable.Range(0, 500).ToList().ForEach(number => tx.Set($"{number}", new Seat(number))));
         var slot = KeySlot.Of("{default}");
         var from = await redis.Cluster.PrimaryOfAsync(slot);

@@ -96,7 +96,7 @@ public sealed class UnusualFailoverTests
     {
         await using var servers = await OwnServers.StartAsync(new());
         using var host = await StartHostAsync(servers);
-        var writer = ((RedisBackend)host.Services.GetRequiredKeyedService<IBackend>("redis")).Writer;
+        var writer = host.Services.GetRequiredService<RedisBackend>().Writer;
         var preferred = ReplicaOf(servers, 0);
         await preferred.ExecuteAsync(default, "CONFIG", "SET", "replica-priority", "50", "masterauth", "wrong");
         await preferred.ExecuteAsync(default, "CLIENT", "KILL", "TYPE", "master");

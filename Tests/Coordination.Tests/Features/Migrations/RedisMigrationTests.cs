@@ -1,4 +1,5 @@
 using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
 
@@ -69,7 +70,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
 
     protected override void Connect(HostApplicationBuilder builder) => builder.Configuration["ConnectionStrings:redis"] = _connectionString;
 
-    protected override Task ReportAsync(IHost host) => host.Services.Deployment().Reporter.ReportAsync(default);
+    protected override Task ReportAsync(IHost host) => host.Services.GetRequiredService<InstanceReporter>().ReportAsync(default);
 
     protected override Task SoonAsync(IHost host, Func<Task> assertions) => Eventually.HoldsAsync(async () =>
     {

@@ -65,7 +65,8 @@ public abstract partial class OnceCases
     {
         // AdvanceAsync would wait for the stalled attempts, whose duplicates may need a retry.
         (Root.Clock as FakeTimeProvider)?.Advance(TimeSpan.FromSeconds(1));
-        return await Root.ConsumerGroups.DescribeAsync(Definition.Stream.Name, JobDefinition.GroupOf(Group)) is { Lag: 0, Pending: 0 };
+        return await Root.Backend.ConsumerGroups.DescribeAsync(Definition.Stream.Name, JobDefinition.GroupOf(Group))
+            is { Lag: 0, Pending: 0 };
     }, "all occurrences have ended");
 
     public sealed class Job(OnceCases test, IRedisStore store, ILease lease) : IRecurringJob

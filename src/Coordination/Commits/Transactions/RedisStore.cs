@@ -24,8 +24,8 @@ internal sealed partial class RedisStore(
 
     public ChannelTypes Channels => channels;
 
-    /// <summary>Gets the function that returns a service of this deployment. Extension methods of a transaction need it.</summary>
-    public Func<Type, object?> GetService { get; init; } = _ => null;
+    /// <summary>Gets the function that returns the writer for the state type of a process.</summary>
+    public required Func<RecordType, IProcessWriter> ProcessWriterOf { get; init; }
 
     public TimeProvider Clock => clock;
 
@@ -125,6 +125,6 @@ internal sealed partial class RedisStore(
                 + "IEventPublisher. Use the methods of its IRedisTransaction instead.");
         }
 
-        return new TransactionCall<T>(this, function, options, work, kind).RunAsync(cancellationToken);
+        return new TransactionCall<T>(this, function, options, work, kind, cancellationToken).RunAsync();
     }
 }

@@ -66,6 +66,12 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         where T : class
     {
         var appending = Records.AppendAsync(Store.Records.Of<T>(), id, message, expectedVersion);
+        if (appending.IsCompleted)
+        {
+            // Throws a failure at once. Otherwise, a function that ignores the task would commit its other changes.
+            appending.GetAwaiter().GetResult();
+        }
+
         lock (Lock)
         {
             _appends.Add(appending);

@@ -10,27 +10,30 @@ namespace AspireRedis.Coordination;
 /// <param name="options">The options.</param>
 /// <param name="work">The attempt of the handler, job or request that has made the call; null if there is none.</param>
 /// <param name="kind">The relation of the call to that attempt.</param>
+/// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
 internal sealed class TransactionCall<T>(
     RedisStore store,
     Func<Transaction, Task<T>> function,
     TransactionOptions options,
     UnitOfWork? work,
-    CommitKind kind)
+    CommitKind kind,
+    CancellationToken cancellationToken)
 {
     // Redis runs no other command during a commit.
     private const int MaxChanges = 10_000;
 
-    private readonly TransactionLocks _locks = new(store, options);
+    private readonly Deadline _timeLimit = new(TimeProvider.System, options.Timeout);
+    private LockPlan _plan = new(store.Queue.NextTicket(), [.. options.Locks.Distinct().Order(StringComparer.Ordinal)], Locks: []);
     private Commit? _lastCommit;
     private T _result = default!;
 
     /// <summary>Runs the function until it has committed, and returns its result.</summary>
-    public async Task<T> RunAsync(CancellationToken cancellationToken)
+    public async Task<T> RunAsync()
     {
-        var telemetry = new TransactionTelemetry(_locks.Plan.Named, kind);
+        var telemetry = new TransactionTelemetry(_plan.Named, kind);
         try
         {
-            await RunUntilCommittedAsync(cancellationToken).ConfigureAwait(false);
+            await RunUntilCommittedAsync().ConfigureAwait(false);
             telemetry.End(_lastCommit, failure: null);
             return _result;
         }
@@ -41,7 +44,7 @@ internal sealed class TransactionCall<T>(
         }
     }
 
-    private async Task RunUntilCommittedAsync(CancellationToken cancellationToken)
+    private async Task RunUntilCommittedAsync()
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(options.Timeout);
@@ -51,15 +54,15 @@ internal sealed class TransactionCall<T>(
             while (!hasCommitted)
             {
                 deadline.Token.ThrowIfCancellationRequested();
-                hasCommitted = _locks.QueueAfter(_lastCommit) is { } queued
-                    ? await TryCommitUnderLocksAsync(queued, deadline.Token, cancellationToken).ConfigureAwait(false)
-                    : await TryCommitAsync(queued: null, deadline.Token, cancellationToken).ConfigureAwait(false);
+                hasCommitted = _plan.Locks.Length > 0
+                    ? await TryCommitUnderLocksAsync(deadline.Token).ConfigureAwait(false)
+                    : await TryCommitAsync(queued: null, deadline.Token).ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException e) when (e.CancellationToken == deadline.Token)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            throw _locks.TimedOut();
+            throw new TransactionTimeoutException(options.Timeout);
         }
         catch (RedisServerException e)
         {
@@ -67,26 +70,20 @@ internal sealed class TransactionCall<T>(
         }
     }
 
-    private async Task<bool> TryCommitUnderLocksAsync(QueuedRun queued, CancellationToken deadline, CancellationToken cancellationToken)
+    private async Task<bool> TryCommitUnderLocksAsync(CancellationToken deadline)
     {
-        var hasCommitted = false;
-        try
+        var queued = new QueuedRun(store, _plan, _lastCommit!, deadline);
+        await using (queued.ConfigureAwait(false))
         {
-            await _locks.AcquireAsync(queued, deadline, cancellationToken).ConfigureAwait(false);
-            hasCommitted = await TryCommitAsync(queued, deadline, cancellationToken).ConfigureAwait(false);
-            return hasCommitted;
-        }
-        finally
-        {
-            await store.Queue.LeaveAsync(queued, hasCommitted)
-                .WaitAsync(deadline)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await queued.AcquireAsync(_timeLimit, cancellationToken).ConfigureAwait(false);
+            queued.HasCommitted = await TryCommitAsync(queued, deadline).ConfigureAwait(false);
+            return queued.HasCommitted;
         }
     }
 
     /// <summary>Runs the function once, and commits.</summary>
     /// <returns>false if the function must run again.</returns>
-    private async Task<bool> TryCommitAsync(QueuedRun? queued, CancellationToken deadline, CancellationToken cancellationToken)
+    private async Task<bool> TryCommitAsync(QueuedRun? queued, CancellationToken deadline)
     {
         var commit = new Commit
         {
@@ -101,14 +98,14 @@ internal sealed class TransactionCall<T>(
         ExceptionDispatchInfo? error;
         try
         {
-            using (LeaveAtDeadline(queued, deadline))
+            using (queued?.ReleaseAtDeadline())
             {
                 error = await RunFunctionAsync(transaction).WaitAsync(deadline).ConfigureAwait(false);
             }
 
             deadline.ThrowIfCancellationRequested();
 
-            var isApplied = await CommitAsync(commit, queued, cancellationToken).ConfigureAwait(false);
+            var isApplied = await CommitAsync(commit, queued).ConfigureAwait(false);
             transaction.EndSpans(isSent: isApplied);
             if (!isApplied)
             {
@@ -126,25 +123,32 @@ internal sealed class TransactionCall<T>(
         return true;
     }
 
-    // The next call must not wait for a function that blocks its thread beyond the timeout.
-    private CancellationTokenRegistration LeaveAtDeadline(QueuedRun? queued, CancellationToken deadline)
-        => queued is null ? default : deadline.Register(() => _ = store.Queue.LeaveAsync(queued, hasCommitted: false));
-
-    private async Task<bool> CommitAsync(Commit commit, QueuedRun? queued, CancellationToken cancellationToken)
+    /// <summary>Sends a commit. If it has a conflict, chooses the locks of the next run and returns false.</summary>
+    private async Task<bool> CommitAsync(Commit commit, QueuedRun? queued)
     {
-        var committing = _locks.CommitAsync(commit, queued).Observed();
+        var writtenRecords = commit.Records.Where(commit.Writes.ContainsKey);
+        commit.FreeLocks.AddRange(_plan.Named.Concat(writtenRecords.Select(RecordType.LockOf)));
+
+        // A conflict on these keys may only mean that an earlier commit of the round has failed. More locks would not help.
+        var inherited = queued is null ? [] : commit.Reads.Keys.Where(queued.Round!.HasWritten).ToList();
+        var committing = queued?.CommitAsync(commit) ?? store.Queue.CommitWithoutLocksAsync(commit);
         if (kind == CommitKind.Final)
         {
             work?.SentCommit = committing;
         }
 
-        var outcome = await committing.WaitAsync(cancellationToken).ConfigureAwait(false);
+        var outcome = await committing.Observed().WaitAsync(cancellationToken).ConfigureAwait(false);
         if (outcome.LostLease is { } lost && options.Leases.Contains(lost))
         {
             throw lost.ReportFenceRejection();
         }
 
         work?.ThrowIfFenced(outcome);
+        if (!outcome.IsApplied)
+        {
+            _plan = _plan.Next(commit, [.. outcome.Conflicts.Except(inherited)]);
+        }
+
         return outcome.IsApplied;
     }
 
@@ -177,7 +181,7 @@ internal sealed class TransactionCall<T>(
 
     private void UseLocks(Transaction transaction)
     {
-        foreach (var name in _locks.Plan.Named)
+        foreach (var name in _plan.Named)
         {
             transaction.Use(HashTag.OrDefault(name));
         }

@@ -19,12 +19,12 @@ internal sealed class ProcessClient : IProcesses
 
     public IReadOnlyList<ProcessWriter> All { get; }
 
+    public ProcessWriter WriterOf<T>() => WriterOf(_records.Records.Of<T>());
+
     /// <exception cref="InvalidOperationException">The application has not added the process.</exception>
-    public ProcessWriter WriterOf<T>()
-    {
-        return All.FirstOrDefault(writer => writer.State == _records.Records.Of<T>())
-            ?? throw new InvalidOperationException($"{typeof(T)} is not the state of a process. Call AddProcess for it.");
-    }
+    public ProcessWriter WriterOf(RecordType state)
+        => All.FirstOrDefault(writer => writer.State == state)
+            ?? throw new InvalidOperationException($"{state.Schema.Json.Type} is not the state of a process. Call AddProcess for it.");
 
     public async Task<ProcessInfo<T>?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class

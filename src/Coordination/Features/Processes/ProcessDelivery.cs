@@ -34,7 +34,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         return _message.Command switch
         {
             ProcessCommand.Continue => ContinueAsync(),
-            ProcessCommand.Start => delivery.CommitAsync(tx => writer.StartAsync<T>(tx, _message), options: null, Token),
+            ProcessCommand.Start => delivery.CommitAsync(tx => writer.StartAsync(tx, _message), options: null, Token),
             _ => delivery.CommitAsync(ObeyAsync, options: null, Token),
         };
     }

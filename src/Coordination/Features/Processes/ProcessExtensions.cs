@@ -12,8 +12,7 @@ public static class ProcessExtensions
         where T : class
     {
         var (transaction, writer) = Open<T>(tx);
-        var start = writer.CreateStart(id, state);
-        transaction.Defer(writer.Store.KeyOf(id), () => writer.StartAsync<T>(transaction, start));
+        writer.Start(transaction, id, state);
     }
 
     /// <summary>Sends a signal to a process, which keeps it until a <c>WaitFor</c> step consumes it.</summary>
@@ -27,16 +26,7 @@ public static class ProcessExtensions
     {
         ArgumentNullException.ThrowIfNull(signal);
         var (transaction, writer) = Open<T>(tx);
-        var type = writer.Records.Records.Of(signal.GetType());
-        var steps = writer.Definition.Steps;
-        if (steps.Count > 0 && !steps.Exists(step => step.Signal == type.Schema.Json.Type))
-        {
-            throw new ArgumentException($"The process {typeof(T)} has no WaitFor for a {signal.GetType()}.", nameof(signal));
-        }
-
-        var payload = ProcessPayload.Of(type, signal);
-        var hash = ProcessRecord.HashOf($"{type.Name} {signalId ?? payload.Value.GetRawText()}");
-        writer.Store.Send(transaction, writer.CreateMessage(id, ProcessCommand.Signal) with { Tag = hash, Payload = payload });
+        writer.Signal(transaction, id, signal, signalId);
     }
 
     /// <summary>Undoes a process, unless it has ended by then. An attempt that is running or queued ends first.</summary>
@@ -48,7 +38,7 @@ public static class ProcessExtensions
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(reason);
         var (transaction, writer) = Open<T>(tx);
-        writer.Store.Send(transaction, writer.CreateMessage(id, ProcessCommand.Cancel) with { Reason = reason });
+        writer.Cancel(transaction, id, reason);
     }
 
     /// <summary>Starts a process through an event. An outbox needs this, because it cannot read from Redis.</summary>
@@ -56,14 +46,14 @@ public static class ProcessExtensions
         where T : class
     {
         var (transaction, writer) = Open<T>(tx);
-        writer.Store.Send(transaction, writer.CreateStart(id, state));
+        writer.SendStart(transaction, id, state);
     }
 
-    private static (Transaction, ProcessWriter) Open<T>(IRedisTransaction tx)
+    private static (Transaction, IProcessWriter) Open<T>(IRedisTransaction tx)
     {
         var transaction = tx as Transaction
             ?? throw new ArgumentException("A process needs a real transaction. In tests, call UseInMemoryRedis.", nameof(tx));
-        var processes = (ProcessClient)transaction.Store.GetService(typeof(ProcessClient))!;
-        return (transaction, processes.WriterOf<T>());
+        var state = transaction.Store.Records.Of<T>();
+        return (transaction, transaction.Store.ProcessWriterOf(state));
     }
 }

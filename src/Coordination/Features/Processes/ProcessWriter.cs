@@ -1,7 +1,7 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>Starts and changes the processes of one type by its definition. Safe for concurrent use.</summary>
-internal sealed class ProcessWriter
+internal sealed class ProcessWriter : IProcessWriter
 {
     /// <exception cref="InvalidOperationException">The state or a signal cannot be stored.</exception>
     public ProcessWriter(RedisStore records, ProcessDefinition definition)
@@ -30,23 +30,33 @@ internal sealed class ProcessWriter
 
     public ProcessStore Store { get; }
 
-    /// <exception cref="ArgumentException">The id is not valid for a record.</exception>
-    public ProcessMessage CreateMessage(string id, ProcessCommand command)
+    public void Start(Transaction tx, string id, object state)
     {
-        _ = State.TagOf(id);
-        return new ProcessMessage(id, command);
+        var start = CreateStart(id, state);
+        tx.Defer(Store.KeyOf(id), () => StartAsync(tx, start));
     }
 
-    public ProcessMessage CreateStart(string id, object state)
+    public void SendStart(Transaction tx, string id, object state) => Store.Send(tx, CreateStart(id, state));
+
+    public void Signal(Transaction tx, string id, object signal, string? signalId)
     {
-        ArgumentNullException.ThrowIfNull(state);
-        var payload = ProcessPayload.Of(State, state);
-        return CreateMessage(id, ProcessCommand.Start) with { Tag = ProcessRecord.NewTag(), Payload = payload };
+        var type = Records.Records.Of(signal.GetType());
+        var steps = Definition.Steps;
+        if (steps.Count > 0 && !steps.Exists(step => step.Signal == type.Schema.Json.Type))
+        {
+            throw new ArgumentException($"The process {Definition.State} has no WaitFor for a {signal.GetType()}.", nameof(signal));
+        }
+
+        var payload = ProcessPayload.Of(type, signal);
+        var hash = ProcessRecord.HashOf($"{type.Name} {signalId ?? payload.Value.GetRawText()}");
+        Store.Send(tx, CreateMessage(id, ProcessCommand.Signal) with { Tag = hash, Payload = payload });
     }
+
+    public void Cancel(Transaction tx, string id, string reason)
+        => Store.Send(tx, CreateMessage(id, ProcessCommand.Cancel) with { Reason = reason });
 
     /// <summary>Stores the first state and requests the first step, unless the process exists.</summary>
-    public async Task StartAsync<T>(Transaction tx, ProcessMessage start)
-        where T : class
+    public async Task StartAsync(Transaction tx, ProcessMessage start)
     {
         var id = start.ProcessId;
         var process = await Store.ReadAsync(tx, id).ConfigureAwait(false);
@@ -56,16 +66,30 @@ internal sealed class ProcessWriter
         }
 
         var stored = start.Payload!.ToRecord();
-        var state = (T)State.Read(id, stored);
+        var state = State.Read(id, stored);
         if (State.HasUnknownProperties(stored))
         {
             throw new InvalidDataException($"The first state of '{id}' has unknown properties. Upgrade this instance.");
         }
 
-        tx.Set(id, state, Timeout.InfiniteTimeSpan);
+        tx.Records.Write(new RecordWrite(State, id, State.Serialize(state), Timeout.InfiniteTimeSpan));
         Change(tx, id, process, rules => rules.Start(start.Tag!));
     }
 
     public void Change(Transaction tx, string id, ProcessRecord process, Action<ProcessRules> change)
         => Store.Change(tx, id, process, now => change(new ProcessRules(Definition, process, now)));
+
+    /// <exception cref="ArgumentException">The id is not valid for a record.</exception>
+    private ProcessMessage CreateMessage(string id, ProcessCommand command)
+    {
+        _ = State.TagOf(id);
+        return new ProcessMessage(id, command);
+    }
+
+    private ProcessMessage CreateStart(string id, object state)
+    {
+        ArgumentNullException.ThrowIfNull(state);
+        var payload = ProcessPayload.Of(State, state);
+        return CreateMessage(id, ProcessCommand.Start) with { Tag = ProcessRecord.NewTag(), Payload = payload };
+    }
 }

@@ -195,13 +195,13 @@ internal sealed class QueueScenario(QueueFeatures features, int seed, PlantedFau
         await Eventually.HoldsAsync(
             async () =>
             {
-                var status = await root.ConsumerGroups.DescribeAsync(_name, _name);
+                var status = await root.Backend.ConsumerGroups.DescribeAsync(_name, _name);
                 Assert.True(status is { Lag: 0, Pending: 0 }, $"{status}");
             },
             $"no event is stuck ({title})", s_bound);
 
         var logs = await Task.WhenAll(s_tenants.Select(tenant => root.Store.GetAsync<StepLog>(tenant)));
-        var letters = await root.DeadLetters.ListAsync(_name);
+        var letters = await root.Backend.DeadLetters.ListAsync(_name);
         var dead = letters.Items.Select(letter => int.Parse(letter.Fields["event_id"], CultureInfo.InvariantCulture)).Distinct();
         var violations = _model.FindViolations([.. logs.SelectMany(log => log?.Numbers ?? [])], [.. dead]);
         return [.. violations.Select(violation => $"{violation} ({title})")];

@@ -7,9 +7,10 @@ namespace AspireRedis.Coordination;
 /// the locks of all its records. No other caller can then overtake it. If the first conflict was on a record that the
 /// call only reads, the second run takes no locks either.
 /// </remarks>
+/// <param name="Ticket">The call's number in order of arrival. All its runs have the same, so later calls cannot starve it.</param>
 /// <param name="Named">The names of the caller's locks, sorted.</param>
 /// <param name="Locks">The locks to acquire. Named locks come first, so that nobody holds a record while it waits for one.</param>
-internal sealed record LockPlan(string[] Named, string[] Locks)
+internal sealed record LockPlan(long Ticket, string[] Named, string[] Locks)
 {
     /// <summary>Returns false if the run has chosen another partition, where its commit cannot check the locks.</summary>
     public bool Fits(Commit commit) => Locks.Length == 0 || commit.Partition == HashTag.Of(HashTag.OrDefault(Locks[0]));

@@ -6,6 +6,7 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// Each call sees the writes of the earlier ones without waiting for their commits. A hot record thus needs no round trip for each call.
 /// The calls run one at a time. Only the running call may commit, or let the next call join.
+/// Calls join and leave under the lock of the queue.
 /// </remarks>
 /// <param name="storage">The storage.</param>
 /// <param name="durability">The durability of all commits of the round.</param>
@@ -20,11 +21,9 @@ internal sealed class LockRound(IStorage storage, Durability? durability, long l
 
     private readonly HashSet<string> _writtenKeys = [];
     private long? _firstCommitAt;
+    private int _users = 1;
 
-    /// <summary>Gets or sets the number of calls that have not left yet. The lock of the queue protects it.</summary>
-    public int Users { get; set; } = 1;
-
-    /// <summary>Gets or sets a value indicating whether the cache may contain failed writes, so that no call may join.</summary>
+    /// <summary>Gets or sets a value indicating whether no call may join, because a call has failed or all have left.</summary>
     public bool IsClosed { get; set; }
 
     public List<ILease> Leases { get; } = [];
@@ -41,25 +40,35 @@ internal sealed class LockRound(IStorage storage, Durability? durability, long l
     /// <summary>Adds a call, if the round is open and has all its locks.</summary>
     public bool TryAdmit(QueuedRun run)
     {
-        if (run.Ticket > lastTicket && IsOver)
+        if (run.Plan.Ticket > lastTicket && IsOver)
         {
             return false;
         }
 
         // Commits with another durability travel separately, so they could overtake those whose writes they have read.
-        if (IsClosed || Users == 0 || run.LastCommit.Durability != durability || !run.Locks.All(Holds))
+        if (IsClosed || run.LastCommit.Durability != durability || !run.Plan.Locks.All(Holds))
         {
             return false;
         }
 
-        Users++;
+        _users++;
         return true;
+    }
+
+    /// <summary>Removes a call. Returns true if it was the last one, which must release the locks.</summary>
+    public bool Leave()
+    {
+        _users--;
+        IsClosed |= _users == 0;
+        return _users == 0;
     }
 
     /// <summary>Starts a commit, and shows its writes to the later calls.</summary>
     public Task<CommitOutcome> CommitAsync(Commit commit)
     {
         _firstCommitAt ??= Stopwatch.GetTimestamp();
+        commit.Leases.AddRange(Leases);
+        commit.FreeLocks.RemoveAll(Holds);
         var outcome = storage.CommitAsync(commit);
         foreach (var (key, write) in commit.Writes)
         {

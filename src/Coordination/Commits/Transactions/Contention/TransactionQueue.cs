@@ -14,13 +14,19 @@ internal sealed class TransactionQueue(IStorage storage)
 
     public long NextTicket() => Interlocked.Increment(ref _lastTicket);
 
-    /// <summary>Returns whether a call of this instance holds a lock or waits for it.</summary>
-    public bool HasLine(string name)
+    /// <summary>Returns the lock for which a run should wait. It prefers one that this instance already holds or waits for.</summary>
+    public string ChooseLine(LockPlan plan)
     {
-        lock (_lock)
-        {
-            return _lines.ContainsKey(name);
-        }
+        var candidates = plan.Named.Length > 0 ? plan.Named : plan.Locks;
+        return Array.Find(candidates, HasLine) ?? plan.Locks[0];
+    }
+
+    /// <summary>Sends the commit of a run that holds no lock, unless it would overtake a waiter of this instance.</summary>
+    public Task<CommitOutcome> CommitWithoutLocksAsync(Commit commit)
+    {
+        // Redis cannot check this, because only the first waiter of this instance queues there.
+        var busyLocks = commit.FreeLocks.FindAll(HasLine);
+        return busyLocks.Count > 0 ? Task.FromResult(new CommitOutcome(busyLocks)) : storage.CommitAsync(commit);
     }
 
     /// <summary>Queues a transaction for the lock that it needs. The caller must later call <see cref="LeaveAsync"/>.</summary>
@@ -31,7 +37,7 @@ internal sealed class TransactionQueue(IStorage storage)
             var line = _lines.GetValueOrDefault(run.Line) ?? new Line();
             _lines[run.Line] = line;
             line.Runs++;
-            line.Waiting.Add(run.Ticket, run);
+            line.Waiting.Add(run.Plan.Ticket, run);
             StartNext(line);
         }
     }
@@ -62,7 +68,7 @@ internal sealed class TransactionQueue(IStorage storage)
         lock (_lock)
         {
             var line = _lines[run.Line];
-            line.Waiting.Remove(run.Ticket);
+            line.Waiting.Remove(run.Plan.Ticket);
             if (line.Current == run)
             {
                 line.Current = null;
@@ -71,23 +77,16 @@ internal sealed class TransactionQueue(IStorage storage)
         }
     }
 
-    /// <summary>Removes a transaction from the queue, and ends its use of the locks. Calling this again has no effect.</summary>
-    public async Task LeaveAsync(QueuedRun run, bool hasCommitted)
+    /// <summary>Removes a transaction from the queue, and ends its use of the locks.</summary>
+    public async Task LeaveAsync(QueuedRun run)
     {
         bool isLastOfRound;
         lock (_lock)
         {
-            if (run.HasLeft)
-            {
-                return;
-            }
-
             // The next run must join the round first. Otherwise, this one would release the locks.
-            run.HasLeft = true;
-            run.Round?.IsClosed |= !hasCommitted;
+            run.Round?.IsClosed |= !run.HasCommitted;
             Pass(run);
-            run.Round?.Users -= 1;
-            isLastOfRound = run.Round?.Users == 0;
+            isLastOfRound = run.Round?.Leave() == true;
         }
 
         if (isLastOfRound)
@@ -106,6 +105,14 @@ internal sealed class TransactionQueue(IStorage storage)
         }
     }
 
+    private bool HasLine(string name)
+    {
+        lock (_lock)
+        {
+            return _lines.ContainsKey(name);
+        }
+    }
+
     /// <summary>Starts the oldest waiter. It shares the locks of the current round if it can, or else begins a new round.</summary>
     private void StartNext(Line line)
     {
@@ -115,7 +122,7 @@ internal sealed class TransactionQueue(IStorage storage)
         }
 
         var run = line.Waiting.Values.First();
-        line.Waiting.Remove(run.Ticket);
+        line.Waiting.Remove(run.Plan.Ticket);
         line.Current = run;
         if (line.Round?.TryAdmit(run) != true)
         {

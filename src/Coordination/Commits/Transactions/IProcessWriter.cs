@@ -1,0 +1,14 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>Adds commands for one type of process to a transaction.</summary>
+internal interface IProcessWriter
+{
+    void Start(Transaction tx, string id, object state);
+
+    /// <summary>Starts a process through an event, without reading from Redis.</summary>
+    void SendStart(Transaction tx, string id, object state);
+
+    void Signal(Transaction tx, string id, object signal, string? signalId);
+
+    void Cancel(Transaction tx, string id, string reason);
+}
