@@ -36,7 +36,7 @@ internal sealed class QueueModel(QueueFeatures features)
 
     /// <summary>Gets the handler calls whose commit has succeeded.</summary>
     /// <remarks>Only these calls count towards the limits, because any other call may have lost its event in a takeover.</remarks>
-    public ConcurrentQueue<(string Tenant, TimeSpan Start, TimeSpan End)> Calls { get; } = [];
+    public ConcurrentQueue<(string Tenant, TimeSpan Start, TimeSpan End, bool HasLostPermit)> Calls { get; } = [];
 
     /// <summary>Gets or sets whether a failover may have lost the permits of MaxGroupConcurrency, which are not durable.</summary>
     public bool HasFailedOver { get; set; }
@@ -63,9 +63,10 @@ internal sealed class QueueModel(QueueFeatures features)
         {
             var started = Calls.Where(other => other.Start <= call.Start).ToList();
             var running = started.FindAll(other => other.End > call.Start);
-            if (running.Count > GroupConcurrency && !HasFailedOver)
+            var permitted = running.Count(other => !other.HasLostPermit);
+            if (permitted > GroupConcurrency && !HasFailedOver)
             {
-                yield return $"Limit: {running.Count} handlers ran at {call.Start}.";
+                yield return $"Limit: {permitted} handlers ran at {call.Start}.";
             }
             if (hasKeyLimits && running.Count(other => other.Tenant == call.Tenant) > KeyConcurrency)
             {

@@ -95,8 +95,19 @@ internal sealed class QueueScenario(QueueFeatures features, int seed, PlantedFau
         });
         if (isApplied)
         {
-            _model.Calls.Enqueue((events[0].Step.Tenant, start, end));
+            _model.Calls.Enqueue((events[0].Step.Tenant, start, end, HasLostPermit(events[0].Context)));
         }
+    }
+
+    /// <summary>
+    /// Returns true if a handler was cancelled, and no longer counts towards MaxGroupConcurrency. That happens if a pause
+    /// of the process lets its permit expire, or if it ignores its cancellation for too long. It may still commit.
+    /// </summary>
+    private static bool HasLostPermit(EventContext context)
+    {
+        var run = context.Attempt.Run;
+        var hasExpired = run.Permit is DecidedLease { LostToken.IsCancellationRequested: true };
+        return run.IsCancelled && (hasExpired || run.HasEnded);
     }
 
     private void Declare(RedisCoordinationBuilder redis, int version)
