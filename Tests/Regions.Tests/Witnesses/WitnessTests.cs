@@ -55,11 +55,11 @@ public sealed class WitnessTests : IAsyncLifetime
     [Fact]
     public async Task Hand_over_that_arrives_after_its_switch_was_undone_has_no_effect()
     {
-        var undone = await _all.AcquireAsync("us", await _all.ReadAsync(default), s_stamp, default);
+        var undone = await UndoSwitchAsync(_all);
 
         Assert.Null(await _all.HandOverAsync(new WritePermit("eu", 8), s_stamp));
 
-        Assert.Equal(undone!.Permit, (await _all.ReadAsync(default)).Last);
+        Assert.Equal(undone.Permit, (await _all.ReadAsync(default)).Last);
     }
 
     [Fact]
@@ -69,9 +69,9 @@ public sealed class WitnessTests : IAsyncLifetime
         var others = await ConnectAsync(1, 2);
         await Assert.ThrowsAsync<RegionException>(() => one.HandOverAsync(new WritePermit("eu", 8), s_stamp));
 
-        var undone = await others.AcquireAsync("us", await others.ReadAsync(default), s_stamp, default);
+        var undone = await UndoSwitchAsync(others);
 
-        Assert.Equal(undone!.Permit, (await _all.ReadAsync(default)).Last);
+        Assert.Equal(undone.Permit, (await _all.ReadAsync(default)).Last);
         Assert.Null(await _all.LeaseAsync(new WritePermit("eu", 8), s_stamp, default));
     }
 
@@ -84,6 +84,20 @@ public sealed class WitnessTests : IAsyncLifetime
 
         Assert.Null(await _all.StartEpochAsync("eu", outdated, default));
         Assert.NotNull(await _all.StartEpochAsync("eu", current, default));
+    }
+
+    // Votes that take longer than LeaseTtl do not count, so this method tries again, as an agent does.
+    private static async Task<RegionLease> UndoSwitchAsync(RegionWitnesses witnesses)
+    {
+        RegionLease? lease = null;
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                lease = await witnesses.AcquireAsync("us", await witnesses.ReadAsync(default), s_stamp, default);
+                return lease is not null;
+            },
+            "the region has the lease under a new epoch");
+        return lease!;
     }
 
     private async Task<WitnessRecord> UntilExpiredAsync()
@@ -101,6 +115,11 @@ public sealed class WitnessTests : IAsyncLifetime
         var nodes = _redis.Topology.LockNodes
             .Select((node, index) => reached.Contains(index) ? _redis.Topology.ConnectionStringOf(node) : $"127.0.0.1:{index + 1}");
         var options = new RegionOptions { LeaseTtl = TimeSpan.FromSeconds(2), Witnesses = string.Join(';', nodes) };
+        if (reached.Length == _redis.Topology.LockNodes.Count)
+        {
+            // A slow witness must not count as unavailable. The other clients would wait this long for a missing one.
+            options.NodeTimeout = Eventually.DefaultBound;
+        }
         var client = new RegionWitnesses(options, TimeProvider.System);
         _clients.Add(client);
         await Eventually.TrueAsync(() => client.Ready == reached.Length, "the witnesses are ready");
