@@ -4,7 +4,6 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Coordination.Tests.Commits.Records;
 
-[Trait("Speed", "Fast")]
 public sealed class MemoryEvolutionTests : EvolutionCases
 {
     private readonly InMemoryRedis _redis = new(new FakeTimeProvider());

@@ -4,7 +4,6 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Coordination.Tests.Queue.Consuming;
 
-[Trait("Speed", "Fast")]
 public sealed class MemoryOnceTests : OnceCases
 {
     private readonly InMemoryRedis _redis = new(new FakeTimeProvider()) { RunTransactionsTwice = false };
