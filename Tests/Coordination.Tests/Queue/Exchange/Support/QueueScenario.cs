@@ -107,7 +107,7 @@ internal sealed class QueueScenario(QueueFeatures features, int seed, PlantedFau
     {
         var run = context.Attempt.Run;
         var hasExpired = run.Permit is DecidedLease { LostToken.IsCancellationRequested: true };
-        return run.IsCancelled && (hasExpired || run.HasEnded);
+        return run.Limit.IsInterrupted && (hasExpired || run.HasEnded);
     }
 
     private void Declare(RedisCoordinationBuilder redis, int version)
