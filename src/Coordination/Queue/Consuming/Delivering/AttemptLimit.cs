@@ -15,7 +15,7 @@ internal sealed class AttemptLimit(TimeProvider clock)
     private static readonly TimeSpan s_gracePeriod = TimeSpan.FromSeconds(1);
 
     private readonly CancellationTokenSource _cancellation = new();
-    private ITimer? _timer;
+    private CancellationTokenSource? _timer;
     private string? _timeoutMessage;
     private long? _cancelledAt;
 
@@ -31,7 +31,9 @@ internal sealed class AttemptLimit(TimeProvider clock)
         _timeoutMessage = message;
         if (timeout is { } dueTime)
         {
-            _timer = clock.CreateTimer(_ => _cancellation.Cancel(), state: null, dueTime, Timeout.InfiniteTimeSpan);
+            var timer = new CancellationTokenSource(dueTime, clock);
+            timer.Token.UnsafeRegister(_ => _cancellation.Cancel(), state: null);
+            _timer = timer;
         }
     }
 
