@@ -33,7 +33,10 @@ internal sealed class FaultyQueue(IEventQueue queue, GroupContext group, Planted
             throw new IOException("The call was lost.");
         }
 
-        var reply = await queue.ExchangeAsync(request with { Reports = [.. request.Reports.Select(Plant)] }, cancellationToken);
+        // An early report of a reversed run would return an event while a later one with its ordering key still runs. No real consumer
+        // does that. It can leave events stuck, and the test would then end before it checks the order.
+        var reports = request.Reports.Where(report => report.IsFinal || planted != PlantedFault.ReversesRuns);
+        var reply = await queue.ExchangeAsync(request with { Reports = [.. reports.Select(Plant)] }, cancellationToken);
         if (luck == 1)
         {
             reply.Runs.ToList().ForEach(run => run.Permit?.Dispose());
