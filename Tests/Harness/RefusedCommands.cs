@@ -14,8 +14,9 @@ public static class RefusedCommands
         "config|get", "client|setinfo", "command|info", "command|docs", "sentinel|masters", "cluster|nodes", "cluster|slots",
         "__Booksleeve_TieBreak", "__Booksleeve_MasterChanged",
 
-        // The client sends this to a cluster node that has restarted as a replica. The library never reads from a replica.
-        "readonly",
+        // The client sends the first to a cluster node that has become a replica, and the second to undo it. It ignores both replies.
+        // The library never reads from a replica.
+        "readonly", "readwrite",
     ];
 
     /// <summary>Returns a description of each rejected command. Omits commands that StackExchange.Redis does not depend on.</summary>
