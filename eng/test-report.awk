@@ -19,13 +19,15 @@ function between(from, to,    length_in_seconds) {
     return length_in_seconds < 0 ? length_in_seconds + 86400 : length_in_seconds
 }
 
+# The rows of a theory share one id if xunit cannot serialize their data.
 /<UnitTestResult / {
     id = FILENAME attribute("testId")
     outcome = attribute("outcome")
-    time[id] = seconds(attribute("duration"))
+    time[id] += seconds(attribute("duration"))
     name[id] = attribute("testName")
     gsub(/&quot;/, "\"", name[id]); gsub(/&lt;/, "<", name[id]); gsub(/&gt;/, ">", name[id]); gsub(/&amp;/, "\\&", name[id])
-    result[id] = outcome
+    rows[id]++
+    if (outcome == "Failed") failed_rows[id]++
     start[id] = attribute("startTime"); end[id] = attribute("endTime")
     if (outcome == "Passed") passed++
     else if (outcome == "Failed") failed++
@@ -37,9 +39,9 @@ function between(from, to,    length_in_seconds) {
 /<TestMethod / {
     project = attribute("codeBase")
     sub(/.*\//, "", project); sub(/\.dll$/, "", project)
-    tests[project]++
+    tests[project] += rows[id]
     total[project] += time[id]
-    if (result[id] == "Failed") failures[project]++
+    failures[project] += failed_rows[id]
     if (first[project] == "" || start[id] < first[project]) first[project] = start[id]
     if (end[id] > last[project]) last[project] = end[id]
 }
