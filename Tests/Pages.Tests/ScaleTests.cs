@@ -21,7 +21,8 @@ public sealed class ScaleTests(ClusterFixture redis, Chromium chromium, ITestOut
         local trace, body = string.rep('   at Notifications.MailHandler.HandleAsync()\n', 30), string.rep('Thank you. ', 10)
         for i = 1, 2500 do
           local id = ARGV[1] .. '-' .. i
-          local fields = { 'event_id', id, 'event_type', 'mail-requested', 'schema_version', 1, 'orderId', 'order-' .. id, 'subject', body }
+          local fields = { 'event_id', id, 'event_type', 'mail-requested', 'schema_version', '1',
+            'orderId', 'order-' .. id, 'subject', body }
           redis.call('XADD', KEYS[1], '*', unpack(fields))
           if i % 10 == 0 then
             redis.call('XADD', KEYS[1] .. ':dead', '*', 'dead_group', 'archive', 'dead_entry_id', '1-1', 'dead_reason', 'timeout',
