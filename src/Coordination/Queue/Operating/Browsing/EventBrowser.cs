@@ -127,7 +127,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         return (bool)await target.RunAsync(s_retryNow, [entryId, part.ChannelIn(deployment)], cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Reads the first entries of a range, up to about 256 KB. Only an empty result means that the range has ended.</summary>
+    /// <summary>Reads the first entries of a range, up to about 128 KB. Only an empty result means that the range has ended.</summary>
     /// <remarks>If the range ends with <c>-</c>, the newest entries come first.</remarks>
     public static async Task<StreamEntryReply[]> RangeAsync(
         RedisDeployment deployment,

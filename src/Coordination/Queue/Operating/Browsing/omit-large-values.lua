@@ -1,6 +1,6 @@
 -- Limits the bytes that a script reads and returns for an operator.
 local bytes_read = 0
-local function has_room() return bytes_read < 262144 end
+local function has_room() return bytes_read < 131072 end
 -- Takes and returns alternating names and values. Unless keeps_all is '1', a value beyond the first 32 KB of an event is replaced by its
 -- size, and the field is_partial is added. Short values stay, because they may be ids.
 local function omit_large_values(fields, keeps_all)
