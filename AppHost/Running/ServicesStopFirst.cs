@@ -9,12 +9,15 @@ namespace AspireRedis.AppHost;
 internal sealed class ServicesStopFirst(ResourceCommandService commands, DistributedApplicationModel model)
     : IHostedLifecycleService
 {
+    private Task? _stopping;
+
     public Task StoppingAsync(CancellationToken cancellationToken)
     {
         var services = model.Resources.OfType<DotnetProjectResource>();
         var stops = services.Select(service => commands.ExecuteCommandAsync(service, KnownResourceCommands.StopCommand, cancellationToken));
-        // Ignores the results, because Aspire stops all remaining processes anyway.
-        return Task.WhenAll(stops);
+        // A host can be stopped twice. By then, Aspire's orchestrator has exited, and a command would wait for it until the timeout.
+        _stopping ??= Task.WhenAll(stops);
+        return _stopping;
     }
 
     public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
