@@ -13,10 +13,16 @@ internal sealed class ServicesStopFirst(ResourceCommandService commands, Distrib
 
     public Task StoppingAsync(CancellationToken cancellationToken)
     {
+        // The host can call this again after Aspire's orchestrator has exited. A new stop command would then hang until it times out.
+        if (_stopping is not null)
+        {
+            return _stopping;
+        }
+
         var services = model.Resources.OfType<DotnetProjectResource>();
         var stops = services.Select(service => commands.ExecuteCommandAsync(service, KnownResourceCommands.StopCommand, cancellationToken));
-        // A host can be stopped twice. By then, Aspire's orchestrator has exited, and a command would wait for it until the timeout.
-        _stopping ??= Task.WhenAll(stops);
+        // Ignores the results, because Aspire stops all remaining processes anyway.
+        _stopping = Task.WhenAll(stops);
         return _stopping;
     }
 
