@@ -27,6 +27,17 @@ public abstract class HistoryCases : TestHosts
     }
 
     [Fact]
+    public async Task Concurrent_appends_of_one_transaction_keep_the_order_of_their_calls()
+    {
+        await StartAsync(redis => Declare(redis));
+        List<Credited> events = [.. Enumerable.Range(1, 20).Select(amount => new Credited("ann", amount))];
+
+        await Store.TransactAsync(tx => Task.WhenAll(events.Select(credited => tx.AppendAsync<Account>("ann", credited))));
+
+        Assert.Equal<object>(events, await Store.ReadHistoryAsync<Account>("ann").Select(entry => entry.Event).ToListAsync());
+    }
+
+    [Fact]
     public async Task One_of_many_appends_with_the_same_expected_version_succeeds()
     {
         await StartAsync(redis => Declare(redis));

@@ -241,14 +241,35 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Refused_append_publishes_nothing_if_the_function_catches_its_exception()
+    public async Task Refused_append_fails_the_transaction_even_if_the_function_catches_its_exception()
     {
         await using var host = await TestHost.StartAsync(redis.ConnectionString, WithHistory);
 
-        await host.Store.TransactAsync(
-            tx => Assert.ThrowsAsync<ArgumentException>(() => tx.AppendAsync<Account>("a\0b", new Credited("a"))));
+        await Assert.ThrowsAsync<ArgumentException>(() => host.Store.TransactAsync(
+            tx => Record.ExceptionAsync(() => tx.AppendAsync<Account>("a\0b", new Credited("a")))));
 
         Assert.Equal(0, await host.Database.StreamLengthAsync($"events:{_name}:{{default}}"));
+    }
+
+    [Fact]
+    public async Task Transaction_commits_nothing_if_an_append_fails_while_its_function_does_something_else()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await TestHost.StartAsync(proxy.ConnectionString, WithHistory);
+        await host.Events.PublishAsync(new Credited("loaded"));
+        var network = new TaskCompletionSource();
+        proxy.HoldReplies(network.Task);
+
+        var call = host.Store.TransactAsync(async tx =>
+        {
+            Task append = tx.AppendAsync<Account>("a", new Credited("a"), expectedVersion: 5);
+            network.SetResult();
+            await append.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+            tx.Publish(new Credited("b"));
+        });
+
+        await Assert.ThrowsAsync<VersionConflictException>(() => call);
+        Assert.Equal(1, await host.Database.StreamLengthAsync($"events:{_name}:{{default}}"));
     }
 
     [Fact]
@@ -330,6 +351,76 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
 
         await Assert.ThrowsAsync<InvalidOperationException>(() => current.Store.ListAsync<Account>("all"));
     }
+
+    [Fact]
+    public async Task Task_that_outlives_the_function_cannot_add_to_its_commit()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        var network = new TaskCompletionSource();
+        var libraryIsReading = proxy.Delay(":payer", network.Task);
+        Exception? refusal = null;
+
+        await host.Store.WriteAsync(tx =>
+        {
+            tx.Set("payer", new Account(-1));
+            _ = PublishLateAsync(tx);
+        });
+
+        Assert.IsType<InvalidOperationException>(refusal);
+        Assert.Equal(0, await host.Database.StreamLengthAsync($"events:{_name}:{{default}}"));
+
+        async Task PublishLateAsync(IRedisTransaction tx)
+        {
+            await libraryIsReading;
+            refusal = Record.Exception(() => tx.Publish(new Credited("payee")));
+            network.TrySetResult();
+        }
+    }
+
+    [Fact]
+    public async Task Transaction_that_waits_for_its_first_lock_does_not_block_its_second_lock()
+    {
+        await using var host = await StartAsync(redis.ConnectionString);
+        await using var first = await host.Leases.AcquireAsync($"lock:{_name}:a");
+        await using var second = await host.Leases.AcquireAsync($"lock:{_name}:b");
+        var earlier = host.Store.WriteAsync(_ => { }, new() { Locks = [second.Resource] });
+        await UntilQueuedAsync(host, second);
+
+        // The function has no read, so the call is in the queue when it returns its task.
+        var needsBoth = host.Store.WriteAsync(_ => { }, new() { Locks = [first.Resource, second.Resource] });
+        await second.DisposeAsync();
+        await earlier;
+        await host.Store.TransactAsync(tx => tx.CreditAsync("a"), new() { Leases = [first], Locks = [second.Resource] });
+
+        Assert.False(needsBoth.IsCompleted);
+        await first.DisposeAsync();
+        await needsBoth;
+    }
+
+    [Fact]
+    public async Task Stalled_transaction_does_not_keep_the_other_locks_of_its_predecessor()
+    {
+        await using var host = await StartAsync(redis.ConnectionString);
+        await using var held = await host.Leases.AcquireAsync($"lock:{_name}:a");
+        var otherLock = $"lock:{_name}:b";
+        var predecessor = host.Store.WriteAsync(_ => { }, new() { Locks = [held.Resource, otherLock] });
+        await UntilQueuedAsync(host, held);
+        var stall = new TaskCompletionSource();
+        var stalled = host.Store.TransactAsync(
+            tx => ((Transaction)tx).Commit.IsFirstRun ? Task.CompletedTask : stall.Task, new() { Locks = [held.Resource] });
+
+        await held.DisposeAsync();
+        await predecessor;
+
+        await using var lease = await host.Leases.TryAcquireAsync(otherLock, TimeSpan.Zero);
+        stall.SetResult();
+        await stalled;
+        Assert.NotNull(lease);
+    }
+
+    private static Task UntilQueuedAsync(TestHost host, ILease held)
+        => Eventually.TrueAsync(() => host.Database.KeyExistsAsync(LeaseKeys.Of(held.Resource).Queue), "a caller waits");
 
     private static async Task<long> CreditAsync(IRedisTransaction tx, string id)
     {

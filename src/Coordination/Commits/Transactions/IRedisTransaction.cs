@@ -91,6 +91,10 @@ public interface IRedisTransaction
         where T : class;
 
     /// <summary>Adds an event to the history of a record, applies it to the record, and publishes it.</summary>
+    /// <remarks>
+    /// Appends take effect in the order of their calls.
+    /// If one fails, the transaction fails too, even if its function catches the exception.
+    /// </remarks>
     /// <typeparam name="T">A record type that declares <c>StartsWith</c> and <c>Fold</c>.</typeparam>
     /// <param name="id">The id of the record.</param>
     /// <param name="message">The event.</param>

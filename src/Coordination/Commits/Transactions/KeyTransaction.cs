@@ -13,6 +13,7 @@ internal abstract class KeyTransaction(Commit commit, ReadCache cache)
     private static readonly AsyncLocal<KeyTransaction?> s_current = new();
 
     private volatile bool _isClosed;
+    private bool _hasReturned;
     private string? _firstKey;
     private string _partitionRemedy
         = "Add their types to one Partition(...) and use the same partition key, or use two transactions.";
@@ -26,8 +27,22 @@ internal abstract class KeyTransaction(Commit commit, ReadCache cache)
 
     public ReadCache Cache => cache;
 
-    /// <summary>Makes this the transaction of the calling method and of everything that it calls.</summary>
-    public void Begin() => s_current.Value = this;
+    /// <summary>Calls the transaction's function. When it has returned, its unfinished tasks can no longer use the transaction.</summary>
+    public async Task<T> CallAsync<T>(Func<Task<T>> function)
+    {
+        s_current.Value = this;
+        try
+        {
+            return await function().ConfigureAwait(false);
+        }
+        finally
+        {
+            lock (Lock)
+            {
+                _hasReturned = true;
+            }
+        }
+    }
 
     /// <summary>Rejects all further calls. Tasks that are still running then count as outside the function.</summary>
     public void Close()
@@ -46,10 +61,10 @@ internal abstract class KeyTransaction(Commit commit, ReadCache cache)
     {
         lock (Lock)
         {
-            if (_isClosed)
+            if (_isClosed || (_hasReturned && s_current.Value == this))
             {
                 throw new InvalidOperationException(
-                    "The transaction has ended. Use it only inside its function, and await every read there.");
+                    "The transaction has ended. Use it only inside its function, and await every read and append there.");
             }
 
             if (key is null)

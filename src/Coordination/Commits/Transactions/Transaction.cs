@@ -9,8 +9,10 @@ namespace AspireRedis.Coordination;
 internal sealed class Transaction : KeyTransaction, IRedisTransaction
 {
     private readonly List<Func<Task>> _deferred = [];
-    private readonly List<Task> _appends = [];
     private readonly ConcurrentStack<Activity?> _spans = new();
+
+    // Each append waits for the previous one, so the last one fails if any has failed.
+    private Task<long> _lastAppend = Task.FromResult(0L);
 
     public Transaction(RedisStore store, Commit commit, ReadCache cache)
         : base(commit, cache)
@@ -65,19 +67,11 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     public Task<long> AppendAsync<T>(string id, object message, long? expectedVersion)
         where T : class
     {
-        var appending = Records.AppendAsync(Store.Records.Of<T>(), id, message, expectedVersion);
-        if (appending.IsCompleted)
-        {
-            // Throws a failure at once. Otherwise, a function that ignores the task would commit its other changes.
-            appending.GetAwaiter().GetResult();
-        }
-
         lock (Lock)
         {
-            _appends.Add(appending);
+            _lastAppend = Records.AppendAsync(Store.Records.Of<T>(), id, message, expectedVersion, _lastAppend);
+            return _lastAppend;
         }
-
-        return appending;
     }
 
     public Task<long> GetVersionAsync<T>(string id)
@@ -196,10 +190,8 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     /// <summary>Adds the changes that depend on stored values to the commit. Call this after the function has returned.</summary>
     public async Task CompleteAsync()
     {
-        if (_appends.Exists(append => !append.IsCompleted))
-        {
-            throw new InvalidOperationException("Nothing was written, because the function did not await AppendAsync.");
-        }
+        // Throws if an append has failed or came too late. Otherwise, a function that ignores it would commit its other changes.
+        await _lastAppend.ConfigureAwait(false);
 
         foreach (var changeAsync in _deferred)
         {

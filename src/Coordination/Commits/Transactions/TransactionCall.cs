@@ -158,7 +158,6 @@ internal sealed class TransactionCall<T>(
     /// </remarks>
     private async Task<ExceptionDispatchInfo?> RunFunctionAsync(Transaction transaction)
     {
-        transaction.Begin();
         UseLocks(transaction);
         var error = await TryAsync(CollectChangesAsync).ConfigureAwait(false);
 
@@ -199,7 +198,7 @@ internal sealed class TransactionCall<T>(
     /// <summary>Calls the function, and adds the checks and writes of the library.</summary>
     private async Task CollectChangesAsync(Transaction transaction)
     {
-        _result = await function(transaction).ConfigureAwait(false);
+        _result = await transaction.CallAsync(() => function(transaction)).ConfigureAwait(false);
         await transaction.CompleteAsync().ConfigureAwait(false);
         var commit = transaction.Commit;
         if (commit.Writes.Count + commit.Changes.Count > MaxChanges)

@@ -85,14 +85,15 @@ internal sealed class TransactionRecords(Transaction tx)
     }
 
     /// <inheritdoc cref="IRedisTransaction.AppendAsync"/>
-    public async Task<long> AppendAsync(RecordType type, string id, object message, long? expectedVersion)
+    public async Task<long> AppendAsync(RecordType type, string id, object message, long? expectedVersion, Task previous)
     {
         ArgumentNullException.ThrowIfNull(message);
         var fold = RecordFold.Of(type);
         var key = type.KeyOf(id);
         var earlier = await ReadReplayedAsync(type, id).ConfigureAwait(false);
 
-        // Concurrent appends must see each other, so nothing is awaited from here on.
+        // Concurrent appends read together, but take effect in the order of their calls.
+        await previous.ConfigureAwait(false);
         lock (tx.Lock)
         {
             var own = FindWrite(key);
@@ -108,7 +109,6 @@ internal sealed class TransactionRecords(Transaction tx)
                 throw new VersionConflictException(expected, version);
             }
 
-            // The function may catch an exception and still commit, so everything that can fail precedes the first change.
             version++;
             var address = RecordHistory.AddressOf(type, id, version);
             var state = type.Read<object>(key, own?.Record ?? earlier);

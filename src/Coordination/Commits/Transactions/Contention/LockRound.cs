@@ -37,7 +37,7 @@ internal sealed class LockRound(IStorage storage, Durability? durability, long l
     /// <summary>Returns whether an earlier call of this round has written a key.</summary>
     public bool HasWritten(string key) => _writtenKeys.Contains(key);
 
-    /// <summary>Adds a call, if the round is open and has all its locks.</summary>
+    /// <summary>Adds a call, if the round is open and holds exactly the locks that the call needs.</summary>
     public bool TryAdmit(QueuedRun run)
     {
         if (run.Plan.Ticket > lastTicket && IsOver)
@@ -46,7 +46,13 @@ internal sealed class LockRound(IStorage storage, Durability? durability, long l
         }
 
         // Commits with another durability travel separately, so they could overtake those whose writes they have read.
-        if (IsClosed || run.LastCommit.Durability != durability || !run.Plan.Locks.All(Holds))
+        if (IsClosed || run.LastCommit.Durability != durability)
+        {
+            return false;
+        }
+
+        // A slow call must not keep a lock that it does not need.
+        if (run.Plan.Locks.Length != Leases.Count || !run.Plan.Locks.All(Holds))
         {
             return false;
         }

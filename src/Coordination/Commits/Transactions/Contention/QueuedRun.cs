@@ -21,8 +21,8 @@ internal sealed class QueuedRun(RedisStore store, LockPlan plan, Commit lastComm
 
     public Commit LastCommit => lastCommit;
 
-    /// <summary>Gets the name of the lock for which the run waits in the queue.</summary>
-    public string Line { get; } = store.Queue.ChooseLine(plan);
+    /// <summary>Gets the lock for which the run waits in the queue. Waiting for a later lock first could cause a deadlock.</summary>
+    public string Line => plan.Locks[0];
 
     // A function may block its thread, so it must not run on the thread of the previous call.
     public TaskCompletionSource Started { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);

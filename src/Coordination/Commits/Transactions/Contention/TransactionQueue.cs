@@ -14,13 +14,6 @@ internal sealed class TransactionQueue(IStorage storage)
 
     public long NextTicket() => Interlocked.Increment(ref _lastTicket);
 
-    /// <summary>Returns the lock for which a run should wait. It prefers one that this instance already holds or waits for.</summary>
-    public string ChooseLine(LockPlan plan)
-    {
-        var candidates = plan.Named.Length > 0 ? plan.Named : plan.Locks;
-        return Array.Find(candidates, HasLine) ?? plan.Locks[0];
-    }
-
     /// <summary>Sends the commit of a run that holds no lock, unless it would overtake a waiter of this instance.</summary>
     public Task<CommitOutcome> CommitWithoutLocksAsync(Commit commit)
     {
