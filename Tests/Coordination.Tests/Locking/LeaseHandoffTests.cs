@@ -9,6 +9,34 @@ public sealed class LeaseHandoffTests(RedisFixture redis) : IClassFixture<RedisF
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(30);
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromMinutes(5), WaitTimeout = TimeSpan.FromMinutes(10) };
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Crashed_holder_delays_a_waiter_only_by_its_own_TTL_even_if_all_others_have_a_long_one(bool isSemaphore)
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await TestHost.StartAsync(redis.ConnectionString, _ => { });
+        await using var crashing = await TestHost.StartAsync(proxy.ConnectionString, _ => { });
+        var keys = LeaseKeys.Of("mixed");
+        var first = await ProviderOf(host).AcquireAsync("mixed", s_long);
+        var second = ProviderOf(crashing).AcquireAsync("mixed", new LeaseOptions { Ttl = TimeSpan.FromSeconds(3), WaitTimeout = s_bound });
+        await Eventually.TrueAsync(async () => await CountWaitersAsync() == 1, "the second caller waits");
+        var third = ProviderOf(host).AcquireAsync("mixed", s_long);
+        await Eventually.TrueAsync(async () => await CountWaitersAsync() == 2, "the third caller waits");
+
+        await first.DisposeAsync();
+        await second;
+        proxy.Dispose();
+
+        await using var lease = await third.WaitAsync(s_bound);
+
+        ILeaseProvider ProviderOf(TestHost instance) => isSemaphore ? instance.Get<ISemaphoreProvider>().WithPermits(1) : instance.Leases;
+
+        Task<long> CountWaitersAsync() => isSemaphore
+            ? host.Database.ListLengthAsync(new LeaseKeys("mixed").Companion("semaphore:queue"))
+            : host.Database.SortedSetLengthAsync(keys.Queue);
+    }
+
     [Fact]
     public async Task Alternating_callers_of_two_processes_are_served_in_order_with_rising_tokens()
     {

@@ -237,12 +237,13 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Waiter_with_a_short_timeout_does_not_shorten_the_expiry_of_the_wait_queue()
+    public async Task Waiter_that_retries_soon_does_not_shorten_the_expiry_of_the_wait_queue()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Database.StringSetAsync("kept:{default}", "somebody", TimeSpan.FromMinutes(1));
+        await client.Database.StringSetAsync("kept:{default}", "somebody", TimeSpan.FromHours(2));
+        await JoinAsync(client, "kept", "patient", TimeSpan.FromSeconds(1));
 
-        await JoinAsync(client, "kept", "patient", TimeSpan.FromHours(1));
+        await client.Database.KeyExpireAsync("kept:{default}", TimeSpan.FromMinutes(1));
         await JoinAsync(client, "kept", "impatient", TimeSpan.FromSeconds(1));
 
         Assert.True(await client.Database.KeyTimeToLiveAsync("kept:{default}:queue") > TimeSpan.FromHours(1));

@@ -75,6 +75,9 @@ function operations.acquire(lease, queue, fence, owner, timeout, ttl)
     -- If the value has a token, the lease was granted earlier, but the reply was lost.
     local token = value and string.match(value, ':(%d+)$') or mint(fence)
     redis.call('SET', lease, owner .. ':' .. token, 'PX', ttl)
+    if head and shorten_waits(queue, ttl) then
+      for _, waiter in ipairs(redis.call('ZRANGE', queue, 0, -1)) do wake(waiter) end
+    end
     return { 1, token, was_handed and 1 or 0, 0 }
   end
 
@@ -87,9 +90,8 @@ function operations.acquire(lease, queue, fence, owner, timeout, ttl)
 
   -- This is -1 if another client has set the key without an expiry.
   local left = redis.call('PTTL', lease)
-  -- Keep the queue until this waiter's next attempt, even if its instance is paused for up to a minute. Always write, so that a primary
-  -- that has become a replica rejects the call.
-  local keep = (left < 0 and 3600000 or left) + 20 * timeout + 60000
+  -- Keep the queue until this waiter's next attempt. Always write, so that a primary that has become a replica rejects the call.
+  local keep = (left < 0 and 3600000 or left) + queue_margin
   redis.call('PEXPIRE', queue, string.format('%d', math.max(keep, redis.call('PTTL', queue))))
   return { 0, left, redis.call('ZRANK', queue, owner) or -1, value or head }
 end

@@ -179,6 +179,9 @@ end
 
 local function take(what, was_handed)
   grant(owner, what, ttl)
+  if shorten_waits(queue, ttl) then
+    for _, entry in ipairs(redis.call('LRANGE', queue, 0, -1)) do wake(owner_of(entry)) end
+  end
   return { 1, token_of(what), was_handed, is_limit and math.max(0, limit - sum()) or tonumber(string.match(what, '%d+')) or 0 }
 end
 
@@ -209,7 +212,7 @@ if may_queue then
   if not position then
     position = redis.call('RPUSH', queue, entry) - 1
   end
-  -- Keep the queue until this waiter's next attempt, even if its instance is paused for up to a minute.
-  keep(queue, left + 20 * timeout + 60000)
+  -- Keep the queue until this waiter's next attempt.
+  keep(queue, left + queue_margin)
 end
 return { 0, left, position, '' }

@@ -15,3 +15,12 @@ local function wake(owner)
   local receivers = redis.pcall('PUBLISH', channel_of(owner), owner)
   return type(receivers) == 'number' and receivers > 0
 end
+
+-- A queue expires this many ms after the last of its waiters is due to try again, because an instance may be paused.
+local queue_margin = 60000
+
+-- Returns true if a waiter may sleep beyond the end of a new lease, because an earlier holder had a longer TTL. The caller must then wake
+-- all waiters. Shortens the TTL of the queue, so that this happens only once.
+local function shorten_waits(queue, ttl)
+  return redis.call('PEXPIRE', queue, string.format('%d', ttl + queue_margin), 'LT') == 1
+end
