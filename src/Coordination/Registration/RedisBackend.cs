@@ -33,7 +33,7 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
         JobClock = new RedisJobClock(deployment);
         LeaseInspector = new LeaseInspector(deployment);
         Inspector = new DeploymentInspector(deployment);
-        Channels = new RedisChannels(deployment, types.Channels, loggers.CreateLogger<RedisChannels>());
+        Channels = new RedisChannels(deployment, types.Channels, clock, loggers.CreateLogger<RedisChannels>());
         Commands = new RedisCommands(deployment, Writer, Durability, _leases);
         ConsumerGroups = CreateConsumerGroups(types.Events);
         DeadLetters = CreateDeadLetters(types.Events);

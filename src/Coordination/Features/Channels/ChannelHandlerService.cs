@@ -22,8 +22,9 @@ internal sealed class ChannelHandlerService<T, THandler>(
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_startTimeout = TimeSpan.FromSeconds(2);
 
-    private readonly SemaphoreSlim _oneAtATime = new(1);
+    private readonly TaskCompletionSource _ready = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _attempted = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private IAsyncDisposable? _subscription;
     private bool _hasFailed;
 
     public override async Task StartAsync(CancellationToken cancellationToken)
@@ -38,26 +39,35 @@ internal sealed class ChannelHandlerService<T, THandler>(
     }
 
     public Task HandleAsync(T message, CancellationToken cancellationToken)
-        => CallInScopeAsync(handler => handler.HandleAsync(message, cancellationToken));
+        => CallWhenReadyAsync(handler => handler.HandleAsync(message, cancellationToken), cancellationToken);
 
     public Task HandleGapAsync(ChannelGap gap, CancellationToken cancellationToken)
-        => CallInScopeAsync(handler => handler.HandleGapAsync(gap, cancellationToken));
+        => CallWhenReadyAsync(handler => handler.HandleGapAsync(gap, cancellationToken), cancellationToken);
 
-    protected override Task ExecuteAsync(CancellationToken stoppingToken)
-        => Loop.KeepRunningAsync(s_retryInterval, clock, () => SubscribeAsync(stoppingToken), OnFailed, stoppingToken);
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        await Loop.KeepRunningAsync(s_retryInterval, clock, () => SubscribeAsync(stoppingToken), OnFailed, stoppingToken)
+            .ConfigureAwait(false);
+        if (_subscription is not null)
+        {
+            await _subscription.DisposeAsync().ConfigureAwait(false);
+        }
+    }
 
     private async Task SubscribeAsync(CancellationToken stopping)
     {
         channel.BusySince.TryAdd(this, clock.GetUtcNow());
-        var subscription = await channels.SubscribeAsync(this, stopping).ConfigureAwait(false);
-        await using var disposal = subscription.ConfigureAwait(false);
+        _subscription ??= await channels.SubscribeAsync(this, stopping).ConfigureAwait(false);
 
         var isLate = !_attempted.TrySetResult();
         if (isLate)
         {
-            await HandleGapAsync(new ChannelGap(ChannelGapReason.Interrupted, 0), stopping).ConfigureAwait(false);
+            // The subscription keeps its messages until this call has succeeded.
+            var gap = new ChannelGap(ChannelGapReason.Interrupted, 0);
+            await CallInScopeAsync(handler => handler.HandleGapAsync(gap, stopping)).ConfigureAwait(false);
         }
 
+        _ready.SetResult();
         channel.BusySince.TryRemove(this, out _);
         await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(false);
     }
@@ -67,27 +77,22 @@ internal sealed class ChannelHandlerService<T, THandler>(
         _attempted.TrySetResult();
         logger.Log(
             _hasFailed ? LogLevel.Debug : LogLevel.Warning,
-            "The handler for {MessageType} is not subscribed yet, and keeps trying: {Reason}",
+            "The handler for {MessageType} receives no messages yet, and keeps trying: {Reason}",
             typeof(T).Name,
             failure.Message);
         _hasFailed = true;
+    }
+
+    private async Task CallWhenReadyAsync(Func<THandler, Task> callAsync, CancellationToken cancellationToken)
+    {
+        await _ready.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
+        await CallInScopeAsync(callAsync).ConfigureAwait(false);
     }
 
     private async Task CallInScopeAsync(Func<THandler, Task> callAsync)
     {
         var scope = scopes.CreateAsyncScope();
         await using var disposal = scope.ConfigureAwait(false);
-
-        // The gap after a late subscription comes from another task than the messages, but the handler expects one call
-        // at a time.
-        await _oneAtATime.WaitAsync().ConfigureAwait(false);
-        try
-        {
-            await callAsync(scope.ServiceProvider.GetRequiredService<THandler>()).ConfigureAwait(false);
-        }
-        finally
-        {
-            _oneAtATime.Release();
-        }
+        await callAsync(scope.ServiceProvider.GetRequiredService<THandler>()).ConfigureAwait(false);
     }
 }

@@ -16,12 +16,14 @@ namespace AspireRedis.Coordination;
 /// </param>
 /// <param name="channel">The channel.</param>
 /// <param name="handler">The message handler.</param>
+/// <param name="clock">The clock.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class ChannelSubscription<T>(
     Func<IConnectionMultiplexer> connect,
     Func<Task>? whenMoved,
     ChannelType channel,
     IChannelHandler<T> handler,
+    TimeProvider clock,
     ILogger logger)
     : IAsyncDisposable
     where T : class
@@ -145,7 +147,7 @@ internal sealed class ChannelSubscription<T>(
 
     private async Task HandleAllAsync()
     {
-        var dispatcher = new ChannelDispatcher<T>(channel, handler, TimeProvider.System, logger);
+        var dispatcher = new ChannelDispatcher<T>(channel, handler, clock, logger);
         while (!_ending.IsCancellationRequested)
         {
             await dispatcher.HandleNextAsync(_buffer, _ending.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

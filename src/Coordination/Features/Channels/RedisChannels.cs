@@ -5,7 +5,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>Sends and receives channel messages through the shared connection.</summary>
-internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes types, ILogger<RedisChannels> logger)
+internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes types, TimeProvider clock, ILogger<RedisChannels> logger)
     : IChannels
 {
     public async Task SendAsync<T>(T message, CancellationToken cancellationToken = default)
@@ -54,6 +54,7 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
             whenMoved,
             type,
             handler,
+            clock,
             logger);
         try
         {

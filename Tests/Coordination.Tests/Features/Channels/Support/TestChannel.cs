@@ -13,7 +13,7 @@ internal sealed class TestChannel(RedisDeployment deployment, string name, bool 
 
     public RedisChannel Channel => _types.Of(typeof(Said)).Channel;
 
-    private RedisChannels Channels => new(deployment, _types, NullLogger<RedisChannels>.Instance);
+    private RedisChannels Channels => new(deployment, _types, TimeProvider.System, NullLogger<RedisChannels>.Instance);
 
     public Task SendAsync(Said said) => Channels.SendAsync(said);
 
