@@ -1,4 +1,5 @@
 using System.Data.Common;
+using AspireRedis.Coordination.Queue;
 using AspireRedis.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore;
 
@@ -57,7 +58,7 @@ public static class InboxExtensions
                 HandledAt = outbox.Now,
             };
             return await database.Database.CreateExecutionStrategy()
-                .ExecuteAsync(token => CommitOnceAsync(database, transaction, mark, token), cancellationToken)
+                .ExecuteAsync(token => CommitOnceAsync(delivery, database, transaction, mark, token), cancellationToken)
                 .ConfigureAwait(false);
         });
     }
@@ -81,11 +82,11 @@ public static class InboxExtensions
     }
 
     private static async Task<bool> CommitOnceAsync(
-        DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
+        Delivery delivery, DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
     {
         try
         {
-            await RunAsync(database, function, mark, cancellationToken).ConfigureAwait(false);
+            await RunAsync(delivery, database, function, mark, cancellationToken).ConfigureAwait(false);
             return true;
         }
         catch (Exception)
@@ -104,7 +105,7 @@ public static class InboxExtensions
     }
 
     private static async Task RunAsync(
-        DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
+        Delivery delivery, DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
     {
         var facade = database.Database;
         var transaction = await facade.BeginTransactionAsync(cancellationToken).ConfigureAwait(false);
@@ -132,6 +133,9 @@ public static class InboxExtensions
 
         // Until here, the application's interceptors could also publish events during SaveChanges.
         s_committing.Value = null;
+
+        // The database cannot check whether this instance has lost the event.
+        delivery.Token.ThrowIfCancellationRequested();
         await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
     }
 }

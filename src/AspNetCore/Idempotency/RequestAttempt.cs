@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Common;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Timeouts;
 using Microsoft.Extensions.Logging;
@@ -128,8 +129,10 @@ internal sealed class RequestAttempt(
     private async Task<StoredResponse> RecordAsync(RequestDelegate endpoint)
     {
         var timeout = context.Features.Get<IHttpRequestTimeoutFeature>()?.RequestTimeoutToken ?? default;
-        using var aborted = CancellationTokenSource.CreateLinkedTokenSource(timeout);
-        using var registration = context.RequestAborted.Register(() => aborted.CancelAfter(s_gracePeriod));
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(timeout);
+        using var aborted = new CancellationTokenSource();
+        using var forwarding = limit.Token.ForwardTo(aborted);
+        using var registration = context.RequestAborted.Register(() => limit.CancelAfter(s_gracePeriod));
         var response = await new ResponseRecorder(context).RecordAsync(RunEndpointAsync, aborted.Token).ConfigureAwait(false);
         return response.Without(_inheritedHeaders);
 

@@ -18,6 +18,25 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
     private static readonly DateTimeOffset s_time = At("2082-01-01T02:00Z");
 
     [Fact]
+    public async Task Cancellation_callback_that_throws_at_the_time_limit_does_not_crash_the_instance()
+    {
+        await using var scene = new JobScene(redis.ConnectionString, Before)
+        {
+            Work = (_, token) =>
+            {
+                var hanging = Task.Delay(Timeout.Infinite, token);
+                token.Register(() => throw new InvalidOperationException("a bug"));
+                return hanging;
+            },
+        };
+        await scene.StartAsync(Daily, job => (job.MaxAttempts, job.TimeLimit) = (1, TimeSpan.FromSeconds(1)));
+
+        scene.SetTime(s_time);
+
+        await scene.UntilHistoryAsync(GivenUp);
+    }
+
+    [Fact]
     public async Task Run_that_fails_or_times_out_is_retried()
     {
         using var telemetry = new Telemetry();

@@ -34,7 +34,8 @@ internal sealed class JobAttempt(
         var clock = environment.Clock;
         var start = clock.GetTimestamp();
         using var timeLimit = new CancellationTokenSource(job.Options.TimeLimit, clock);
-        using var ending = CancellationTokenSource.CreateLinkedTokenSource(timeLimit.Token, lease.LostToken, interrupted);
+        using var ending = CancellationTokenSource.CreateLinkedTokenSource(lease.LostToken, interrupted);
+        using var forwarding = timeLimit.Token.ForwardTo(ending);
         using var ended = new CancellationTokenSource();
         var watching = WatchForCancellationAsync(ending, ended.Token);
         DescribeSpan();

@@ -46,6 +46,9 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
 
     public AttemptLimit Limit { get; } = new(group.Clock);
 
+    /// <summary>Gets or sets the call of an event handler that is running; null for a job or a process.</summary>
+    public Delivery? CurrentHandler { get; set; }
+
     public bool HasEnded { get; private set; }
 
     /// <summary>Gets a value indicating whether the queue has stored the outcomes of all events.</summary>
@@ -63,6 +66,8 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
     {
         lock (_lock)
         {
+            CurrentHandler = null;
+
             // The rate limits count runs, so a run may then make only one call.
             if (_next > 0 && (group.Options.HasRateLimit || Limit.Token.IsCancellationRequested || Age > MaxAge))
             {
@@ -188,7 +193,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
         }
     }
 
-    /// <summary>Frees the worker. An event whose handler is still running counts as cancelled or timed out.</summary>
+    /// <summary>Frees the worker. A handler that is still running counts as cancelled or timed out, unless it has committed.</summary>
     public void End()
     {
         lock (_lock)
@@ -201,7 +206,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
             ReturnRest();
             if (RunningIndexes() is [var index])
             {
-                Finish(index, Decide(events[index].Attempts, new OperationCanceledException()));
+                Finish(index, DecideAbandoned(events[index].Attempts));
             }
 
             // Any event of a hung batch could be the cause.
@@ -234,6 +239,16 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
 
             return Interlocked.Exchange(ref _confirmed, report);
         }
+    }
+
+    private DeliveryDecision DecideAbandoned(EntryAttempts attempts)
+    {
+        if (CurrentHandler is not { HasCommitted: true } delivery)
+        {
+            return Decide(attempts, new OperationCanceledException());
+        }
+
+        return delivery.IsGivingUp ? delivery.DeadLettered(attempts) : delivery.Handled();
     }
 
     private List<int> RunningIndexes()

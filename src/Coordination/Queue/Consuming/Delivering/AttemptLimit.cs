@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination.Queue;
 
@@ -16,6 +17,7 @@ internal sealed class AttemptLimit(TimeProvider clock)
 
     private readonly CancellationTokenSource _cancellation = new();
     private CancellationTokenSource? _timer;
+    private TimeSpan? _timeout;
     private string? _timeoutMessage;
     private long? _cancelledAt;
 
@@ -27,12 +29,18 @@ internal sealed class AttemptLimit(TimeProvider clock)
     /// <summary>Starts a time limit, which replaces the previous one.</summary>
     public void StartTimer(TimeSpan? timeout, string message)
     {
-        StopTimer();
+        _timeout = timeout;
         _timeoutMessage = message;
-        if (timeout is { } dueTime)
+        RestartTimer();
+    }
+
+    public void RestartTimer()
+    {
+        StopTimer();
+        if (_timeout is { } dueTime)
         {
             var timer = new CancellationTokenSource(dueTime, clock);
-            timer.Token.UnsafeRegister(_ => _cancellation.Cancel(), state: null);
+            timer.Token.ForwardTo(_cancellation);
             _timer = timer;
         }
     }

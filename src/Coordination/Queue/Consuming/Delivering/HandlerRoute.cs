@@ -27,10 +27,15 @@ internal abstract class HandlerRoute<T, THandler>(EventType type, IServiceScopeF
     }
 
     protected Task<DeliveryDecision> CallAsync(Delivery delivery, Func<THandler, Task> callAsync)
-        => delivery.CallAsync(scopes, scope => callAsync(scope.GetRequiredService<THandler>()));
+    {
+        delivery.Run.CurrentHandler = delivery;
+        return delivery.CallAsync(scopes, scope => callAsync(scope.GetRequiredService<THandler>()));
+    }
 
     private async Task<bool> IsInInboxAsync(Delivery delivery)
     {
+        // A silent database must not use up the attempts of the give-up handler. The inbox has its own timeout.
+        delivery.Run.Limit.StopTimer();
         using var scope = scopes.CreateScope();
         foreach (var inbox in scope.ServiceProvider.GetServices<IInbox>())
         {
@@ -40,6 +45,7 @@ internal abstract class HandlerRoute<T, THandler>(EventType type, IServiceScopeF
             }
         }
 
+        delivery.Run.Limit.RestartTimer();
         return false;
     }
 }

@@ -1,0 +1,23 @@
+namespace AspireRedis.Coordination.Common;
+
+/// <summary>Cancels the tokens that the library passes to the application.</summary>
+internal static class Cancellation
+{
+    /// <summary>Cancels the target when the token is cancelled. Unlike a linked source, this ignores callbacks that throw.</summary>
+    public static CancellationTokenRegistration ForwardTo(this CancellationToken token, CancellationTokenSource target)
+    {
+        return token.UnsafeRegister(Cancel, state: null);
+
+        void Cancel(object? state)
+        {
+            try
+            {
+                target.Cancel();
+            }
+            catch (AggregateException)
+            {
+                // All callbacks have run. On the thread of a timer, the exception would crash the instance.
+            }
+        }
+    }
+}
