@@ -1,6 +1,7 @@
 using System.Globalization;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
+using AspireRedis.LocalServers;
 using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests;

@@ -1,4 +1,5 @@
 using AspireRedis.Hosting;
+using AspireRedis.LocalServers;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;

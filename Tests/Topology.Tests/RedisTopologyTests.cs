@@ -1,6 +1,7 @@
 using System.Net;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
+using AspireRedis.LocalServers;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;

@@ -1,4 +1,5 @@
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;

@@ -1,5 +1,6 @@
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
+using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Holding;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;

@@ -1,6 +1,7 @@
 using System.Text.RegularExpressions;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
+using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Shop.Tests.Deployment;

@@ -34,17 +34,6 @@ internal sealed class RedisClusterTopology : NodeLayout
     /// <summary>Gets the connection string for plain StackExchange.Redis, which does not support <c>topology=cluster</c>.</summary>
     public string PlainConnectionString => BuildConnectionString(Nodes, "", Login);
 
-    /// <summary>Creates a cluster on free ports of one host, two for each node. Does not start nodes or write files.</summary>
-    /// <exception cref="ArgumentException">An option is invalid. The parameter name is the name of the option.</exception>
-    public static RedisClusterTopology Create(RedisClusterOptions? options = null)
-    {
-        options ??= new();
-        return Create(
-            options,
-            place: (_, _) => new RedisAddress(options.Host, PortAllocator.Next()),
-            busPort: _ => PortAllocator.Next());
-    }
-
     /// <summary>Creates a cluster in which each node has its own address.</summary>
     /// <param name="options">The options.</param>
     /// <param name="place">Returns the address for a node with the given name and role.</param>
@@ -74,9 +63,6 @@ internal sealed class RedisClusterTopology : NodeLayout
 
         return Nodes.First(n => ShardOf(n) == ShardOf(node));
     }
-
-    /// <summary>Returns the initial replicas of a primary.</summary>
-    public IReadOnlyList<RedisNode> ReplicasOf(RedisNode primary) => [.. Nodes.Where(n => PrimaryOf(n) == primary)];
 
     /// <summary>Returns the initial slots of a primary. All primaries get about the same number of slots.</summary>
     /// <param name="primary">One of the <see cref="Primaries"/>.</param>

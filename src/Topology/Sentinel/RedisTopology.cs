@@ -34,25 +34,11 @@ internal sealed class RedisTopology : NodeLayout
     /// <summary>Gets the connection string for administrators. In a region, its user is <see cref="DeploymentUsers.Control"/>.</summary>
     public string ControlConnectionString => ConnectionStringFor(Login);
 
-    /// <summary>Gets a connection string for each of the <see cref="LockNodes"/>.</summary>
-    public IReadOnlyList<string> LockNodeConnectionStrings => [.. LockNodes.Select(ConnectionStringOf)];
-
     /// <summary>Gets a single connection string that lists all lock nodes.</summary>
     public string LockNodesConnectionString => BuildConnectionString(LockNodes, "", Login);
 
     /// <summary>Gets the password that replicas use to log in to a primary of this deployment; null if there is none.</summary>
     public string? ReplicationPassword => Options.Users?.PasswordOf(DeploymentUsers.Replication) ?? Options.Password;
-
-    /// <summary>Creates a topology on one host. Does not start nodes or write files.</summary>
-    /// <param name="options">The options; null for the defaults.</param>
-    /// <param name="firstPort">The first of consecutive ports; null for any free ports.</param>
-    /// <exception cref="ArgumentException">An option or a port is invalid.</exception>
-    public static RedisTopology Create(RedisTopologyOptions? options = null, int? firstPort = null)
-    {
-        options ??= new();
-        var nextPort = firstPort;
-        return Create(options, (_, _) => new RedisAddress(options.Host, nextPort++ ?? PortAllocator.Next()));
-    }
 
     /// <summary>Creates a topology in which each node has its own address, for example for containers.</summary>
     /// <param name="options">The options.</param>

@@ -1,4 +1,5 @@
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 
 namespace AspireRedis.Coordination.Tests.Commits.Transactions;
 

@@ -1,5 +1,6 @@
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,5 +1,6 @@
 using System.Globalization;
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Jobs;
 
 namespace AspireRedis.Coordination.Tests.Locking.Redlock;

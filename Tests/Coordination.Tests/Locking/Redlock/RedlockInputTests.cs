@@ -1,4 +1,5 @@
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
