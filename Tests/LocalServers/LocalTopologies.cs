@@ -13,7 +13,7 @@ internal static class LocalTopologies
 
         /// <summary>Creates a topology on one host. Does not start nodes or write files.</summary>
         /// <param name="options">The options; null for the defaults.</param>
-        /// <param name="firstPort">The first of consecutive ports; null for any free ports.</param>
+        /// <param name="firstPort">The port of the first node. The others get the next ports. Null chooses free ports.</param>
         /// <exception cref="ArgumentException">An option or a port is invalid.</exception>
         public static RedisTopology Create(RedisTopologyOptions? options = null, int? firstPort = null)
         {

@@ -16,7 +16,7 @@ internal static class Cancellation
             }
             catch (AggregateException)
             {
-                // All callbacks have run. On the thread of a timer, the exception would crash the instance.
+                // The other callbacks have still run. A timer calls this, so an unhandled exception would crash the instance.
             }
         }
     }

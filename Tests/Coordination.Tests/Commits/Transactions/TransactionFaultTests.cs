@@ -387,7 +387,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         var earlier = host.Store.WriteAsync(_ => { }, new() { Locks = [second.Resource] });
         await UntilQueuedAsync(host, second);
 
-        // The function has no read, so the call is in the queue when it returns its task.
+        // This transaction reads nothing, so it is already queued when WriteAsync returns.
         var needsBoth = host.Store.WriteAsync(_ => { }, new() { Locks = [first.Resource, second.Resource] });
         await second.DisposeAsync();
         await earlier;

@@ -21,7 +21,7 @@ internal sealed class QueuedRun(RedisStore store, LockPlan plan, Commit lastComm
 
     public Commit LastCommit => lastCommit;
 
-    /// <summary>Gets the lock for which the run waits in the queue. Waiting for a later lock first could cause a deadlock.</summary>
+    /// <summary>Gets the lock for which the run queues. It is the first lock, because waiting out of order could deadlock.</summary>
     public string Line => plan.Locks[0];
 
     // A function may block its thread, so it must not run on the thread of the previous call.
