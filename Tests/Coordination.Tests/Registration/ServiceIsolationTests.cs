@@ -90,7 +90,7 @@ public sealed class ServiceIsolationTests
     [Theory]
     [InlineData("recurring-job-state:{default}:report-tenant:north")]
     [InlineData("recurring-job-state:partitions")]
-    [InlineData("lock:recurring-job-state:{default}:indexes")]
+    [InlineData("recurring-job-state:catalog:{default}")]
     public async Task Service_with_a_job_cannot_change_the_keys_that_other_jobs_need(string key)
     {
         await using var servers = await OwnServers.StartAsync();

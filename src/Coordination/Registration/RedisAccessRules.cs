@@ -153,7 +153,7 @@ public sealed class RedisAccessRules
         var rules = With($"{Strings} {SortedSets}", names, RecordsOf)
             .Locks([.. names.SelectMany(LocksOf)])
             .With("+get +setnx", ["state", "declaration"], type => [$"~recurring-job-{type}:partitions"])
-            .With(Leases, ["state", "declaration"], type => [$"%R~lock:recurring-job-{type}:{{default}}:indexes"]);
+            .With(Leases, ["state", "declaration"], type => [$"%R~recurring-job-{type}:catalog:{{default}}"]);
         return names.Aggregate(rules, (all, name) => all.Handles(JobDefinition.GroupOf(name), JobDefinition.StreamOf(name)));
 
         static string[] RecordsOf(string name) =>

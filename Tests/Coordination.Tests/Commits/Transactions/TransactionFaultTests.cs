@@ -337,12 +337,6 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         proxy.Redirect(empty.ConnectionString);
         proxy.DisconnectClients();
 
-        // The instance must restore the key without another write, because one may already be on its way.
-        await using var direct = await ConnectionMultiplexer.ConnectAsync(empty.ConnectionString);
-        await Eventually.TrueAsync(
-            () => direct.GetDatabase().KeyExistsAsync($"{_name}:partitions"),
-            "the instance has noticed the new connection",
-            TimeSpan.FromSeconds(30));
         await old.Store.TransactAsync(tx => tx.CreditAsync("a"));
         await old.Get<InstanceReporter>().ReportAsync(default);
 

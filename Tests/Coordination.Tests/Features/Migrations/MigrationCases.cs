@@ -413,6 +413,9 @@ public abstract class MigrationCases : TestHosts
 
     protected static string[] Ids(int count) => [.. Enumerable.Range(0, count).Select(number => $"{number}")];
 
+    protected static Task SetAsync(IHost host, string id, string? email = null)
+        => host.Store().WriteAsync(tx => tx.Set(id, new Member(email ?? id)));
+
     /// <summary>Checks that the index finds members whose address equals their id.</summary>
     protected static Task AssertFoundAsync(IHost host, params string[] ids)
         => Task.WhenAll(ids.Select(async id => Assert.Equal(id, (await host.Store().FindAsync<Member>("email", id))?.Key)));
@@ -473,9 +476,6 @@ public abstract class MigrationCases : TestHosts
         => Assert.Single(await host.Services.GetRequiredService<IRecordMigrations>().ListAsync());
 
     private static void AsContact(RecordBuilder<Contact> record) => record.Version(2).Upcast<Member>(1, member => new(member.Email));
-
-    private static Task SetAsync(IHost host, string id, string? email = null)
-        => host.Store().WriteAsync(tx => tx.Set(id, new Member(email ?? id)));
 
     private static Task RepairAsync(IHost host, string id, Repair repair) => host.Store().WriteAsync(tx =>
     {

@@ -12,6 +12,42 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
     public override Task InitializeAsync() => SendAsync(redis.ConnectionString, "FLUSHALL");
 
     [Fact]
+    public async Task New_index_gets_the_records_that_old_code_wrote_after_Redis_lost_its_data()
+    {
+        var old = await DeployAsync<Member>();
+        await SetAsync(old, "lost");
+        await SendAsync(redis.ConnectionString, "FLUSHALL");
+        await SetAsync(old, "ann");
+        await ReportAsync(old);
+
+        var current = await DeployAsync<Member>(WithEmail);
+        await SetAsync(current, "bob");
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => AssertFoundAsync(current, "ann"));
+        await old.StopAsync();
+        await UntilFinishedAsync(current);
+        await AssertFoundAsync(current, "ann", "bob");
+    }
+
+    [Fact]
+    public async Task New_index_gets_the_records_of_old_code_if_new_code_wrote_first_after_Redis_lost_its_data()
+    {
+        var old = await DeployAsync<Member>();
+        await SetAsync(old, "lost");
+        await SendAsync(redis.ConnectionString, "FLUSHALL");
+        await ReportAsync(old);
+
+        var current = await DeployAsync<Member>(WithEmail);
+        await SetAsync(current, "bob");
+        await SetAsync(old, "ann");
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => AssertFoundAsync(current, "ann"));
+        await old.StopAsync();
+        await UntilFinishedAsync(current);
+        await AssertFoundAsync(current, "ann", "bob");
+    }
+
+    [Fact]
     public async Task Migration_finishes_after_a_key_of_another_program_is_deleted()
     {
         await StoreMembersAsync("ann");

@@ -12,13 +12,13 @@ namespace AspireRedis.Coordination;
 /// <param name="partitions">The partitions; null for the default partition.</param>
 /// <param name="type">The class whose name is stored with the partitions; null if there is none.</param>
 /// <param name="isNamed">true if the application has chosen the name, so that other classes may share it.</param>
-/// <param name="changes">The indexes, removed indexes and version that this instance declares; null for a stream.</param>
+/// <param name="changes">The indexes, removed indexes and version that this instance declares; empty for a stream.</param>
 internal sealed class PartitionLayout(
     string name,
     Partitions? partitions,
     Type? type = null,
     bool isNamed = false,
-    string? changes = null)
+    params IEnumerable<string> changes)
 {
     // A failover or a restore can lose the stored value, so it is checked again after this time.
     private const long RecheckMilliseconds = 60_000;
@@ -28,8 +28,7 @@ internal sealed class PartitionLayout(
 
     private long _nextCheck;
     private volatile bool _isStored;
-    private volatile string? _storedChanges;
-    private volatile RedisDeployment? _writtenTo;
+    private volatile string? _storedCatalog;
 
     /// <summary>Gets the hash tags of the partitions, ordered by number.</summary>
     public IReadOnlyList<string> Tags { get; }
@@ -44,18 +43,18 @@ internal sealed class PartitionLayout(
     public string Remedy { get; init; }
         = "Configure the same partitions in every service. To change them, use a new name.";
 
-    /// <summary>Gets the description that the first write stores, together with its time.</summary>
-    public string Text => type is null ? Description : $"{Description}\t{type}\t{changes}\t{DateTimeOffset.UtcNow:O}";
+    /// <summary>Gets the description that the first write stores.</summary>
+    public string Text => type is null ? Description : $"{Description}\t{type}\t{OwnCatalog}";
 
     /// <summary>
-    /// Gets the changes declared by the first instance that wrote the type. Call <see cref="EnsureAsync"/> first.
+    /// Gets the changes declared by the first instance that wrote the type, each with the time of that write. Call
+    /// <see cref="EnsureAsync"/> first.
     /// </summary>
-    public string FirstChanges => _storedChanges ?? changes ?? "";
-
-    /// <summary>Gets the time of the first write, by the clock of its instance. Call <see cref="EnsureAsync"/> first.</summary>
-    public DateTimeOffset FirstWriteAt { get; private set; }
+    public string FirstCatalog => _storedCatalog ?? OwnCatalog;
 
     public Partitions? Partitions => partitions;
+
+    private string OwnCatalog => string.Join(',', changes.Select(change => $"{change}={DateTimeOffset.UtcNow:O}"));
 
     private string Key => $"{name}:partitions";
 
@@ -82,11 +81,6 @@ internal sealed class PartitionLayout(
     /// <exception cref="RedisUnavailableException">No primary replied in time.</exception>
     public ValueTask EnsureAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
     {
-        if (store)
-        {
-            _writtenTo = deployment;
-        }
-
         if (!_isStored)
         {
             return new ValueTask(CompareAsync(deployment, store, cancellationToken));
@@ -101,7 +95,7 @@ internal sealed class PartitionLayout(
         return ValueTask.CompletedTask;
     }
 
-    /// <summary>Checks the text in Redis, and notes its <see cref="FirstChanges"/>.</summary>
+    /// <summary>Checks the text in Redis, and notes its <see cref="FirstCatalog"/>.</summary>
     /// <exception cref="PartitionException">The stored text describes other partitions.</exception>
     /// <exception cref="InvalidOperationException">The stored text names another class.</exception>
     public void ThrowIfOther(string? stored)
@@ -126,11 +120,7 @@ internal sealed class PartitionLayout(
                 $"'{name}' has {parts[0]} in Redis, but this process uses {Description}. {Remedy}");
         }
 
-        _storedChanges = parts.ElementAtOrDefault(2) ?? "";
-        if (parts is [_, _, _, var time])
-        {
-            FirstWriteAt = DateTimeOffset.Parse(time, CultureInfo.InvariantCulture);
-        }
+        _storedCatalog = parts.ElementAtOrDefault(2) ?? "";
     }
 
     /// <summary>Returns the <see cref="Text"/> in Redis; null if there is none, and <paramref name="store"/> is false.</summary>
@@ -168,27 +158,5 @@ internal sealed class PartitionLayout(
         var stored = await ReadAsync(deployment, store, cancellationToken).AsReadAsync().ConfigureAwait(false);
         ThrowIfOther(stored);
         _isStored = stored is not null;
-        if (_isStored && changes is not null)
-        {
-            var connection = deployment.PrimaryOf(Key).Connection;
-            connection.ConnectionRestored -= OnReconnected;
-            connection.ConnectionRestored += OnReconnected;
-        }
-    }
-
-    // The server may have lost the key. Without it, a later release would take its new indexes for complete.
-    private void OnReconnected(object? sender, ConnectionFailedEventArgs restored)
-    {
-        if (restored.ConnectionType != ConnectionType.Interactive)
-        {
-            return;
-        }
-
-        _isStored = false;
-        if (_writtenTo is { } deployment)
-        {
-            // A write may have passed the check before the connection was lost, and no other write may follow it.
-            _ = Background.Start(() => RecheckAsync(deployment, store: true));
-        }
     }
 }

@@ -26,7 +26,7 @@ internal sealed class RecordType
         Options = options;
         Name = TypeName.Of(type, options.Name);
         options.Validate(type);
-        if (Name.StartsWith(JobPrefix, StringComparison.Ordinal) && type.Assembly != typeof(RecordType).Assembly)
+        if (BelongsToJobs && type.Assembly != typeof(RecordType).Assembly)
         {
             throw new InvalidOperationException(
                 $"The record {type} has the name '{Name}', but names that begin with '{JobPrefix}' are reserved. "
@@ -37,7 +37,7 @@ internal sealed class RecordType
         IsWriter = Changes.Count > 0;
 
         var isNamed = options.Name is not null;
-        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed, string.Join(',', Changes));
+        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed, Changes.Select(change => change.Text));
         Schema = new Schema(type, json);
         _earlier = options.Upcasts.ToDictionary(
             earlier => earlier.Key,
@@ -51,6 +51,8 @@ internal sealed class RecordType
     }
 
     public string Name { get; }
+
+    public bool BelongsToJobs => Name.StartsWith(JobPrefix, StringComparison.Ordinal);
 
     public RecordDeclaration Options { get; }
 

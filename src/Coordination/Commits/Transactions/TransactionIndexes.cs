@@ -46,11 +46,12 @@ internal sealed class TransactionIndexes(Transaction tx)
     /// </summary>
     public async ValueTask<TypeCatalog> ReadCatalogAsync(RecordType type, string tag)
     {
-        // Until a catalog is stored, the stored layout takes its place.
+        // A partition without records has no catalog yet, and gets the first one from the layout.
         await tx.Store.Storage.EnsureAsync(type.Layout, store: false).ConfigureAwait(false);
 
+        // A catalog that was missing is read again, because a write has probably stored it since.
         var key = TypeCatalog.KeyOf(type, tag);
-        if (type.Catalogs.TryGetValue(tag, out var cached))
+        if (type.Catalogs.TryGetValue(tag, out var cached) && cached.Value is not null)
         {
             tx.Assume(key, cached);
         }
@@ -141,9 +142,11 @@ internal sealed class TransactionIndexes(Transaction tx)
     {
         var catalog = await ReadCatalogAsync(type, Partition).ConfigureAwait(false);
         catalog.ThrowIfWriterIsOutdated();
-        if (catalog.IsChangedByWrite)
+        if (catalog.AdvanceForWrite() is { } advanced)
         {
-            tx.Write(TypeCatalog.KeyOf(type, Partition), catalog.AdvanceTo(ChangeStage.Used));
+            var key = TypeCatalog.KeyOf(type, Partition);
+            tx.Write(key, advanced);
+            type.Catalogs[Partition] = tx.Commit.Writes[key].Stored;
         }
     }
 

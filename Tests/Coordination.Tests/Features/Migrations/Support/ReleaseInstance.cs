@@ -61,7 +61,7 @@ internal sealed class ReleaseInstance : IAsyncDisposable
     {
         if (_fault == MigrationFault.UncheckedCatalog && commit.Records.Any(commit.Writes.ContainsKey))
         {
-            commit.Reads.Remove($"lock:item:{commit.Partition}:indexes");
+            commit.Reads.Remove($"item:catalog:{commit.Partition}");
         }
 
         var remaining = Interlocked.Decrement(ref _commitsUntilCrash);
