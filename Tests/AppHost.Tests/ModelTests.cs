@@ -225,7 +225,7 @@ public sealed class ModelTests
     {
         using var directory = new TemporaryDirectory();
         var earlierPorts = new Queue<int>(PortsOfAnEarlierRun(6));
-        var earlier = RedisTopology.Create(new RedisTopologyOptions(), (_, _) => new("127.0.0.1", earlierPorts.Dequeue()));
+        var earlier = new RedisTopology(new RedisTopologyOptions(), (_, _) => new("127.0.0.1", earlierPorts.Dequeue()));
         var kept = Path.Combine(directory.Path, ".redis", "data");
         earlier.WriteConfiguration(kept);
         var builder = OwnModel.Create("executable");

@@ -42,7 +42,7 @@ public sealed class PortTests
         var redis = OwnModel.Create("executable").AddRedisSentinel("data").WithReplicas(replicas);
         // The earlier run had two replicas. It used the ports that the nodes have now, but in reverse order.
         var reversed = new Stack<int>(Ports().Values);
-        var earlier = RedisTopology.Create(new RedisTopologyOptions { Replicas = 2 }, (_, _) => new("127.0.0.1", reversed.Pop()));
+        var earlier = new RedisTopology(new RedisTopologyOptions { Replicas = 2 }, (_, _) => new("127.0.0.1", reversed.Pop()));
         earlier.WriteConfiguration(Path.Combine(directory.Path, ".redis", "data"));
         redis.ApplicationBuilder.Configuration["Aspire:Store:Path"] = directory.Path;
 

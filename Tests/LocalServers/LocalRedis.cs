@@ -86,7 +86,7 @@ public sealed class LocalRedis : LocalDeployment
         var to = old.Sentinels.ToDictionary(s => s.Name, s => place?.Invoke(s) ?? new RedisAddress(s.Host, PortAllocator.Next()));
         // This topology is used only to write the configuration files, which must name the current primary. After a failover, that is not
         // the original primary.
-        var watching = RedisTopology.Create(old.Options, (name, role) => role == RedisRole.Sentinel ? to[name]
+        var watching = new RedisTopology(old.Options, (name, role) => role == RedisRole.Sentinel ? to[name]
             : name == old.Primary.Name ? primary.Address
             : name == primary.Name ? old.Primary.Address
             : old.Nodes.First(n => n.Name == name).Address);
@@ -114,7 +114,7 @@ public sealed class LocalRedis : LocalDeployment
             await process.DisposeAsync();
         }
         started.ForEach(p => Started[p.Node.Name] = p);
-        Topology = RedisTopology.Create(old.Options, (name, role) => role == RedisRole.Sentinel ? to[name]
+        Topology = new RedisTopology(old.Options, (name, role) => role == RedisRole.Sentinel ? to[name]
             : old.Nodes.First(n => n.Name == name).Address);
         _probe = new RedisTopologyProbe(Topology);
         if (reset)

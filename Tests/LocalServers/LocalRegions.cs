@@ -127,7 +127,7 @@ public sealed class LocalRegions : IAsyncDisposable
         await lost.DisposeAsync();
         System.IO.Directory.Delete(lost.Directory, recursive: true);
         var primary = await other.CurrentPrimaryAsync(cancellationToken);
-        var topology = RedisTopology.Create(
+        var topology = new RedisTopology(
             lost.Topology.Options with { Standby = new(Link.Add(primary.Address), other.Topology.Options.Users!) },
             (name, _) => lost.Topology.Nodes.First(n => n.Name == name).Address);
         _started[index] = await LocalRedis.StartAsync(topology, lost.Directory, cancellationToken: cancellationToken);

@@ -19,18 +19,22 @@ internal static class LocalTopologies
         {
             options ??= new();
             var nextPort = firstPort;
-            return RedisTopology.Create(options, (_, _) => new RedisAddress(options.Host, nextPort++ ?? PortAllocator.Next()));
+            return new RedisTopology(options, (_, _) => new RedisAddress(options.Host, nextPort++ ?? PortAllocator.Next()));
         }
     }
 
     extension(RedisClusterTopology cluster)
     {
+        /// <summary>Gets the connection string for plain StackExchange.Redis, which does not support <c>topology=cluster</c>.</summary>
+        public string PlainConnectionString
+            => cluster.ConnectionStringFor(cluster.Login).Replace(",topology=cluster", "", StringComparison.Ordinal);
+
         /// <summary>Creates a cluster on free ports of one host, two for each node. Does not start nodes or write files.</summary>
         /// <exception cref="ArgumentException">An option is invalid. The parameter name is the name of the option.</exception>
         public static RedisClusterTopology Create(RedisClusterOptions? options = null)
         {
             options ??= new();
-            return RedisClusterTopology.Create(
+            return new RedisClusterTopology(
                 options,
                 place: (_, _) => new RedisAddress(options.Host, PortAllocator.Next()),
                 busPort: _ => PortAllocator.Next());

@@ -41,12 +41,12 @@ public static class TestRunTls
     /// <summary>Returns the topology with TLS if <c>REDIS_TLS=1</c> is set and the topology does not configure TLS itself.</summary>
     internal static RedisTopology Applied(RedisTopology topology)
         => s_everywhere.Value is not { } tls || topology.Options.Tls is not null ? topology
-            : RedisTopology.Create(topology.Options with { Tls = tls }, (name, _) => topology.Nodes.First(n => n.Name == name).Address);
+            : new RedisTopology(topology.Options with { Tls = tls }, (name, _) => topology.Nodes.First(n => n.Name == name).Address);
 
     /// <inheritdoc cref="Applied(RedisTopology)"/>
     internal static RedisClusterTopology Applied(RedisClusterTopology cluster)
         => s_everywhere.Value is not { } tls || cluster.Options.Tls is not null ? cluster
-            : RedisClusterTopology.Create(cluster.Options with { Tls = tls }, (name, _) => cluster.Nodes.First(n => n.Name == name).Address,
+            : new RedisClusterTopology(cluster.Options with { Tls = tls }, (name, _) => cluster.Nodes.First(n => n.Name == name).Address,
                 name => cluster.BusPortOf(cluster.Nodes.First(n => n.Name == name)));
 
     private static RedisTls Write()

@@ -213,12 +213,12 @@ public sealed class RedisTopologyTests
     public void Nodes_can_have_individual_addresses_but_not_duplicate_ones()
     {
         var number = 0;
-        var placed = RedisTopology.Create(s_full, (_, role) => new($"10.0.0.{++number}", role == RedisRole.Sentinel ? 26379 : 6379));
+        var placed = new RedisTopology(s_full, (_, role) => new($"10.0.0.{++number}", role == RedisRole.Sentinel ? 26379 : 6379));
 
         Assert.Equal("10.0.0.3:26379,10.0.0.4:26379,serviceName=shop", placed.ConnectionString);
-        Assert.Throws<ArgumentException>(() => RedisTopology.Create(s_full, (_, _) => new("127.0.0.1", 7000)));
+        Assert.Throws<ArgumentException>(() => new RedisTopology(s_full, (_, _) => new("127.0.0.1", 7000)));
         Assert.Throws<ArgumentException>(() => RedisTopology.Create(s_full, 65535));
-        Assert.Throws<ArgumentException>(() => RedisTopology.Create(s_full, (_, _) => new("redis", 6379)));
+        Assert.Throws<ArgumentException>(() => new RedisTopology(s_full, (_, _) => new("redis", 6379)));
     }
 
     private static string TextOf(string name, RedisTopologyOptions options, string dataDirectory = "/data")

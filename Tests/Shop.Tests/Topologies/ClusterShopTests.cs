@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Net;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;

@@ -51,7 +51,7 @@ public sealed class RedisClusterResource : RedisDeploymentResource
         CancellationToken cancellationToken)
     {
         var options = await CompleteAsync(Options, cancellationToken);
-        return RedisClusterTopology.Create(options, place, busPort);
+        return new RedisClusterTopology(options, place, busPort);
     }
 
     /// <summary>Forms the cluster, because its nodes do not discover each other automatically.</summary>

@@ -27,7 +27,7 @@ public abstract class RedisTopologyResource : RedisDeploymentResource
         CancellationToken cancellationToken)
     {
         var options = await StartOptionsAsync(cancellationToken);
-        return RedisTopology.Create(options, place);
+        return new RedisTopology(options, place);
     }
 
     /// <summary>Returns the options, including the values that are known only after the application has started.</summary>

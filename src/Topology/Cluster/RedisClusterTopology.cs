@@ -11,7 +11,12 @@ internal sealed class RedisClusterTopology : NodeLayout
 
     private readonly Dictionary<RedisNode, int> _busPorts;
 
-    private RedisClusterTopology(
+    /// <summary>Initializes a cluster in which each node has its own address.</summary>
+    /// <param name="options">The options.</param>
+    /// <param name="place">Returns the address for a node with the given name and role.</param>
+    /// <param name="busPort">Returns the cluster bus port for a node with the given name. Called after <paramref name="place"/>.</param>
+    /// <exception cref="ArgumentException">An option or a port is invalid.</exception>
+    public RedisClusterTopology(
         RedisClusterOptions options,
         Func<string, RedisRole, RedisAddress> place,
         Func<string, int> busPort)
@@ -30,20 +35,6 @@ internal sealed class RedisClusterTopology : NodeLayout
 
     /// <summary>Gets the initial primaries of the shards without slots (<see cref="RedisClusterOptions.SpareShards"/>).</summary>
     public IReadOnlyList<RedisNode> Spares => [.. Nodes.Skip(Options.Primaries).Take(Options.SpareShards)];
-
-    /// <summary>Gets the connection string for plain StackExchange.Redis, which does not support <c>topology=cluster</c>.</summary>
-    public string PlainConnectionString => BuildConnectionString(Nodes, "", Login);
-
-    /// <summary>Creates a cluster in which each node has its own address.</summary>
-    /// <param name="options">The options.</param>
-    /// <param name="place">Returns the address for a node with the given name and role.</param>
-    /// <param name="busPort">Returns the cluster bus port for a node with the given name. Called after <paramref name="place"/>.</param>
-    /// <exception cref="ArgumentException">An option or a port is invalid.</exception>
-    public static RedisClusterTopology Create(
-        RedisClusterOptions options,
-        Func<string, RedisRole, RedisAddress> place,
-        Func<string, int> busPort)
-            => new(options, place, busPort);
 
     /// <summary>Returns a node's shard, such as <c>shard-1</c>. A node never changes its shard.</summary>
     public static string ShardOf(RedisNode node) => node.Name[..node.Name.LastIndexOf('-')];

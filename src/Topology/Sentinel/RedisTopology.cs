@@ -5,7 +5,11 @@ namespace AspireRedis.Topology;
 /// <summary>Describes a Redis deployment with a primary, replicas, Sentinels and lock nodes. Immutable.</summary>
 internal sealed class RedisTopology : NodeLayout
 {
-    private RedisTopology(RedisTopologyOptions options, Func<string, RedisRole, RedisAddress> place)
+    /// <summary>Initializes a topology in which each node has its own address, for example for containers.</summary>
+    /// <param name="options">The options.</param>
+    /// <param name="place">Returns the address for a node with the given name and role.</param>
+    /// <exception cref="ArgumentException">An option or an address is invalid, or two nodes have the same address.</exception>
+    public RedisTopology(RedisTopologyOptions options, Func<string, RedisRole, RedisAddress> place)
         : base(options, place)
     {
         Options = options;
@@ -39,13 +43,6 @@ internal sealed class RedisTopology : NodeLayout
 
     /// <summary>Gets the password that replicas use to log in to a primary of this deployment; null if there is none.</summary>
     public string? ReplicationPassword => Options.Users?.PasswordOf(DeploymentUsers.Replication) ?? Options.Password;
-
-    /// <summary>Creates a topology in which each node has its own address, for example for containers.</summary>
-    /// <param name="options">The options.</param>
-    /// <param name="place">Returns the address for a node with the given name and role.</param>
-    /// <exception cref="ArgumentException">An option or an address is invalid, or two nodes have the same address.</exception>
-    public static RedisTopology Create(RedisTopologyOptions options, Func<string, RedisRole, RedisAddress> place)
-        => new(options, place);
 
     public override string ConnectionStringFor(RedisLogin? login)
     {
