@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Topology;
 
 namespace AspireRedis.LocalServers;
@@ -32,12 +33,23 @@ public sealed class LocalCluster : LocalDeployment
 
     public override Task<string?> MissingAsync(CancellationToken cancellationToken) => Control.FindProblemAsync(cancellationToken);
 
-    /// <summary>Returns the primary of a slot, according to the reachable nodes.</summary>
-    /// <param name="slot">The slot.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <exception cref="InvalidOperationException">No reachable node knows a primary for the slot.</exception>
-    internal Task<RedisNode> PrimaryOfAsync(int slot, CancellationToken cancellationToken = default)
-        => Control.PrimaryOfAsync(slot, cancellationToken);
+    /// <summary>Returns the current primary of a slot. If several nodes claim the slot, the highest configuration epoch wins.</summary>
+    /// <exception cref="InvalidOperationException">No node that responds knows the slot's primary.</exception>
+    internal async Task<RedisNode> PrimaryOfAsync(int slot, CancellationToken cancellationToken = default)
+    {
+        var reports = await Control.ReportAsync(cancellationToken);
+        var views = reports.Values.Select(r => r?.Cluster).OfType<ClusterView>().ToList();
+
+        // If a node responds, only its own report counts, because the reports of other nodes can be outdated. Such a report may still list
+        // a slot that the node gave away, but with a newer epoch that the node received for another slot.
+        var newestClaim = views
+            .SelectMany(view => view.Nodes)
+            .Where(node => node.Serves(slot))
+            .Where(node => node.IsSelf || !views.Exists(view => view.ReporterId == node.Id))
+            .MaxBy(node => node.Epoch);
+        return Topology.NodeAt(newestClaim?.Address)
+            ?? throw new InvalidOperationException($"No node that responds knows the primary of slot {slot}.");
+    }
 
     /// <summary>
     /// Waits for a failover, that is, until a node other than <paramref name="node"/> reports that it is the primary of the slot.

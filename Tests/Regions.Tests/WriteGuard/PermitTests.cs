@@ -310,7 +310,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
         await using var plain = await RedisDeployment.ConnectAsync(fixture.ConnectionString);
         Assert.Equal(1, (int)await plain.EvaluateAsync(s_add, ["list"], ["x"]));
         Assert.Same(s_add, plain.Primaries[0].Guarded(s_add));
-        Assert.NotEqual(s_add.Hash, Redis.Primaries[0].Guarded(s_add).Hash);
+        Assert.NotEqual(s_add.Text, Redis.Primaries[0].Guarded(s_add).Text);
     }
 
     private RegionOptions OptionsOf(string region) => new()

@@ -90,24 +90,6 @@ internal sealed class RedisClusterControl(
         return ClusterView.Parse((string)reply!, node.Address.EndPoint);
     }
 
-    /// <summary>Returns the current primary of a slot. If several nodes claim the slot, the highest configuration epoch wins.</summary>
-    /// <exception cref="InvalidOperationException">No node that responds knows the slot's primary.</exception>
-    public async Task<RedisNode> PrimaryOfAsync(int slot, CancellationToken cancellationToken)
-    {
-        var reports = await ReportAsync(cancellationToken);
-        var views = reports.Values.Select(r => r?.Cluster).OfType<ClusterView>().ToList();
-
-        // If a node responds, only its own report counts, because the reports of other nodes can be outdated. Such a report may still list
-        // a slot that the node gave away, but with a newer epoch that the node received for another slot.
-        var newestClaim = views
-            .SelectMany(view => view.Nodes)
-            .Where(node => node.Serves(slot))
-            .Where(node => node.IsSelf || !views.Exists(view => view.ReporterId == node.Id))
-            .MaxBy(node => node.Epoch);
-        return topology.NodeAt(newestClaim?.Address)
-            ?? throw new InvalidOperationException($"No node that responds knows the primary of slot {slot}.");
-    }
-
     /// <summary>
     /// Moves a slot and its keys to another primary, with the same steps as <c>redis-cli --cluster reshard</c>. To complete an interrupted
     /// move, call the method again with the same arguments.

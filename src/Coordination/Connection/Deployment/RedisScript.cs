@@ -30,7 +30,6 @@ public sealed partial class RedisScript
 #pragma warning disable CA5350 // Redis identifies scripts by their SHA-1 hash. This is not a security feature.
         _hash = SHA1.HashData(Encoding.UTF8.GetBytes(text));
 #pragma warning restore CA5350
-        Hash = Convert.ToHexStringLower(_hash);
     }
 
     /// <summary>
@@ -68,9 +67,6 @@ public sealed partial class RedisScript
     /// Gets a value indicating whether the script may run in a standby region, because it only reads data.
     /// </summary>
     internal bool IsForAnyRegion { get; private init; }
-
-    /// <summary>Gets the SHA-1 hash that identifies the script on the server.</summary>
-    internal string Hash { get; }
 
     /// <summary>Loads the script <paramref name="name"/><c>.lua</c>.</summary>
     /// <remarks>The project must embed the script: <c>&lt;EmbeddedResource Include="**/*.lua" /&gt;</c>.</remarks>
