@@ -207,6 +207,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     {
         lock (Lock)
         {
+            _lastAppend = Task.FromResult(0L);
             _deferred.Clear();
             Records.Writes.Clear();
             Commit.Writes.Clear();
