@@ -160,6 +160,7 @@ public abstract class IndexCases : TestHosts
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));
         await Store.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1), s_hour));
+        await Store.MigrateAsync<Hold>();
         var rolledBack = await StoreAsync();
         var plain = await StoreAsync(redis => redis.Record<Hold>(
             record => record.RemoveIndex("by-owner").RemoveIndex("by-rank").RemoveIndex("code")));

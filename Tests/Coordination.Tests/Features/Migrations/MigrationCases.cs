@@ -47,10 +47,53 @@ public abstract class MigrationCases : TestHosts
     }
 
     [Fact]
-    public async Task Old_code_that_starts_after_the_first_write_of_an_index_cannot_write()
+    public async Task Old_instance_can_write_after_two_newer_releases_have_made_the_first_writes()
+    {
+        var old = await DeployAsync<Member>();
+        await SetAsync(await DeployAsync<Member>(WithEmail), "ann");
+        var newest = await DeployAsync<Member>(record => WithEmail(record.OrderedIndex("all")));
+        await SetAsync(newest, "bob");
+        await UntilAsync(newest, MigrationState.Waiting, "Upgrade or stop");
+
+        await SetAsync(old, "cem");
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => AssertFoundAsync(newest, "cem"));
+    }
+
+    [Fact]
+    public async Task One_running_old_instance_keeps_the_rollback_of_a_new_type_possible()
+    {
+        await DeployAsync<Member>();
+        var current = await DeployAsync<Member>(WithEmail);
+        await SetAsync(current, "ann");
+        await current.CheckRecordsAsync();
+
+        await SetAsync(await DeployAsync<Member>(), "bob");
+
+        await UntilAsync(current, MigrationState.Waiting, "Upgrade or stop");
+    }
+
+    [Fact]
+    public async Task Release_that_has_stored_no_record_can_be_rolled_back()
+    {
+        var withdrawn = await DeployAsync<Member>(WithEmail);
+        await Assert.ThrowsAsync<DuplicateValueException>(
+            () => withdrawn.Store().WriteAsync(tx => Array.ForEach(Ids(2), id => tx.Set(id, new Member("shared")))));
+        await withdrawn.CheckRecordsAsync();
+        await withdrawn.StopAsync();
+
+        var rolledBack = await DeployAsync<Member>();
+        await SetAsync(rolledBack, "ann");
+
+        Assert.Equal(new Member("ann"), await rolledBack.Store().GetAsync<Member>("ann"));
+    }
+
+    [Fact]
+    public async Task New_type_refuses_old_code_once_all_running_writers_have_its_index()
     {
         var current = await DeployAsync<Member>(WithEmail);
         await SetAsync(current, "ann");
+        await current.CheckRecordsAsync();
         var old = await DeployAsync<Member>();
 
         await Assert.ThrowsAsync<InvalidOperationException>(() => SetAsync(old, "bob"));

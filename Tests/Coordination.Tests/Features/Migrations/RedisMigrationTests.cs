@@ -48,6 +48,43 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
     }
 
     [Fact]
+    public async Task Removed_index_blocks_no_write_after_a_partition_is_lost()
+    {
+        var first = await DeployAsync<Member>(WithEmail);
+        await SetAsync(first, "lost");
+        await first.StopAsync();
+        var removing = await DeployAsync<Member>(record => record.RemoveIndex("email"));
+        await UntilFinishedAsync(removing);
+        await removing.StopAsync();
+        await SendAsync(redis.ConnectionString, "DEL", "member:{default}:lost", "member:catalog:{default}");
+
+        var current = await DeployAsync<Member>();
+        await SetAsync(current, "ann");
+
+        Assert.Equal(new Member("ann"), await current.Store().GetAsync<Member>("ann"));
+    }
+
+    [Fact]
+    public async Task Query_throws_if_old_code_removes_a_record_from_the_index_during_the_query()
+    {
+        var old = await DeployAsync<Member>();
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        _connectionString = proxy.ConnectionString;
+        var current = await DeployAsync<Member>(record => record.OrderedIndex("all"));
+        await SetAsync(current, "ann");
+        var network = new TaskCompletionSource();
+        var delayed = proxy.Delay("index:member:{default}:all", network.Task);
+
+        var query = current.Store().ListAsync<Member>("all");
+        await delayed.WaitAsync(TimeSpan.FromSeconds(30));
+        await SetAsync(old, "ann");
+        network.SetResult();
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => query);
+        await current.StopAsync();
+    }
+
+    [Fact]
     public async Task Migration_finishes_after_a_key_of_another_program_is_deleted()
     {
         await StoreMembersAsync("ann");

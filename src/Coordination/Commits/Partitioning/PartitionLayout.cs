@@ -12,13 +12,7 @@ namespace AspireRedis.Coordination;
 /// <param name="partitions">The partitions; null for the default partition.</param>
 /// <param name="type">The class whose name is stored with the partitions; null if there is none.</param>
 /// <param name="isNamed">true if the application has chosen the name, so that other classes may share it.</param>
-/// <param name="changes">The indexes, removed indexes and version that this instance declares; empty for a stream.</param>
-internal sealed class PartitionLayout(
-    string name,
-    Partitions? partitions,
-    Type? type = null,
-    bool isNamed = false,
-    params IEnumerable<string> changes)
+internal sealed class PartitionLayout(string name, Partitions? partitions, Type? type = null, bool isNamed = false)
 {
     // A failover or a restore can lose the stored value, so it is checked again after this time.
     private const long RecheckMilliseconds = 60_000;
@@ -28,7 +22,6 @@ internal sealed class PartitionLayout(
 
     private long _nextCheck;
     private volatile bool _isStored;
-    private volatile string? _storedCatalog;
 
     /// <summary>Gets the hash tags of the partitions, ordered by number.</summary>
     public IReadOnlyList<string> Tags { get; }
@@ -43,18 +36,10 @@ internal sealed class PartitionLayout(
     public string Remedy { get; init; }
         = "Configure the same partitions in every service. To change them, use a new name.";
 
-    /// <summary>Gets the description that the first write stores.</summary>
-    public string Text => type is null ? Description : $"{Description}\t{type}\t{OwnCatalog}";
-
-    /// <summary>
-    /// Gets the changes declared by the first instance that wrote the type, each with the time of that write. Call
-    /// <see cref="EnsureAsync"/> first.
-    /// </summary>
-    public string FirstCatalog => _storedCatalog ?? OwnCatalog;
+    /// <summary>Gets the text that Redis stores: the description, and the name of the class if there is one.</summary>
+    public string Text => type is null ? Description : $"{Description}\t{type}";
 
     public Partitions? Partitions => partitions;
-
-    private string OwnCatalog => string.Join(',', changes.Select(change => $"{change}={DateTimeOffset.UtcNow:O}"));
 
     private string Key => $"{name}:partitions";
 
@@ -95,7 +80,7 @@ internal sealed class PartitionLayout(
         return ValueTask.CompletedTask;
     }
 
-    /// <summary>Checks the text in Redis, and notes its <see cref="FirstCatalog"/>.</summary>
+    /// <summary>Compares a <see cref="Text"/> from Redis with that of this instance.</summary>
     /// <exception cref="PartitionException">The stored text describes other partitions.</exception>
     /// <exception cref="InvalidOperationException">The stored text names another class.</exception>
     public void ThrowIfOther(string? stored)
@@ -106,7 +91,7 @@ internal sealed class PartitionLayout(
         }
 
         var parts = stored.Split('\t');
-        if (type is not null && !isNamed && parts is [_, var owner, ..] && owner != type.ToString())
+        if (type is not null && !isNamed && parts is [_, var owner] && owner != type.ToString())
         {
             throw new InvalidOperationException(
                 $"'{name}' belongs to the class {owner} in Redis, but this process uses it for {type}. "
@@ -119,8 +104,6 @@ internal sealed class PartitionLayout(
             throw new PartitionException(
                 $"'{name}' has {parts[0]} in Redis, but this process uses {Description}. {Remedy}");
         }
-
-        _storedCatalog = parts.ElementAtOrDefault(2) ?? "";
     }
 
     /// <summary>Returns the <see cref="Text"/> in Redis; null if there is none, and <paramref name="store"/> is false.</summary>

@@ -37,7 +37,7 @@ internal sealed class RecordType
         IsWriter = Changes.Count > 0;
 
         var isNamed = options.Name is not null;
-        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed, Changes.Select(change => change.Text));
+        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed);
         Schema = new Schema(type, json);
         _earlier = options.Upcasts.ToDictionary(
             earlier => earlier.Key,
@@ -65,8 +65,6 @@ internal sealed class RecordType
     /// Gets or sets a value indicating whether this instance has tried to write records of this type, or may migrate them.
     /// </summary>
     public bool IsWriter { get; set; }
-
-    public DateTimeOffset InstanceStartedAt { get; init; }
 
     public PartitionLayout Layout { get; }
 

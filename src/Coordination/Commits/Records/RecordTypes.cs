@@ -9,7 +9,6 @@ internal sealed class RecordTypes
     private readonly ConcurrentDictionary<Type, RecordType> _types = new();
     private readonly ConcurrentDictionary<string, Type> _names = new(StringComparer.Ordinal);
     private readonly IReadOnlyDictionary<Type, RecordDeclaration> _configured;
-    private readonly DateTimeOffset _startedAt = DateTimeOffset.UtcNow;
 
     /// <exception cref="InvalidOperationException">A configured type is invalid.</exception>
     public RecordTypes(IReadOnlyDictionary<Type, RecordDeclaration> configured, JsonSerializerOptions json)
@@ -54,7 +53,7 @@ internal sealed class RecordTypes
         }
 
         var declaration = _configured.GetValueOrDefault(type) ?? new RecordDeclaration();
-        var created = new RecordType(type, declaration, Json) { InstanceStartedAt = _startedAt };
+        var created = new RecordType(type, declaration, Json);
         var owner = _names.GetOrAdd(created.Name, type);
         if (owner != type)
         {

@@ -1,57 +1,38 @@
-using System.Globalization;
 using System.Text;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>The stage of each <see cref="TypeChange"/> of one record type in one partition. Immutable.</summary>
 /// <remarks>
-/// The first record of a partition is committed together with its catalog, so Redis cannot lose only the catalog. Commits
-/// check the catalog's key, so a stalled instance cannot write by outdated rules.
+/// The first record of a partition is committed together with its catalog, so a partition without a catalog is empty.
+/// A commit that has read the catalog checks its version, so a stalled instance cannot write by outdated rules.
 /// </remarks>
-internal sealed class TypeCatalog
+internal sealed class TypeCatalog(RecordType type, StoredValue stored)
 {
-    private readonly RecordType _type;
-    private readonly bool _isStored;
-    private readonly string _text;
-    private readonly Dictionary<TypeChange, ChangeStage> _stages = [];
-    private readonly bool _lacksFirstChange;
+    private readonly Dictionary<TypeChange, ChangeStage> _stages = Parse(type, stored);
 
-    public TypeCatalog(RecordType type, StoredValue stored)
-    {
-        _type = type;
-        _isStored = stored.Value is not null;
-        _text = stored.Value is { } bytes ? Encoding.UTF8.GetString(bytes.Span) : type.Layout.FirstCatalog;
-        foreach (var entry in _text.Split(',', StringSplitOptions.RemoveEmptyEntries))
-        {
-            var parts = entry.Split('=');
-            var change = new TypeChange(parts[0]);
-            if (!Enum.TryParse(parts[1], out ChangeStage stage))
-            {
-                stage = StageOfFirstChange(change, DateTimeOffset.Parse(parts[1], CultureInfo.InvariantCulture));
-                _lacksFirstChange |= stage == ChangeStage.Used;
-            }
+    public string Version => stored.Version;
 
-            _stages[change] = stage;
-        }
-    }
+    public bool IsStored => stored.Value is not null;
+
+    public bool IsProvisional => _stages.ContainsValue(ChangeStage.Provisional);
+
+    /// <summary>Gets a value indicating whether a write of this instance must store the catalog too.</summary>
+    /// <remarks>The record types of jobs have no stored catalog. Otherwise, one service could block the jobs of all others.</remarks>
+    public bool IsChangedByWrite
+        => IsStored ? ChangesBefore(ChangeStage.Used).Concat(ChangesUndoneByWrite).Any() : !type.BelongsToJobs;
+
+    private IEnumerable<TypeChange> ChangesUndoneByWrite
+        => _stages.Keys.Except(type.Changes).Where(change => _stages[change] == ChangeStage.Provisional);
 
     public static string KeyOf(RecordType type, string tag) => $"{type.Name}:catalog:{tag}";
 
-    /// <summary>Returns the serialized catalog that this instance must store with a record; null if nothing must be stored.</summary>
-    public byte[]? AdvanceForWrite()
-    {
-        if (_lacksFirstChange || ChangesBefore(ChangeStage.Used).Any())
-        {
-            return AdvanceTo(ChangeStage.Used);
-        }
-
-        // All services share the record types of jobs, so no service has the permission to write those catalogs.
-        return _isStored || _type.BelongsToJobs ? null : Encoding.UTF8.GetBytes(_text);
-    }
+    public bool IsAppliedToAllRecords(TypeChange change)
+        => _stages.GetValueOrDefault(change) is ChangeStage.Provisional or ChangeStage.Finished;
 
     /// <summary>Returns this instance's declared changes that have not yet reached the given stage.</summary>
     public IEnumerable<TypeChange> ChangesBefore(ChangeStage stage)
-        => _type.Changes.Where(change => _stages.GetValueOrDefault(change) < stage);
+        => type.Changes.Where(change => _stages.GetValueOrDefault(change) < stage);
 
     /// <summary>Returns the serialized catalog, with each of this instance's changes advanced to at least the given stage.</summary>
     public byte[] AdvanceTo(ChangeStage stage, params IEnumerable<string> writingServices)
@@ -59,14 +40,23 @@ internal sealed class TypeCatalog
         var stages = new Dictionary<TypeChange, ChangeStage>(_stages);
         foreach (var change in ChangesBefore(stage).Concat(writingServices.Select(TypeChange.WrittenBy)))
         {
-            stages[change] = stage;
+            // A provisional change needs no scan, so it is finished as soon as it is required.
+            stages[change] = IsAppliedToAllRecords(change) ? ChangeStage.Finished : stage;
+        }
+
+        if (stage == ChangeStage.Used)
+        {
+            foreach (var change in ChangesUndoneByWrite)
+            {
+                stages[change] = stage;
+            }
         }
 
         return Encoding.UTF8.GetBytes(string.Join(',', stages.Select(entry => $"{entry.Key}={entry.Value}")));
     }
 
     public bool IsRemoved(string index)
-        => _type.Options.RemovedIndexes.Contains(index) || _stages.ContainsKey(TypeChange.Remove(index));
+        => type.Options.RemovedIndexes.Contains(index) || _stages.ContainsKey(TypeChange.Remove(index));
 
     public void ThrowIfIncomplete(RecordIndex index)
     {
@@ -75,10 +65,10 @@ internal sealed class TypeCatalog
             throw new InvalidOperationException(DescribeRemoval(index.Name));
         }
 
-        if (_stages.GetValueOrDefault(TypeChange.Add(index)) != ChangeStage.Finished)
+        if (!IsAppliedToAllRecords(TypeChange.Add(index)))
         {
             throw new InvalidOperationException(
-                $"The index '{index.Name}' lacks records of '{_type.Name}' until its migration has finished. "
+                $"The index '{index.Name}' lacks records of '{type.Name}' until its migration has finished. "
                 + "The health check 'records' and IRecordMigrations show the progress.");
         }
     }
@@ -94,39 +84,40 @@ internal sealed class TypeCatalog
     /// <summary>Returns the reason why this instance's declaration is outdated; null if it is up to date.</summary>
     public string? FindOutdatedDeclaration(string service)
     {
-        if (_type.Options.Indexes.Keys.FirstOrDefault(IsRemoved) is { } removed)
+        if (type.Options.Indexes.Keys.FirstOrDefault(IsRemoved) is { } removed)
         {
             return DescribeRemoval(removed);
         }
 
         // After a rollback, the service will probably write the type again.
-        var isWriter = _type.IsWriter || _stages.ContainsKey(TypeChange.WrittenBy(service));
+        var isWriter = type.IsWriter || _stages.ContainsKey(TypeChange.WrittenBy(service));
         return FindNewerVersion(ChangeStage.Used) ?? (isWriter ? FindUndeclaredIndex() : null);
     }
 
-    /// <summary>Returns the stage of a change that the type has had since its first write.</summary>
-    /// <remarks>
-    /// Such a change needs no migration. However, an instance that was already running may still write without it. That write
-    /// makes a migration necessary.
-    /// </remarks>
-    private ChangeStage StageOfFirstChange(TypeChange change, DateTimeOffset firstWriteAt)
+    private static Dictionary<TypeChange, ChangeStage> Parse(RecordType type, StoredValue stored)
     {
-        var mayWriteWithout = !_type.Changes.Contains(change) && _type.InstanceStartedAt < firstWriteAt;
-        return mayWriteWithout ? ChangeStage.Used : ChangeStage.Finished;
+        if (stored.Value is not { } bytes)
+        {
+            return type.Changes.ToDictionary(change => change, _ => ChangeStage.Provisional);
+        }
+
+        return Encoding.UTF8.GetString(bytes.Span).Split(',', StringSplitOptions.RemoveEmptyEntries)
+            .Select(entry => entry.Split('='))
+            .ToDictionary(parts => new TypeChange(parts[0]), parts => Enum.Parse<ChangeStage>(parts[1]));
     }
 
     private IEnumerable<TypeChange> UndeclaredChanges(ChangeStage minStage)
-        => _stages.Keys.Where(change => !_type.Changes.Contains(change) && _stages[change] >= minStage);
+        => _stages.Keys.Where(change => !type.Changes.Contains(change) && _stages[change] >= minStage);
 
     private string? FindNewerVersion(ChangeStage minStage)
     {
         var newest = UndeclaredChanges(minStage).MaxBy(change => change.Version);
-        if (newest is null || newest.Version <= _type.Options.Version)
+        if (newest is null || newest.Version <= type.Options.Version)
         {
             return null;
         }
 
-        return $"Records of '{_type.Name}' have {newest}, but this code has version {_type.Options.Version}. "
+        return $"Records of '{type.Name}' have {newest}, but this code has version {type.Options.Version}. "
             + $"Deploy code with {newest} or higher.";
     }
 
@@ -136,7 +127,7 @@ internal sealed class TypeCatalog
         {
             if (change.AddedIndex is { } name && !IsRemoved(name))
             {
-                return $"This code cannot write '{_type.Name}', because it does not declare the {change}. "
+                return $"This code cannot write '{type.Name}', because it does not declare the {change}. "
                     + $"Deploy code that declares this index, or RemoveIndex(\"{name}\").";
             }
         }
@@ -145,5 +136,5 @@ internal sealed class TypeCatalog
     }
 
     private string DescribeRemoval(string index)
-        => $"Newer code has removed the index '{index}' of '{_type.Name}'. Delete its declaration, or give it a new name.";
+        => $"Newer code has removed the index '{index}' of '{type.Name}'. Delete its declaration, or give it a new name.";
 }

@@ -28,7 +28,7 @@ internal sealed record TypeChange(string Text)
     public override string ToString() => Text;
 }
 
-/// <summary>Specifies how far a <see cref="TypeChange"/> has come in one partition. A stored stage never goes back.</summary>
+/// <summary>Specifies how far a <see cref="TypeChange"/> has come in one partition.</summary>
 internal enum ChangeStage
 {
     /// <summary>The change has not been applied to any record.</summary>
@@ -37,9 +37,15 @@ internal enum ChangeStage
     /// <summary>The change may have been applied to some records. Code that does not declare it may still write.</summary>
     Used,
 
+    /// <summary>
+    /// Every record was written with the change. Code that does not declare the change may still write, which sets the
+    /// stage back to <see cref="Used"/>. No other stage goes back.
+    /// </summary>
+    Provisional,
+
     /// <summary>The migration has started. Code that lacks the index or the version may no longer write.</summary>
     Required,
 
-    /// <summary>The change has been applied to every record.</summary>
+    /// <summary>The change has been applied to every record, and is required.</summary>
     Finished,
 }

@@ -55,6 +55,16 @@ internal sealed partial class RedisStore
             hasMore = used < found.Count;
         }
 
+        if (catalogs.Exists(catalog => catalog.IsProvisional))
+        {
+            // Older code may have removed a record from the index while the page was being read.
+            var current = await ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
+            if (current.Zip(catalogs).Any(pair => pair.First.Version != pair.Second.Version))
+            {
+                return await ListAsync<T>(index, value, cursor, count, descending, cancellationToken).ConfigureAwait(false);
+            }
+        }
+
         var next = hasMore ? after!.ToCursor() : null;
         return new(items, next) { UnreadableIds = unreadable };
 

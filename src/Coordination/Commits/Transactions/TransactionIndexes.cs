@@ -46,7 +46,7 @@ internal sealed class TransactionIndexes(Transaction tx)
     /// </summary>
     public async ValueTask<TypeCatalog> ReadCatalogAsync(RecordType type, string tag)
     {
-        // A partition without records has no catalog yet, and gets the first one from the layout.
+        // With other partitions, this instance would find no catalog, and assume that there are no records.
         await tx.Store.Storage.EnsureAsync(type.Layout, store: false).ConfigureAwait(false);
 
         // A catalog that was missing is read again, because a write has probably stored it since.
@@ -142,10 +142,10 @@ internal sealed class TransactionIndexes(Transaction tx)
     {
         var catalog = await ReadCatalogAsync(type, Partition).ConfigureAwait(false);
         catalog.ThrowIfWriterIsOutdated();
-        if (catalog.AdvanceForWrite() is { } advanced)
+        if (catalog.IsChangedByWrite)
         {
             var key = TypeCatalog.KeyOf(type, Partition);
-            tx.Write(key, advanced);
+            tx.Write(key, catalog.AdvanceTo(ChangeStage.Used));
             type.Catalogs[Partition] = tx.Commit.Writes[key].Stored;
         }
     }

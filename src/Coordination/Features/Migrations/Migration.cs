@@ -83,6 +83,22 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
         tx.Records.Write(new RecordWrite(type, id, json) { HistoryVersion = eventCount });
     }
 
+    /// <summary>Makes every partition refuse older writers, and returns the new version of each catalog.</summary>
+    public Task<string[]> RequireChangesAsync(CancellationToken cancellationToken)
+    {
+        return Task.WhenAll(type.Layout.Tags.Select(
+            tag => store.RunAsync(tx => RequireAsync(tx, tag), s_options, cancellationToken)));
+
+        async Task<string> RequireAsync(Transaction tx, string tag)
+        {
+            var key = TypeCatalog.KeyOf(type, tag);
+            var catalog = await tx.Indexes.ReadCatalogAsync(type, tag).ConfigureAwait(false);
+            catalog.ThrowIfWriterIsOutdated();
+            tx.Write(key, catalog.AdvanceTo(ChangeStage.Required, writingServices));
+            return tx.Commit.Writes[key].Stored.Version;
+        }
+    }
+
     private MigrationProgress? Parse(StoredValue stored)
     {
         if (stored.Value is not { } json)
@@ -144,22 +160,6 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
                 cancellationToken.ThrowIfCancellationRequested();
                 return new BlockingRecord(id, e.Message[..Math.Min(e.Message.Length, MaxReasonLength)]);
             }
-        }
-    }
-
-    /// <summary>Makes every partition refuse older writers, and returns the new version of each catalog.</summary>
-    private Task<string[]> RequireChangesAsync(CancellationToken cancellationToken)
-    {
-        return Task.WhenAll(type.Layout.Tags.Select(
-            tag => store.RunAsync(tx => RequireAsync(tx, tag), s_options, cancellationToken)));
-
-        async Task<string> RequireAsync(Transaction tx, string tag)
-        {
-            var key = TypeCatalog.KeyOf(type, tag);
-            var catalog = await tx.Indexes.ReadCatalogAsync(type, tag).ConfigureAwait(false);
-            catalog.ThrowIfWriterIsOutdated();
-            tx.Write(key, catalog.AdvanceTo(ChangeStage.Required, writingServices));
-            return tx.Commit.Writes[key].Stored.Version;
         }
     }
 

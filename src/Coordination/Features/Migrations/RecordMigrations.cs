@@ -68,7 +68,7 @@ internal sealed class RecordMigrations(
         }
     }
 
-    /// <summary>Updates <see cref="Unfinished"/>, and schedules the job of each migration that may run.</summary>
+    /// <summary>Updates <see cref="Unfinished"/>, and starts each migration that may run.</summary>
     public async Task CheckAsync(CancellationToken cancellationToken)
     {
         if (region.IsStandby)
@@ -87,6 +87,11 @@ internal sealed class RecordMigrations(
             {
                 await jobs.SetAsync(name, JobArgument, EveryFiveSeconds, null, cancellationToken).ConfigureAwait(false);
             }
+        }
+
+        foreach (var type in Types.ExceptBy(statuses.Select(status => status.RecordName), type => type.Name))
+        {
+            await FinishProvisionalChangesAsync(type, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -153,13 +158,13 @@ internal sealed class RecordMigrations(
             return new(type.Name, MigrationState.Outdated, problem);
         }
 
-        var unfinished = catalogs.SelectMany(catalog => catalog.ChangesBefore(ChangeStage.Finished)).ToList();
-        var changes = unfinished.Select(change => change.Text).Distinct().ToList();
-        if (changes.Count == 0)
+        if (catalogs.TrueForAll(catalog => type.Changes.All(catalog.IsAppliedToAllRecords)))
         {
             return null;
         }
 
+        var unfinished = catalogs.SelectMany(catalog => catalog.ChangesBefore(ChangeStage.Finished)).ToList();
+        var changes = unfinished.Select(change => change.Text).Distinct().ToList();
         var subject = $"The migration of '{type.Name}' ({string.Join(", ", changes)})";
         var writers = await ListWritersAsync(type, cancellationToken).ConfigureAwait(false);
         if (writers.Find(instance => instance.Lacks(type, changes)) is { } writer)
@@ -187,6 +192,23 @@ internal sealed class RecordMigrations(
             CheckedRecords = count,
             BlockingRecords = progress?.BlockingRecords ?? [],
         };
+    }
+
+    /// <summary>Migrates a type whose records all have its changes already. That needs neither a scan nor a job.</summary>
+    private async Task FinishProvisionalChangesAsync(RecordType type, CancellationToken cancellationToken)
+    {
+        var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
+        if (!catalogs.Exists(catalog => catalog.IsStored && catalog.ChangesBefore(ChangeStage.Finished).Any()))
+        {
+            return;
+        }
+
+        var writers = await ListWritersAsync(type, cancellationToken).ConfigureAwait(false);
+        if (!writers.Exists(writer => writer.Lacks(type, type.Changes.Select(change => change.Text))))
+        {
+            var migration = new Migration(store, type, writers.Select(writer => writer.Service));
+            await migration.RequireChangesAsync(cancellationToken).ConfigureAwait(false);
+        }
     }
 
     /// <summary>Returns the running instances that may write a type.</summary>

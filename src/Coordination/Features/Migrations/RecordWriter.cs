@@ -9,5 +9,5 @@ namespace AspireRedis.Coordination;
 /// </param>
 internal sealed record RecordWriter(string Service, string Process, Dictionary<string, string[]> Changes)
 {
-    public bool Lacks(RecordType type, List<string> changes) => changes.Except(Changes.GetValueOrDefault(type.Name, [])).Any();
+    public bool Lacks(RecordType type, IEnumerable<string> changes) => changes.Except(Changes.GetValueOrDefault(type.Name, [])).Any();
 }

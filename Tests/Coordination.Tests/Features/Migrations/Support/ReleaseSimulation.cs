@@ -25,7 +25,9 @@ internal sealed class ReleaseSimulation(int seed, Action<HostApplicationBuilder>
         {
             var release = new Release(HasHistory: seed % 2 == 0);
             Deploy(release);
-            await WriteAsync(_writers, count: 60);
+
+            // Without records, overlapping releases make the first writes of the partitions.
+            await WriteAsync(_writers, count: seed % 3 == 0 ? 0 : 60);
             for (var number = 0; number < Releases; number++)
             {
                 release = release.Next(_random);
