@@ -27,7 +27,6 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
     {
         app.MapGet("/no-policy", () => "secret");
         app.MapGet("/services", () => "").RequireAuthorization(Policies.Services);
-        app.MapGet("/endless", (CancellationToken cancellationToken) => Task.Delay(Timeout.Infinite, cancellationToken)).AllowAnonymous();
         app.MapGet("/live", (HttpContext context, LiveStreams streams) => streams.Answer(context.Response, SilentAsync)).AllowAnonymous()
             .DisableRequestTimeout();
     });
@@ -88,7 +87,17 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
 
     [Fact]
     public async Task Request_that_exceeds_its_timeout_gets_504()
-        => Assert.Equal(HttpStatusCode.GatewayTimeout, await GetAsync("/endless", null));
+    {
+        await using var app = Build(
+            routes => routes.MapGet("/endless", (CancellationToken token) => Task.Delay(Timeout.Infinite, token)).AllowAnonymous(),
+            requestTimeout: "00:00:01");
+        await app.StartAsync();
+        using var client = app.GetTestClient();
+
+        using var response = await client.GetAsync("/endless").WaitAsync(Eventually.DefaultBound);
+
+        Assert.Equal(HttpStatusCode.GatewayTimeout, response.StatusCode);
+    }
 
     [Fact]
     public async Task Live_stream_gets_heartbeats_and_a_stream_over_the_limit_gets_503()
@@ -154,7 +163,10 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
     }
 
     /// <summary>Builds an in-memory host with the defaults that all services share.</summary>
-    internal static WebApplication Build(Action<WebApplication> map, Action<IServiceCollection>? configure = null)
+    internal static WebApplication Build(
+        Action<WebApplication> map,
+        Action<IServiceCollection>? configure = null,
+        string requestTimeout = "00:01:00")
     {
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = Environments.Development });
         foreach (var (name, value) in new Dictionary<string, string>
@@ -162,7 +174,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
             ["Authentication:OperatorKeyHashes"] = $"{ShopKeys.HashOf(ShopKeys.Operator)} {ShopKeys.HashOf(s_nextOperatorKey)}",
             ["Authentication:MetricsKeyHashes"] = ShopKeys.HashOf(s_metricsKey), ["Metrics:Endpoint"] = "true",
             ["Authentication:ServiceKey"] = ShopKeys.Service, ["Authentication:SecondServiceKey"] = s_nextServiceKey,
-            ["Requests:Timeout"] = "00:00:01", ["Live:MaxStreams"] = "1", ["Live:Heartbeat"] = "00:00:00.1",
+            ["Requests:Timeout"] = requestTimeout, ["Live:MaxStreams"] = "1", ["Live:Heartbeat"] = "00:00:00.1",
             ["Drain:For"] = "00:05:00",
         })
         {
