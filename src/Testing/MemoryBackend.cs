@@ -48,8 +48,8 @@ internal sealed class MemoryBackend(
 
     public IEventQueue CreateQueue(GroupContext group) => new MemoryQueue(state, host(), group);
 
-    public Task<List<RecordWriter>> ListWritersAsync(CancellationToken cancellationToken)
-        => Task.FromResult(state.RunningHosts.ConvertAll(other => other.Migrations.DescribeInstance()));
+    public Task<List<RecordWriter>?> ListWritersAsync(CancellationToken cancellationToken)
+        => Task.FromResult<List<RecordWriter>?>(state.RunningHosts.ConvertAll(other => other.Migrations.DescribeInstance()));
 
     public async ValueTask DisposeAsync()
     {

@@ -31,8 +31,8 @@ internal interface IBackend
 
     IDeadLetters DeadLetters { get; }
 
-    /// <summary>Returns the running instances of all services.</summary>
-    Task<List<RecordWriter>> ListWritersAsync(CancellationToken cancellationToken);
+    /// <summary>Returns the running instances of all services; null while some may be missing.</summary>
+    Task<List<RecordWriter>?> ListWritersAsync(CancellationToken cancellationToken);
 
     IEventQueue CreateQueue(GroupContext group);
 }

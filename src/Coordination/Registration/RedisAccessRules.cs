@@ -45,7 +45,7 @@ public sealed class RedisAccessRules
         ArgumentException.ThrowIfNullOrWhiteSpace(user);
         var keys = new UserKeys(user);
         User = user;
-        _grants = [("+get +set", $"~{keys.ReceiptPrefix}*"), ("+hset +hdel +hgetall", $"~{keys.Reports}")];
+        _grants = [("+get +set", $"~{keys.ReceiptPrefix}*"), ("+hget +hset +hdel +hgetall", $"~{keys.Reports}")];
     }
 
     private RedisAccessRules(string user, (string, string)[] grants)

@@ -84,10 +84,15 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
 
     public IEventQueue CreateQueue(GroupContext group) => new RedisQueue(group, Deployment, Writer, Durability, _rateLimiters);
 
-    public async Task<List<RecordWriter>> ListWritersAsync(CancellationToken cancellationToken)
+    public async Task<List<RecordWriter>?> ListWritersAsync(CancellationToken cancellationToken)
     {
         var reports = await Instances.ReadAllAsync(cancellationToken).AsReadAsync().ConfigureAwait(false);
         var running = reports.FindAll(report => report.IsRunning);
+        if (running.Count == 0 || running.Exists(report => report.HasJustResumed))
+        {
+            return null;
+        }
+
         return running.ConvertAll(report => new RecordWriter(report.Service, report.Process, report.RecordChanges));
     }
 

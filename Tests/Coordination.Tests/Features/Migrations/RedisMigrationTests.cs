@@ -1,4 +1,5 @@
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
@@ -7,6 +8,8 @@ namespace AspireRedis.Coordination.Tests.Features.Migrations;
 
 public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IClassFixture<RedisFixture>
 {
+    private static readonly Partitions s_partitions = new("clubs", 4);
+
     private string _connectionString = redis.ConnectionString;
 
     public override Task InitializeAsync() => SendAsync(redis.ConnectionString, "FLUSHALL");
@@ -24,8 +27,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         await SetAsync(current, "bob");
 
         await Assert.ThrowsAsync<InvalidOperationException>(() => AssertFoundAsync(current, "ann"));
-        await old.StopAsync();
-        await UntilFinishedAsync(current);
+        await current.Store().MigrateAsync<Member>();
         await AssertFoundAsync(current, "ann", "bob");
     }
 
@@ -42,9 +44,64 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         await SetAsync(old, "ann");
 
         await Assert.ThrowsAsync<InvalidOperationException>(() => AssertFoundAsync(current, "ann"));
+        await current.Store().MigrateAsync<Member>();
+        await AssertFoundAsync(current, "ann", "bob");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Migration_waits_for_an_old_instance_that_has_not_yet_reported_after_an_outage(bool isDataLost)
+    {
+        var old = await DeployAsync<Member>();
+        var current = await DeployAsync<Member>(WithEmail);
+        await (isDataLost ? SendAsync(redis.ConnectionString, "FLUSHALL") : BackdateReportsAsync("^%d+", "1000"));
+        await SetAsync(current, "ann");
+
+        await current.CheckRecordsAsync();
+        await ReportAsync(current);
+        await ReportAsync(current);
+        await current.CheckRecordsAsync();
+        await SetAsync(old, "bob");
+
         await old.StopAsync();
+        await UntilAsync(current, MigrationState.Waiting, "time to report");
+        await BackdateReportsAsync("^(%d+),%d+", "%1,1000");
+        await ReportAsync(current);
         await UntilFinishedAsync(current);
         await AssertFoundAsync(current, "ann", "bob");
+
+        Task BackdateReportsAsync(string pattern, string replacement) => SendAsync(redis.ConnectionString, "EVAL", """
+            local reports = redis.call('HGETALL', KEYS[1])
+            for i = 1, #reports, 2 do redis.call('HSET', KEYS[1], reports[i], (reports[i + 1]:gsub(ARGV[1], ARGV[2]))) end
+            """, 1, new UserKeys("default").Reports, pattern, replacement);
+    }
+
+    [Fact]
+    public async Task Idle_old_instance_does_not_disable_a_newer_index_of_a_type_with_empty_partitions()
+    {
+        var old = await DeployAsync<Member>(WithPartitions);
+        var current = await DeployAsync<Member>(record => WithPartitions(record.OrderedIndex("newer")));
+        await SetAsync(current, "ann");
+
+        await old.CheckRecordsAsync();
+
+        Assert.Equal("ann", Assert.Single((await current.Store().ListAsync<Member>("newer")).Items).Key);
+    }
+
+    [Fact]
+    public async Task Lost_partition_refuses_old_code_again()
+    {
+        var current = await DeployAsync<Member>(WithPartitions);
+        await SetAsync(current, "ann");
+        await current.CheckRecordsAsync();
+        var tag = s_partitions.TagOf("ann");
+        await SendAsync(redis.ConnectionString, "DEL", $"member:{tag}:ann", $"member:catalog:{tag}");
+
+        await current.CheckRecordsAsync();
+
+        var old = await DeployAsync<Member>(record => record.Options.Partitions = s_partitions);
+        await Assert.ThrowsAsync<InvalidOperationException>(() => SetAsync(old, "ann"));
     }
 
     [Fact]
@@ -150,6 +207,8 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         await host.Services.Deployment().Jobs.RunNowAsync("migrate-member", "all");
         await assertions();
     }, "the assertions hold");
+
+    private static void WithPartitions(RecordBuilder<Member> record) => record.OrderedIndex("all").Options.Partitions = s_partitions;
 
     private static async Task SendAsync(string connectionString, string command, params object[] arguments)
     {

@@ -36,8 +36,7 @@ internal sealed class RecordType
         Changes = TypeChange.AllOf(options);
         IsWriter = Changes.Count > 0;
 
-        var isNamed = options.Name is not null;
-        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed);
+        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed: options.Name is not null);
         Schema = new Schema(type, json);
         _earlier = options.Upcasts.ToDictionary(
             earlier => earlier.Key,

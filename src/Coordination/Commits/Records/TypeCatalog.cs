@@ -40,7 +40,7 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
         var stages = new Dictionary<TypeChange, ChangeStage>(_stages);
         foreach (var change in ChangesBefore(stage).Concat(writingServices.Select(TypeChange.WrittenBy)))
         {
-            // A provisional change needs no scan, so it is finished as soon as it is required.
+            // A provisional change needs no scan, so it is finished as soon as older writers are refused.
             stages[change] = IsAppliedToAllRecords(change) ? ChangeStage.Finished : stage;
         }
 

@@ -46,6 +46,6 @@ internal enum ChangeStage
     /// <summary>The migration has started. Code that lacks the index or the version may no longer write.</summary>
     Required,
 
-    /// <summary>The change has been applied to every record, and is required.</summary>
+    /// <summary>The change has been applied to every record, and older code still may not write.</summary>
     Finished,
 }

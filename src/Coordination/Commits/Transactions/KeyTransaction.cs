@@ -127,8 +127,8 @@ internal abstract class KeyTransaction(Commit commit, ReadCache cache)
         return stored;
     }
 
-    /// <summary>Replaces a key. A null value deletes it.</summary>
-    public void Write(string key, byte[]? value, TimeSpan? timeToLive = null, bool keepsTimeToLive = false)
+    /// <summary>Replaces a key, and returns its new value and version. A null value deletes it.</summary>
+    public StoredValue Write(string key, byte[]? value, TimeSpan? timeToLive = null, bool keepsTimeToLive = false)
     {
         var version = Random.Shared.NextInt64().ToString("x16", CultureInfo.InvariantCulture);
         var stored = value is null ? StoredValue.Missing : new(version, value);
@@ -137,6 +137,8 @@ internal abstract class KeyTransaction(Commit commit, ReadCache cache)
             Use(key);
             commit.Writes[key] = new Change.Write(key, stored, timeToLive, keepsTimeToLive);
         }
+
+        return stored;
     }
 
     /// <summary>Sets the time to live of a key, without changing its version.</summary>

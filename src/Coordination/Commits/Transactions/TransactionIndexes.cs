@@ -46,7 +46,7 @@ internal sealed class TransactionIndexes(Transaction tx)
     /// </summary>
     public async ValueTask<TypeCatalog> ReadCatalogAsync(RecordType type, string tag)
     {
-        // With other partitions, this instance would find no catalog, and assume that there are no records.
+        // An instance that is configured with the wrong partitions would find no catalog, and assume that there are no records.
         await tx.Store.Storage.EnsureAsync(type.Layout, store: false).ConfigureAwait(false);
 
         // A catalog that was missing is read again, because a write has probably stored it since.
@@ -144,9 +144,7 @@ internal sealed class TransactionIndexes(Transaction tx)
         catalog.ThrowIfWriterIsOutdated();
         if (catalog.IsChangedByWrite)
         {
-            var key = TypeCatalog.KeyOf(type, Partition);
-            tx.Write(key, catalog.AdvanceTo(ChangeStage.Used));
-            type.Catalogs[Partition] = tx.Commit.Writes[key].Stored;
+            type.Catalogs[Partition] = tx.Write(TypeCatalog.KeyOf(type, Partition), catalog.AdvanceTo(ChangeStage.Used));
         }
     }
 

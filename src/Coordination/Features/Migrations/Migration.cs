@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 /// The migration first makes each <see cref="TypeCatalog"/> refuse older writers. One complete scan then finds all
 /// records that still need migrating. No step relies on locks or timing, so runs may overlap, stall or crash.
 /// </remarks>
-internal sealed class Migration(RedisStore store, RecordType type, params IEnumerable<string> writingServices)
+internal sealed class Migration(RedisStore store, RecordType type, params IEnumerable<RecordWriter> writers)
 {
     private const int MaxReasonLength = 500;
 
@@ -91,11 +91,10 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
 
         async Task<string> RequireAsync(Transaction tx, string tag)
         {
-            var key = TypeCatalog.KeyOf(type, tag);
             var catalog = await tx.Indexes.ReadCatalogAsync(type, tag).ConfigureAwait(false);
             catalog.ThrowIfWriterIsOutdated();
-            tx.Write(key, catalog.AdvanceTo(ChangeStage.Required, writingServices));
-            return tx.Commit.Writes[key].Stored.Version;
+            var required = catalog.AdvanceTo(ChangeStage.Required, writers.Select(writer => writer.Service));
+            return tx.Write(TypeCatalog.KeyOf(type, tag), required).Version;
         }
     }
 
@@ -184,11 +183,10 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
 
     private async Task FinishAsync(Transaction tx, string tag, string expectedVersion)
     {
-        var key = TypeCatalog.KeyOf(type, tag);
         var catalog = await tx.Indexes.ReadCatalogAsync(type, tag).ConfigureAwait(false);
-        if (tx.Commit.Reads[key] == expectedVersion)
+        if (catalog.Version == expectedVersion)
         {
-            tx.Write(key, catalog.AdvanceTo(ChangeStage.Finished));
+            tx.Write(TypeCatalog.KeyOf(type, tag), catalog.AdvanceTo(ChangeStage.Finished));
         }
     }
 }

@@ -8,14 +8,14 @@ namespace AspireRedis.Coordination;
 /// <param name="store">The store.</param>
 /// <param name="host">The host, which has the name of this service.</param>
 /// <param name="region">The role of this region.</param>
-/// <param name="listWritersAsync">Returns the running instances of all services.</param>
+/// <param name="listWritersAsync">Returns the running instances of all services; null while some may be missing.</param>
 /// <param name="jobs">The jobs, which must include those of <see cref="DefineJobs"/>.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class RecordMigrations(
     RedisStore store,
     IHostEnvironment? host,
     RegionRole region,
-    Func<CancellationToken, Task<List<RecordWriter>>> listWritersAsync,
+    Func<CancellationToken, Task<List<RecordWriter>?>> listWritersAsync,
     IRecurringJobs jobs,
     ILogger<RecordMigrations> logger) : BackgroundService, IRecordMigrations, IRecurringJob
 {
@@ -101,8 +101,7 @@ internal sealed class RecordMigrations(
         if (MayRun(await DescribeAsync(type, cancellationToken).ConfigureAwait(false)))
         {
             var writers = await ListWritersAsync(type, cancellationToken).ConfigureAwait(false);
-            var migration = new Migration(store, type, writers.Select(writer => writer.Service));
-            await migration.ContinueAsync(s_runPeriod, cancellationToken).ConfigureAwait(false);
+            await new Migration(store, type, writers ?? []).ContinueAsync(s_runPeriod, cancellationToken).ConfigureAwait(false);
             return;
         }
 
@@ -167,6 +166,11 @@ internal sealed class RecordMigrations(
         var changes = unfinished.Select(change => change.Text).Distinct().ToList();
         var subject = $"The migration of '{type.Name}' ({string.Join(", ", changes)})";
         var writers = await ListWritersAsync(type, cancellationToken).ConfigureAwait(false);
+        if (writers is null)
+        {
+            return new(type.Name, MigrationState.Waiting, $"{subject} waits until all instances have had time to report.");
+        }
+
         if (writers.Find(instance => instance.Lacks(type, changes)) is { } writer)
         {
             var reason = $"{subject} waits for {writer.Service} on {writer.Process}. Upgrade or stop that instance.";
@@ -194,27 +198,33 @@ internal sealed class RecordMigrations(
         };
     }
 
-    /// <summary>Migrates a type whose records all have its changes already. That needs neither a scan nor a job.</summary>
+    /// <summary>Makes a type's provisional changes mandatory, if all running writers declare them.</summary>
     private async Task FinishProvisionalChangesAsync(RecordType type, CancellationToken cancellationToken)
     {
         var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
-        if (!catalogs.Exists(catalog => catalog.IsStored && catalog.ChangesBefore(ChangeStage.Finished).Any()))
+
+        // If newer code has further provisional changes, the catalogs that this instance stores would lack them.
+        var stored = catalogs.FindAll(catalog => catalog.IsStored);
+        if (stored.Count == 0 || stored.Exists(catalog => catalog.IsChangedByWrite) || !catalogs.Exists(catalog => catalog.IsProvisional))
         {
             return;
         }
 
         var writers = await ListWritersAsync(type, cancellationToken).ConfigureAwait(false);
-        if (!writers.Exists(writer => writer.Lacks(type, type.Changes.Select(change => change.Text))))
+        if (writers is not null && !writers.Exists(writer => writer.Lacks(type, type.Changes.Select(change => change.Text))))
         {
-            var migration = new Migration(store, type, writers.Select(writer => writer.Service));
-            await migration.RequireChangesAsync(cancellationToken).ConfigureAwait(false);
+            await new Migration(store, type, writers).RequireChangesAsync(cancellationToken).ConfigureAwait(false);
         }
     }
 
-    /// <summary>Returns the running instances that may write a type.</summary>
-    private async Task<List<RecordWriter>> ListWritersAsync(RecordType type, CancellationToken cancellationToken)
+    /// <summary>Returns the running instances that may write a type; null while some may be missing.</summary>
+    private async Task<List<RecordWriter>?> ListWritersAsync(RecordType type, CancellationToken cancellationToken)
     {
         var instances = await listWritersAsync(cancellationToken).ConfigureAwait(false);
+        if (instances is null)
+        {
+            return null;
+        }
 
         // If one instance of a service writes the type, its other instances will probably write it too.
         var writingServices = instances

@@ -28,6 +28,10 @@ internal sealed record InstanceReport(
     /// <summary>Gets the key of the hash from which the report was read.</summary>
     [JsonIgnore]
     public string? Key { get; init; }
+
+    /// <summary>Gets a value indicating whether reports were interrupted recently, so that those of others may be missing.</summary>
+    [JsonIgnore]
+    public bool HasJustResumed { get; init; }
 }
 
 internal sealed record StreamReport(string Name, Partitions? Partitions);

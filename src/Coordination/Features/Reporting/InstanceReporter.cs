@@ -29,6 +29,7 @@ internal sealed class InstanceReporter(
     private readonly Guid _instance = Guid.NewGuid();
     private volatile IReadOnlyList<FailedCheck> _failedChecks = [];
     private volatile string? _failure;
+    private volatile bool _hasStored;
 
     /// <summary>Gets the reason why the last report was not stored; null if it was stored.</summary>
     public string? Failure => _failure;
@@ -114,8 +115,9 @@ internal sealed class InstanceReporter(
 
         var json = JsonSerializer.Serialize(report, ReportJson.Default.InstanceReport);
         var own = deployment.UserKeys;
-        RedisValue[] arguments = [report.Id, json, (long)InstanceReports.MaxAge.TotalMilliseconds, own.User];
+        RedisValue[] arguments = [report.Id, json, InstanceReports.MaxAge.TotalMilliseconds, own.User, _hasStored, _failure is not null];
         await deployment.EvaluateAsync(s_reportScript, [own.Reports, UserKeys.Reporters], arguments, cancellationToken)
             .ConfigureAwait(false);
+        _hasStored = true;
     }
 }

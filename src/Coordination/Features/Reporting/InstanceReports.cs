@@ -83,15 +83,17 @@ internal sealed class InstanceReports(RedisDeployment deployment)
     }
 
     /// <summary>Parses a stored report: the server's time in Unix milliseconds, a space, and the report as JSON.</summary>
+    /// <remarks>After an interruption, a comma and a second time follow the first.</remarks>
     /// <returns>null for a report that this version cannot read, so that it does not hide the others.</returns>
     private static InstanceReport? Parse(string key, RedisValue value)
     {
         try
         {
             var parts = value.ToString().Split(' ', 2);
-            var at = DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(parts[0], CultureInfo.InvariantCulture));
+            var times = parts[0].Split(',');
+            var at = DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(times[0], CultureInfo.InvariantCulture));
             var report = JsonSerializer.Deserialize(parts[^1], ReportJson.Default.InstanceReport);
-            return report is null ? null : report with { At = at, Key = key };
+            return report is null ? null : report with { At = at, Key = key, HasJustResumed = times.Length > 1 };
         }
         catch (Exception e) when (e is JsonException or FormatException or OverflowException or ArgumentException)
         {

@@ -26,7 +26,7 @@ internal sealed class ReleaseSimulation(int seed, Action<HostApplicationBuilder>
             var release = new Release(HasHistory: seed % 2 == 0);
             Deploy(release);
 
-            // Without records, overlapping releases make the first writes of the partitions.
+            // A third of the runs start empty, so that old and new releases compete for the first write of each partition.
             await WriteAsync(_writers, count: seed % 3 == 0 ? 0 : 60);
             for (var number = 0; number < Releases; number++)
             {
