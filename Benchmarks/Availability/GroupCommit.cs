@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.LocalServers;
 using StackExchange.Redis;
 
 namespace AspireRedis.Benchmarks.Availability;

@@ -6,6 +6,10 @@ namespace AspireRedis.LocalServers;
 /// <summary>Adds the members of the topologies that only tests and benchmarks need.</summary>
 internal static class LocalTopologies
 {
+    /// <summary>Returns a connection string that lists one node, with the administrator's credentials.</summary>
+    public static string ConnectionStringOf(this NodeLayout layout, RedisNode node)
+        => layout.BuildConnectionString([node], "", layout.Login);
+
     extension(RedisTopology topology)
     {
         /// <summary>Gets a connection string for each lock node.</summary>
@@ -26,8 +30,7 @@ internal static class LocalTopologies
     extension(RedisClusterTopology cluster)
     {
         /// <summary>Gets the connection string for plain StackExchange.Redis, which does not support <c>topology=cluster</c>.</summary>
-        public string PlainConnectionString
-            => cluster.ConnectionStringFor(cluster.Login).Replace(",topology=cluster", "", StringComparison.Ordinal);
+        public string PlainConnectionString => cluster.BuildConnectionString(cluster.Nodes, "", cluster.Login);
 
         /// <summary>Creates a cluster on free ports of one host, two for each node. Does not start nodes or write files.</summary>
         /// <exception cref="ArgumentException">An option is invalid. The parameter name is the name of the option.</exception>

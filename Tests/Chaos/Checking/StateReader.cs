@@ -1,6 +1,7 @@
 using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using MimeKit;
 using StackExchange.Redis;

@@ -1,6 +1,7 @@
 using System.Globalization;
 using AspireRedis.Contracts;
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 

@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 

@@ -9,36 +9,28 @@ internal static class PageActions
 {
     private const int MaxBatch = 500;
 
-    public static async Task<object> PauseGroupAsync(PageScope scope, GroupRequest request)
+    public static Task<object> PauseGroupAsync(PageScope scope, GroupRequest request)
     {
         var stream = scope.RequireStream(request.Stream);
-        var exists = await scope.Groups.PauseAsync(stream, request.Group, scope.Aborted).ConfigureAwait(false);
-        return RequireGroup(exists, stream, request.Group);
+        return RequireGroupAsync(scope.Groups.PauseAsync(stream, request.Group, scope.Aborted), stream, request.Group);
     }
 
-    public static async Task<object> ResumeGroupAsync(PageScope scope, GroupRequest request)
+    public static Task<object> ResumeGroupAsync(PageScope scope, GroupRequest request)
     {
         var stream = scope.RequireStream(request.Stream);
-        var exists = await scope.Groups.ResumeAsync(stream, request.Group, scope.Aborted).ConfigureAwait(false);
-        return RequireGroup(exists, stream, request.Group);
+        return RequireGroupAsync(scope.Groups.ResumeAsync(stream, request.Group, scope.Aborted), stream, request.Group);
     }
 
-    public static async Task<object> PauseKeyAsync(PageScope scope, KeyRequest request)
+    public static Task<object> PauseKeyAsync(PageScope scope, KeyRequest request)
     {
         var stream = scope.RequireStream(request.Stream);
-        var exists = await scope.Groups
-            .PauseKeyAsync(stream, request.Group, request.Key, scope.Aborted)
-            .ConfigureAwait(false);
-        return RequireGroup(exists, stream, request.Group);
+        return RequireGroupAsync(scope.Groups.PauseKeyAsync(stream, request.Group, request.Key, scope.Aborted), stream, request.Group);
     }
 
-    public static async Task<object> ResumeKeyAsync(PageScope scope, KeyRequest request)
+    public static Task<object> ResumeKeyAsync(PageScope scope, KeyRequest request)
     {
         var stream = scope.RequireStream(request.Stream);
-        var exists = await scope.Groups
-            .ResumeKeyAsync(stream, request.Group, request.Key, scope.Aborted)
-            .ConfigureAwait(false);
-        return RequireGroup(exists, stream, request.Group);
+        return RequireGroupAsync(scope.Groups.ResumeKeyAsync(stream, request.Group, request.Key, scope.Aborted), stream, request.Group);
     }
 
     public static async Task<object> DeleteBacklogAsync(PageScope scope, KeyRequest request)
@@ -73,36 +65,18 @@ internal static class PageActions
     public static Task<object> CancelTimerAsync(PageScope scope, TimerRequest request)
         => ChangeTimerAsync(scope, request, cancel: true);
 
-    public static async Task<object> RunJobAsync(PageScope scope, JobRequest request)
-    {
-        var exists = await scope.Jobs
-            .RunNowAsync(request.Name, request.Argument, scope.Aborted)
-            .ConfigureAwait(false);
-        return RequireJob(exists, request);
-    }
+    public static Task<object> RunJobAsync(PageScope scope, JobRequest request)
+        => RequireJobAsync(scope.Jobs.RunNowAsync(request.Name, request.Argument, scope.Aborted), request);
 
-    public static async Task<object> PauseJobAsync(PageScope scope, JobRequest request)
-    {
-        var exists = await scope.Jobs
-            .PauseAsync(request.Name, request.Argument, scope.Aborted)
-            .ConfigureAwait(false);
-        return RequireJob(exists, request);
-    }
+    public static Task<object> PauseJobAsync(PageScope scope, JobRequest request)
+        => RequireJobAsync(scope.Jobs.PauseAsync(request.Name, request.Argument, scope.Aborted), request);
 
-    public static async Task<object> ResumeJobAsync(PageScope scope, JobRequest request)
-    {
-        var exists = await scope.Jobs
-            .ResumeAsync(request.Name, request.Argument, scope.Aborted)
-            .ConfigureAwait(false);
-        return RequireJob(exists, request);
-    }
+    public static Task<object> ResumeJobAsync(PageScope scope, JobRequest request)
+        => RequireJobAsync(scope.Jobs.ResumeAsync(request.Name, request.Argument, scope.Aborted), request);
 
-    public static async Task<object> CancelJobAsync(PageScope scope, JobRequest request)
+    public static Task<object> CancelJobAsync(PageScope scope, JobRequest request)
     {
-        var exists = await scope.Jobs
-            .ChangeAsync(request.Name, request.Argument, Cancel, scope.Aborted)
-            .ConfigureAwait(false);
-        return RequireJob(exists, request);
+        return RequireJobAsync(scope.Jobs.ChangeAsync(request.Name, request.Argument, Cancel, scope.Aborted), request);
 
         void Cancel(RecurringJobState state, DateTimeOffset now)
         {
@@ -172,14 +146,18 @@ internal static class PageActions
     private static ChangeCount RequireFound(bool exists, string notFoundMessage)
         => exists ? new ChangeCount(1) : throw PageProblem.NotFound(notFoundMessage);
 
-    private static ChangeCount RequireGroup(bool exists, string stream, string group)
-        => RequireFound(exists, $"The stream '{stream}' has no group '{group}'.");
+    private static async Task<object> RequireGroupAsync(Task<bool> change, string stream, string group)
+    {
+        var exists = await change.ConfigureAwait(false);
+        return RequireFound(exists, $"The stream '{stream}' has no group '{group}'.");
+    }
 
     private static ChangeCount RequireDeadLetter(bool exists, string stream, string id)
         => RequireFound(exists, $"The stream '{stream}' has no dead letter '{id}'. Someone may have requeued or deleted it.");
 
-    private static ChangeCount RequireJob(bool exists, JobRequest request)
+    private static async Task<object> RequireJobAsync(Task<bool> change, JobRequest request)
     {
+        var exists = await change.ConfigureAwait(false);
         var id = RecurringJobState.IdOf(request.Name, request.Argument);
         return RequireFound(exists, $"No service has reported a recurring job '{id}'.");
     }

@@ -31,7 +31,6 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     private readonly RegionOptions _options;
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
-    private readonly RegionOperator _operator;
     private readonly RegionStandby _standby;
     private readonly ReplicationLag _lag;
     private readonly RegionAgentProgress _progress;
@@ -61,12 +60,12 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     {
         _clock = clock ?? TimeProvider.System;
         _logger = logger ?? NullLogger<RegionAgent>.Instance;
-        _operator = new RegionOperator(options, _clock, _logger);
+        Operator = new RegionOperator(options, _clock, _logger);
         _options = options;
         _lag = new ReplicationLag(options.Name);
         _progress = new RegionAgentProgress(options, _clock);
         _running = new(this, RunAsync);
-        _standby = _operator.StandbyOf(options.Name);
+        _standby = Operator.StandbyOf(options.Name);
         _lastSeen = _clock.GetTimestamp();
     }
 
@@ -93,15 +92,15 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     /// <summary>Gets the standby's replication lag in time; null if the region is not a standby or has not caught up yet.</summary>
     public TimeSpan? Lag => LagBytes is null ? null : _lag.Time;
 
-    internal RegionOperator Operator => _operator;
+    internal RegionOperator Operator { get; }
 
-    private RegionWitnesses Witnesses => _operator.Witnesses;
+    private RegionWitnesses Witnesses => Operator.Witnesses;
 
-    private RegionPromotion Promotion => _operator.Promotion(_options.Name);
+    private RegionPromotion Promotion => Operator.Promotion(_options.Name);
 
-    private RegionServers Own => _operator.Servers(_options.Name);
+    private RegionServers Own => Operator.Servers(_options.Name);
 
-    private RegionServers Other => _operator.Other(_options.Name);
+    private RegionServers Other => Operator.Other(_options.Name);
 
     /// <inheritdoc/>
     public Task StartAsync(CancellationToken cancellationToken)
@@ -120,7 +119,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _running.DisposeAsync().ConfigureAwait(false);
-        await _operator.DisposeAsync().ConfigureAwait(false);
+        await Operator.DisposeAsync().ConfigureAwait(false);
     }
 
     private Task RunAsync(CancellationToken stopping)
@@ -367,7 +366,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
 
         var lease = await AcquireAsync(record, server.Stamp, cancellationToken).ConfigureAwait(false);
-        var operation = new RegionOperation(agentLease, activity: null, _operator.StepDone);
+        var operation = new RegionOperation(agentLease, activity: null, Operator.StepDone);
         await Promotion.PromoteAsync(server, lease, operation, cancellationToken).ConfigureAwait(false);
         await Promotion.FinishAsync(server.Link, lease, operation, cancellationToken).ConfigureAwait(false);
     }
@@ -381,7 +380,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         // A promotion that was abandoned may have ended the epoch.
         var lease = await RenewAsync(record, primary.Stamp, cancellationToken).ConfigureAwait(false)
             ?? await AcquireAsync(record, primary.Stamp, cancellationToken).ConfigureAwait(false);
-        await _operator.Permits.GrantAsync(primary, lease, cancellationToken).ConfigureAwait(false);
+        await Operator.Permits.GrantAsync(primary, lease, cancellationToken).ConfigureAwait(false);
         if (primary.HandOver?.Epoch == lease.Epoch)
         {
             // During a planned switch, the Sentinels must not monitor the primary.
@@ -559,7 +558,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
             "Region {Active} is lost: its lease has expired, and it did not respond for {Elapsed:0.0} s.",
             record.Last?.Region,
             unavailableFor.TotalSeconds);
-        var result = await _operator.PromoteAsync(_options.Name, acceptLoss: false, cancellationToken)
+        var result = await Operator.PromoteAsync(_options.Name, acceptLoss: false, cancellationToken)
             .ConfigureAwait(false);
         _logger.LogWarning("Region {Region} is now active, epoch {Epoch}.", result.Region, result.Epoch);
     }

@@ -78,9 +78,6 @@ internal abstract class NodeLayout
     /// <summary>Returns the connection string with the given credentials. Pass null to omit them.</summary>
     public abstract string ConnectionStringFor(RedisLogin? login);
 
-    /// <summary>Returns a connection string that lists one node, with the administrator's credentials.</summary>
-    public string ConnectionStringOf(RedisNode node) => BuildConnectionString([node], "", Login);
-
     /// <summary>Returns the initial content of a node's configuration file.</summary>
     /// <param name="node">A node of this deployment.</param>
     /// <param name="dataDirectory">The path of the data directory on the node, such as <c>/data</c> in a container.</param>
@@ -142,7 +139,7 @@ internal abstract class NodeLayout
         }
     }
 
-    protected string BuildConnectionString(IEnumerable<RedisNode> nodes, string settings, RedisLogin? login)
+    public string BuildConnectionString(IEnumerable<RedisNode> nodes, string settings, RedisLogin? login)
         => $"{string.Join(',', nodes.Select(n => n.Address))}{settings}{login?.Suffix}{Tls?.Suffix}";
 
     private static bool IsUser(string line) => line.StartsWith(UserPrefix, StringComparison.Ordinal);

@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Holding;
 using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
+using AspireRedis.LocalServers;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Queue.Consuming;

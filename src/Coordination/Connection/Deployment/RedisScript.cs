@@ -146,7 +146,7 @@ public sealed partial class RedisScript
         IDatabase database,
         RedisKey[] keys,
         RedisValue[] arguments,
-        CommandFlags flags = CommandFlags.None)
+        CommandFlags flags)
         => database.ScriptEvaluateAsync(_hash, keys, arguments, flags);
 
     /// <summary>

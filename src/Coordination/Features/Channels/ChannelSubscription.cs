@@ -15,15 +15,13 @@ namespace AspireRedis.Coordination;
 /// never moves.
 /// </param>
 /// <param name="channel">The channel.</param>
-/// <param name="handler">The message handler.</param>
-/// <param name="clock">The clock.</param>
+/// <param name="dispatcher">Calls the handler.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class ChannelSubscription<T>(
     Func<IConnectionMultiplexer> connect,
     Func<Task>? whenMoved,
     ChannelType channel,
-    IChannelHandler<T> handler,
-    TimeProvider clock,
+    ChannelDispatcher<T> dispatcher,
     ILogger logger)
     : IAsyncDisposable
     where T : class
@@ -147,7 +145,6 @@ internal sealed class ChannelSubscription<T>(
 
     private async Task HandleAllAsync()
     {
-        var dispatcher = new ChannelDispatcher<T>(channel, handler, clock, logger);
         while (!_ending.IsCancellationRequested)
         {
             await dispatcher.HandleNextAsync(_buffer, _ending.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -53,8 +53,7 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
             () => deployment.PrimaryOf(SlotKeyOf(type)).Connection,
             whenMoved,
             type,
-            handler,
-            clock,
+            new ChannelDispatcher<T>(type, handler, clock, logger),
             logger);
         try
         {
