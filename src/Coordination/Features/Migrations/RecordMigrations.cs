@@ -98,10 +98,10 @@ internal sealed class RecordMigrations(
     async Task IRecurringJob.RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
     {
         var type = Types.First(type => JobNameOf(type.Name) == context.Name);
-        if (MayRun(await DescribeAsync(type, cancellationToken).ConfigureAwait(false)))
+        var writers = await ListWritersAsync(type, cancellationToken).ConfigureAwait(false);
+        if (writers is not null && MayRun(await DescribeAsync(type, cancellationToken).ConfigureAwait(false)))
         {
-            var writers = await ListWritersAsync(type, cancellationToken).ConfigureAwait(false);
-            await new Migration(store, type, writers ?? []).ContinueAsync(s_runPeriod, cancellationToken).ConfigureAwait(false);
+            await new Migration(store, type, writers).ContinueAsync(s_runPeriod, cancellationToken).ConfigureAwait(false);
             return;
         }
 
@@ -205,7 +205,7 @@ internal sealed class RecordMigrations(
 
         // If newer code has further provisional changes, the catalogs that this instance stores would lack them.
         var stored = catalogs.FindAll(catalog => catalog.IsStored);
-        if (stored.Count == 0 || stored.Exists(catalog => catalog.IsChangedByWrite) || !catalogs.Exists(catalog => catalog.IsProvisional))
+        if (stored is [] || stored.Exists(catalog => catalog.IsChangedByWrite) || !catalogs.Exists(catalog => catalog.IsProvisional))
         {
             return;
         }
