@@ -100,7 +100,7 @@ public sealed class HandlerTimeoutTests(PostgresFixture postgres, RedisFixture r
             Configure = builder => builder.AddHandler<Numbered, THandler>(_group, Configure).Services.AddSingleton(this),
         });
 
-        // The first query of a context is slow, and must not count against the timeout.
+        // EF Core's first query is slow. Run it now, so that it does not use up the HandlerTimeout.
         await _app.NotesAsync();
         await _app.Get<IEventPublisher>().PublishAsync(new Numbered("a", 1));
         await _app.Get<IEventPublisher>().PublishAsync(new Numbered("a", 2));

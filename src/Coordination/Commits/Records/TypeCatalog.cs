@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination;
 /// <summary>The stage of each <see cref="TypeChange"/> of one record type in one partition. Immutable.</summary>
 /// <remarks>
 /// The first record of a partition is committed together with its catalog, so a partition without a catalog is empty.
-/// A commit that has read the catalog checks its version, so a stalled instance cannot write by outdated rules.
+/// A commit that has read the catalog checks its version, so a stalled instance cannot miss the start of a migration.
 /// </remarks>
 internal sealed class TypeCatalog(RecordType type, StoredValue stored)
 {

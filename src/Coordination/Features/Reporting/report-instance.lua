@@ -32,7 +32,8 @@ else
   was_interrupted = was_interrupted or was_silent or ARGV[5] == '1'
 end
 
--- The report keeps the end of an interruption until all other instances have had time to report again.
+-- After an interruption, other instances may not have reported yet. To show that, each report of the next ARGV[3] ms
+-- also has the time at which this instance resumed.
 local times = string.format('%.0f', now)
 local resumed_at = was_interrupted and times or string.match(previous or '', '^%d+,(%d+)')
 if resumed_at and not is_outdated(resumed_at) then times = times .. ',' .. resumed_at end

@@ -34,7 +34,8 @@ internal abstract class HandlerRoute<T, THandler>(EventType type, IServiceScopeF
 
     private async Task<bool> IsInInboxAsync(Delivery delivery)
     {
-        // A silent database must not use up the attempts of the give-up handler. The inbox has its own timeout.
+        // A database that does not respond must not use up the attempts of the give-up handler.
+        // The query of the SQL inbox has its own timeout.
         delivery.Run.Limit.StopTimer();
         using var scope = scopes.CreateScope();
         foreach (var inbox in scope.ServiceProvider.GetServices<IInbox>())
