@@ -29,11 +29,17 @@ internal sealed class MigrationSuite : ISuite
         await old.StopAsync();
         using var current = await StartAsync(topology, record => record.Unique("email", member => member.Email));
         var store = StoreOf(current);
+        var migrations = current.Services.GetRequiredService<IRecordMigrations>();
+        while (await migrations.ListAsync() is [{ State: MigrationState.Waiting }])
+        {
+            await Task.Delay(s_round);
+        }
+
         var start = Stopwatch.GetTimestamp();
         var initialMemory = GC.GetTotalMemory(forceFullCollection: true);
         var maxMemory = initialMemory;
         List<double> during = [];
-        while (await current.Services.GetRequiredService<IRecordMigrations>().ListAsync() is [var status])
+        while (await migrations.ListAsync() is [var status])
         {
             Console.WriteLine(status.Description);
             during.AddRange(await MeasureWritesAsync(store, count, s_round));

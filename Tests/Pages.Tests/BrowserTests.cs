@@ -215,7 +215,8 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         var health = host.Get<HealthCheckService>();
         await Eventually.TrueAsync(
             async () => (await health.CheckHealthAsync()).Entries["records"].Description?.Contains("blocked", StringComparison.Ordinal) == true,
-            "the migration is blocked");
+            "the migration has waited for the reports of all instances, and is blocked",
+            TimeSpan.FromSeconds(90));
         await using var tab = await OpenPage.SignInAsync(chromium, host);
 
         await tab.PressAsync(tab.Link("Services"));

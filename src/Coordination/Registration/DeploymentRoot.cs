@@ -127,6 +127,7 @@ internal sealed class DeploymentRoot
 
     public InstanceReporter CreateReporter(RedisBackend redis) => new(
         redis.Deployment,
+        redis.Instances.OwnIdPrefix,
         Types.Events,
         Processes,
         Consumers,

@@ -86,14 +86,8 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
 
     public async Task<List<RecordWriter>?> ListWritersAsync(CancellationToken cancellationToken)
     {
-        var reports = await Instances.ReadAllAsync(cancellationToken).AsReadAsync().ConfigureAwait(false);
-        var running = reports.FindAll(report => report.IsRunning);
-        if (running.Count == 0 || running.Exists(report => report.HasJustResumed))
-        {
-            return null;
-        }
-
-        return running.ConvertAll(report => new RecordWriter(report.Service, report.Process, report.RecordChanges));
+        var running = await Instances.ListRunningAsync(cancellationToken).AsReadAsync().ConfigureAwait(false);
+        return running?.ConvertAll(report => new RecordWriter(report.Service, report.Process, report.RecordChanges));
     }
 
     public async ValueTask DisposeAsync()

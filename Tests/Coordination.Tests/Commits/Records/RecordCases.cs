@@ -262,6 +262,7 @@ public abstract class RecordCases : TestHosts
         await old.StopAsync();
 
         var current = await StartAsync(redis => redis.Record<Renamed>(record => DeclareUpcast(record.Name("account"))));
+        await current.Services.SkipWaitForReportsAsync();
 
         await SoonAsync(async () => Assert.Empty(await current.Services.GetRequiredService<IRecordMigrations>().ListAsync()));
         var withoutUpcast = await StoreAsync<Renamed>(record => record.Version(2));

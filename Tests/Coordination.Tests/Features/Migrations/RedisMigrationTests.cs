@@ -1,6 +1,5 @@
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
 
@@ -48,33 +47,17 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         await AssertFoundAsync(current, "ann", "bob");
     }
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Migration_waits_for_an_old_instance_that_has_not_yet_reported_after_an_outage(bool isDataLost)
+    [Fact]
+    public async Task Health_is_degraded_while_the_commit_that_refuses_older_writers_fails()
     {
-        var old = await DeployAsync<Member>();
-        var current = await DeployAsync<Member>(WithEmail);
-        await (isDataLost ? SendAsync(redis.ConnectionString, "FLUSHALL") : BackdateReportsAsync("^%d+", "1000"));
+        var current = await StartAsync(app => app.Record<Member>(WithEmail).Services.InterceptCommits(
+            (commit, storage) => commit.Records.Count > 0 ? storage.CommitAsync(commit) : throw new InvalidDataException("Planted.")));
         await SetAsync(current, "ann");
-
-        await current.CheckRecordsAsync();
         await ReportAsync(current);
-        await ReportAsync(current);
-        await current.CheckRecordsAsync();
-        await SetAsync(old, "bob");
 
-        await old.StopAsync();
-        await UntilAsync(current, MigrationState.Waiting, "time to report");
-        await BackdateReportsAsync("^(%d+),%d+", "%1,1000");
-        await ReportAsync(current);
-        await UntilFinishedAsync(current);
-        await AssertFoundAsync(current, "ann", "bob");
-
-        Task BackdateReportsAsync(string pattern, string replacement) => SendAsync(redis.ConnectionString, "EVAL", """
-            local reports = redis.call('HGETALL', KEYS[1])
-            for i = 1, #reports, 2 do redis.call('HSET', KEYS[1], reports[i], (reports[i + 1]:gsub(ARGV[1], ARGV[2]))) end
-            """, 1, new UserKeys("default").Reports, pattern, replacement);
+        await Eventually.HoldsAsync(
+            async () => Assert.Contains("Planted.", (await current.CheckRecordsAsync()).Description, StringComparison.Ordinal),
+            "the health check names the failure");
     }
 
     [Fact]
@@ -200,7 +183,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
 
     protected override void Connect(HostApplicationBuilder builder) => builder.Configuration["ConnectionStrings:redis"] = _connectionString;
 
-    protected override Task ReportAsync(IHost host) => host.Services.GetRequiredService<InstanceReporter>().ReportAsync(default);
+    protected override Task ReportAsync(IHost host) => host.Services.SkipWaitForReportsAsync();
 
     protected override Task SoonAsync(IHost host, Func<Task> assertions) => Eventually.HoldsAsync(async () =>
     {

@@ -1,5 +1,3 @@
-using StackExchange.Redis;
-
 namespace AspireRedis.Coordination;
 
 /// <summary>The clock by which recurring jobs start. All instances must share it.</summary>
@@ -15,14 +13,6 @@ internal interface IJobClock
 /// <summary>Reads the clock of the primary that stores the jobs.</summary>
 internal sealed class RedisJobClock(RedisDeployment deployment) : IJobClock
 {
-    public async Task<DateTimeOffset> NowAsync(CancellationToken cancellationToken)
-    {
-        var time = await deployment.RunAsync(
-            HashTag.Default,
-            database => database.ExecuteAsync("TIME", [], CommandFlags.DemandMaster),
-            repeatable: true,
-            cancellationToken)
-            .AsReadAsync().ConfigureAwait(false);
-        return DateTimeOffset.FromUnixTimeMilliseconds(((long)time[0] * 1000) + ((long)time[1] / 1000));
-    }
+    public Task<DateTimeOffset> NowAsync(CancellationToken cancellationToken)
+        => deployment.RunAsync(HashTag.Default, ServerClock.ReadAsync, repeatable: true, cancellationToken).AsReadAsync();
 }

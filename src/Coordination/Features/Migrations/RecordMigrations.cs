@@ -49,24 +49,8 @@ internal sealed class RecordMigrations(
         return new RecordWriter(_service, $"{Environment.MachineName}-{Environment.ProcessId}", changes);
     }
 
-    public async Task<IReadOnlyList<MigrationStatus>> ListAsync(CancellationToken cancellationToken = default)
-    {
-        var statuses = await Task.WhenAll(Types.Select(TryDescribeAsync)).ConfigureAwait(false);
-        return [.. statuses.OfType<MigrationStatus>()];
-
-        async Task<MigrationStatus?> TryDescribeAsync(RecordType type)
-        {
-            try
-            {
-                return await DescribeAsync(type, cancellationToken).ConfigureAwait(false);
-            }
-            catch (Exception e) when (e is not OperationCanceledException && !RedisFailure.IsOutage(e))
-            {
-                // One type must not stop the migrations of the others.
-                return new(type.Name, MigrationState.Outdated, $"This instance cannot use '{type.Name}': {e.Message}");
-            }
-        }
-    }
+    public Task<IReadOnlyList<MigrationStatus>> ListAsync(CancellationToken cancellationToken = default)
+        => CollectStatusesAsync(type => DescribeAsync(type, cancellationToken));
 
     /// <summary>Updates <see cref="Unfinished"/>, and starts each migration that may run.</summary>
     public async Task CheckAsync(CancellationToken cancellationToken)
@@ -77,7 +61,7 @@ internal sealed class RecordMigrations(
             return;
         }
 
-        var statuses = await ListAsync(cancellationToken).ConfigureAwait(false);
+        var statuses = await CollectStatusesAsync(CheckTypeAsync).ConfigureAwait(false);
         LogChanges(statuses);
         _unfinished = statuses;
         foreach (var status in statuses.Where(MayRun))
@@ -89,9 +73,15 @@ internal sealed class RecordMigrations(
             }
         }
 
-        foreach (var type in Types.ExceptBy(statuses.Select(status => status.RecordName), type => type.Name))
+        async Task<MigrationStatus?> CheckTypeAsync(RecordType type)
         {
-            await FinishProvisionalChangesAsync(type, cancellationToken).ConfigureAwait(false);
+            var status = await DescribeAsync(type, cancellationToken).ConfigureAwait(false);
+            if (status is null && type.Changes.Count > 0)
+            {
+                await FinishProvisionalChangesAsync(type, cancellationToken).ConfigureAwait(false);
+            }
+
+            return status;
         }
     }
 
@@ -147,6 +137,25 @@ internal sealed class RecordMigrations(
         }
 
         return null;
+    }
+
+    private async Task<IReadOnlyList<MigrationStatus>> CollectStatusesAsync(Func<RecordType, Task<MigrationStatus?>> getStatusAsync)
+    {
+        var statuses = await Task.WhenAll(Types.Select(TryGetStatusAsync)).ConfigureAwait(false);
+        return [.. statuses.OfType<MigrationStatus>()];
+
+        async Task<MigrationStatus?> TryGetStatusAsync(RecordType type)
+        {
+            try
+            {
+                return await getStatusAsync(type).ConfigureAwait(false);
+            }
+            catch (Exception e) when (e is not OperationCanceledException && !RedisFailure.IsOutage(e))
+            {
+                // One type must not stop the migrations of the others.
+                return new(type.Name, MigrationState.Outdated, $"This instance cannot use '{type.Name}': {e.Message}");
+            }
+        }
     }
 
     private async Task<MigrationStatus?> DescribeAsync(RecordType type, CancellationToken cancellationToken)

@@ -29,9 +29,12 @@ internal sealed record InstanceReport(
     [JsonIgnore]
     public string? Key { get; init; }
 
-    /// <summary>Gets a value indicating whether reports were interrupted recently, so that those of others may be missing.</summary>
+    /// <summary>
+    /// Gets a value indicating whether the instance has been reporting for <see cref="InstanceReports.MaxAge"/> or longer, with no gap
+    /// above <see cref="InstanceReports.MaxGap"/>.
+    /// </summary>
     [JsonIgnore]
-    public bool HasJustResumed { get; init; }
+    public bool IsUninterrupted { get; init; }
 }
 
 internal sealed record StreamReport(string Name, Partitions? Partitions);

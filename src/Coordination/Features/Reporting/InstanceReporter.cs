@@ -10,6 +10,7 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal sealed class InstanceReporter(
     RedisDeployment deployment,
+    string idPrefix,
     EventTypes events,
     ProcessClient processes,
     ConsumerGroupService consumers,
@@ -26,10 +27,8 @@ internal sealed class InstanceReporter(
         = RedisScript.Load<InstanceReporter>("report-instance", repeatable: true);
 
     private readonly bool _isDevelopment = host?.IsDevelopment() == true;
-    private readonly Guid _instance = Guid.NewGuid();
     private volatile IReadOnlyList<FailedCheck> _failedChecks = [];
     private volatile string? _failure;
-    private volatile bool _hasStored;
 
     /// <summary>Gets the reason why the last report was not stored; null if it was stored.</summary>
     public string? Failure => _failure;
@@ -42,7 +41,7 @@ internal sealed class InstanceReporter(
             .Select(job => new JobReport(job.Name, job.Options.OverdueAfter, job.Options.FreesMemory));
         var writer = migrations.DescribeInstance();
         return new InstanceReport(
-            Id: $"{_instance:N}{writer.Service}",
+            Id: idPrefix + writer.Service,
             Service: writer.Service,
             Process: writer.Process,
             IsRunning: true,
@@ -115,9 +114,9 @@ internal sealed class InstanceReporter(
 
         var json = JsonSerializer.Serialize(report, ReportJson.Default.InstanceReport);
         var own = deployment.UserKeys;
-        RedisValue[] arguments = [report.Id, json, InstanceReports.MaxAge.TotalMilliseconds, own.User, _hasStored, _failure is not null];
+        RedisValue[] arguments
+            = [report.Id, json, own.User, InstanceReports.MaxAge.TotalMilliseconds, InstanceReports.MaxGap.TotalMilliseconds];
         await deployment.EvaluateAsync(s_reportScript, [own.Reports, UserKeys.Reporters], arguments, cancellationToken)
             .ConfigureAwait(false);
-        _hasStored = true;
     }
 }

@@ -9,7 +9,11 @@ namespace AspireRedis.Coordination;
 /// <summary>Reads the reports of all instances, the only record of which ones are running. Safe for concurrent use.</summary>
 internal sealed class InstanceReports(RedisDeployment deployment)
 {
+    /// <summary>The time after which an instance without a new report counts as stopped.</summary>
     public static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(20);
+
+    /// <summary>The longest normal gap between two reports. It covers their interval and the timeout of the health checks.</summary>
+    public static readonly TimeSpan MaxGap = TimeSpan.FromSeconds(11);
 
     private static readonly TimeSpan s_refreshInterval = TimeSpan.FromMilliseconds(500);
 
@@ -17,6 +21,21 @@ internal sealed class InstanceReports(RedisDeployment deployment)
     private volatile List<InstanceReport> _latest = [];
     private Task _refresh = Task.CompletedTask;
     private long _refreshedAt;
+
+    /// <summary>Gets the text with which the id of this instance's report begins.</summary>
+    public string OwnIdPrefix { get; } = Guid.NewGuid().ToString("N");
+
+    /// <summary>Returns the running instances; null while some may be missing.</summary>
+    /// <remarks>
+    /// After an outage or a data loss, the report of a running instance can be outdated or missing. The list is therefore trusted
+    /// only if this instance's own reports are uninterrupted, which shows that the others have had time to report too.
+    /// </remarks>
+    public async Task<List<InstanceReport>?> ListRunningAsync(CancellationToken cancellationToken)
+    {
+        var reports = await ReadAllAsync(cancellationToken).ConfigureAwait(false);
+        var own = reports.Find(report => report.Id.StartsWith(OwnIdPrefix, StringComparison.Ordinal));
+        return own is { IsUninterrupted: true } ? reports.FindAll(report => report.IsRunning) : null;
+    }
 
     /// <summary>Returns the number of running instances of a group.</summary>
     /// <remarks>If the reports are unavailable, the last ones count, because the group may be on a shard that works.</remarks>
@@ -69,31 +88,36 @@ internal sealed class InstanceReports(RedisDeployment deployment)
     private static async Task<List<InstanceReport>> ReadAsync(IDatabase database)
     {
         var users = await database.SetMembersAsync(UserKeys.Reporters, CommandFlags.DemandMaster).ConfigureAwait(false);
-        List<InstanceReport> reports = [];
+        List<(string Key, RedisValue Value)> stored = [];
         foreach (var key in users.Select(user => new UserKeys(user!).Reports))
         {
             var values = await database.HashValuesAsync(key, CommandFlags.DemandMaster).ConfigureAwait(false);
-            reports.AddRange(values.Select(value => Parse(key, value)).OfType<InstanceReport>());
+            stored.AddRange(values.Select(value => (key, value)));
         }
 
-        // A report from the future would make the instances of all other services seem to have stopped.
-        var time = await database.ExecuteAsync("TIME", [], CommandFlags.DemandMaster).ConfigureAwait(false);
-        var now = DateTimeOffset.FromUnixTimeSeconds((long)time[0] + 1);
-        return reports.ConvertAll(report => report.At > now ? report with { At = now } : report);
+        // Read the time last, so that a stall between the commands cannot make a report seem recent.
+        var now = await ServerClock.ReadAsync(database).ConfigureAwait(false);
+        return [.. stored.Select(entry => Parse(entry.Key, entry.Value, now)).OfType<InstanceReport>()];
     }
 
-    /// <summary>Parses a stored report: the server's time in Unix milliseconds, a space, and the report as JSON.</summary>
-    /// <remarks>After an interruption, a comma and a second time follow the first.</remarks>
+    /// <summary>Parses a stored report, which has the form <c>AT,SINCE JSON</c>.</summary>
+    /// <remarks>Both times are Unix milliseconds by the server's clock. SINCE is the first report after the last interruption.</remarks>
     /// <returns>null for a report that this version cannot read, so that it does not hide the others.</returns>
-    private static InstanceReport? Parse(string key, RedisValue value)
+    private static InstanceReport? Parse(string key, RedisValue value, DateTimeOffset now)
     {
         try
         {
             var parts = value.ToString().Split(' ', 2);
-            var times = parts[0].Split(',');
-            var at = DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(times[0], CultureInfo.InvariantCulture));
+            var times = Array.ConvertAll(
+                parts[0].Split(','),
+                time => DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(time, CultureInfo.InvariantCulture)));
+
+            // A report from the future would make the instances of all other services seem to have stopped.
+            var at = times[0] > now ? now : times[0];
+            var since = times[^1];
+            var isUninterrupted = at - since >= MaxAge && now - at <= MaxGap;
             var report = JsonSerializer.Deserialize(parts[^1], ReportJson.Default.InstanceReport);
-            return report is null ? null : report with { At = at, Key = key, HasJustResumed = times.Length > 1 };
+            return report is null ? null : report with { At = at, Key = key, IsUninterrupted = isUninterrupted };
         }
         catch (Exception e) when (e is JsonException or FormatException or OverflowException or ArgumentException)
         {

@@ -25,6 +25,8 @@ internal static class RecordTour
 
         await Eventually.HoldsAsync(async () =>
         {
+            await current.Get<IServiceProvider>().SkipWaitForReportsAsync();
+            await current.Get<DeploymentRoot>().Migrations.CheckAsync(default);
             await current.Get<IRecurringJobs>().RunNowAsync(RecordMigrations.JobNameOf(name), RecordMigrations.JobArgument);
             Assert.Empty(await current.Get<IRecordMigrations>().ListAsync());
         }, "the migration has finished");

@@ -20,6 +20,22 @@ internal static class MigrationSteps
         return [.. progress?.BlockingRecords.Select(record => record.Id) ?? []];
     }
 
+    /// <summary>Backdates the first report of an instance, so that its migrations need not wait for 20 seconds.</summary>
+    public static async Task SkipWaitForReportsAsync(this IServiceProvider services)
+    {
+        if (services.Deployment().Backend is not RedisBackend { Deployment: var deployment })
+        {
+            return;
+        }
+
+        const string Backdate = "redis.call('HSET', KEYS[1], ARGV[1], (redis.call('HGET', KEYS[1], ARGV[1]):gsub(',%d+', ',0', 1)))";
+        var reporter = services.GetRequiredService<InstanceReporter>();
+        var key = deployment.UserKeys.Reports;
+        await reporter.ReportAsync(default);
+        await deployment.RunAsync(
+            key, database => database.ExecuteAsync("EVAL", Backdate, 1, key, reporter.Describe().Id), repeatable: true, default);
+    }
+
     /// <summary>Updates and returns the result of the health check <c>records</c>.</summary>
     public static async Task<HealthReportEntry> CheckRecordsAsync(this IHost host)
     {

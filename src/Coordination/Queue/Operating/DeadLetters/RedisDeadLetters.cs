@@ -148,13 +148,9 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
 
     protected override async Task<long> ReadClockAsync(StreamPart part, CancellationToken cancellationToken)
     {
-        var reply = await deployment.RunAsync(
-            KeyOf(part),
-            database => database.ExecuteAsync("TIME", [], CommandFlags.DemandMaster),
-            repeatable: true,
-            cancellationToken).ConfigureAwait(false);
-        var time = (long[])reply!;
-        return (time[0] * 1000) + (time[1] / 1000);
+        var now = await deployment.RunAsync(KeyOf(part), ServerClock.ReadAsync, repeatable: true, cancellationToken)
+            .ConfigureAwait(false);
+        return now.ToUnixTimeMilliseconds();
     }
 
     protected override async IAsyncEnumerable<DeadLetter> ReadAsync(
