@@ -19,7 +19,9 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
             .AddHandler<Numbered, Recorder>("one").AddHandler<Numbered, Recorder>("two"));
         var provider = host.Services;
         // A web server starts after these services. If its port is in use, no event may have been handled.
-        foreach (var service in provider.GetServices<IHostedService>())
+        var services = provider.GetServices<IHostedService>().ToList();
+        await Task.WhenAll(services.OfType<IHostedLifecycleService>().Select(service => service.StartingAsync(default)));
+        foreach (var service in services)
         {
             await service.StartAsync(default);
         }

@@ -29,11 +29,8 @@ internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<He
         HealthCheckResult result;
         try
         {
-            var scope = scopes.CreateAsyncScope();
-            await using var disposal = scope.ConfigureAwait(false);
-            var instance = check.Factory(scope.ServiceProvider);
-            var context = new HealthCheckContext { Registration = check };
-            var running = Background.Start(() => Task.Run(() => instance.CheckHealthAsync(context, token), token));
+            // A check can also block while it is created or disposed.
+            var running = Background.Start(() => Task.Run(RunInScopeAsync, token));
             result = await running.WaitAsync(token).ConfigureAwait(false);
         }
         catch (Exception e)
@@ -48,5 +45,13 @@ internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<He
         }
 
         return new FailedCheck(check.Name, result.Description, result.Status == HealthStatus.Unhealthy);
+
+        async Task<HealthCheckResult> RunInScopeAsync()
+        {
+            var scope = scopes.CreateAsyncScope();
+            await using var disposal = scope.ConfigureAwait(false);
+            var context = new HealthCheckContext { Registration = check };
+            return await check.Factory(scope.ServiceProvider).CheckHealthAsync(context, token).ConfigureAwait(false);
+        }
     }
 }

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Features.Migrations;
 
-/// <summary>Checks that new code does not refuse a running old instance whose report is outdated or lost.</summary>
+/// <summary>Checks that new code does not refuse a running old instance whose report is stale or lost.</summary>
 /// <remarks>The hosts never start, so only the test stores their reports.</remarks>
 public sealed class MigrationOutageTests : IAsyncLifetime
 {

@@ -1,5 +1,7 @@
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
 
@@ -58,6 +60,55 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         await Eventually.HoldsAsync(
             async () => Assert.Contains("Planted.", (await current.CheckRecordsAsync()).Description, StringComparison.Ordinal),
             "the health check names the failure");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Instance_counts_as_running_while_its_hosted_services_start_and_stop(bool isConcurrent)
+    {
+        var reports = (await StartAsync()).Services.GetRequiredService<RedisBackend>().Instances;
+        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "slow" });
+        builder.Services.Configure<HostOptions>(options => options.ServicesStopConcurrently = isConcurrent);
+        builder.Services.AddHostedService(_ => new StartAndStopStep(UntilNextReportAsync));
+        builder.AddRedisCoordination();
+        Connect(builder);
+        using var host = builder.Build();
+
+        await host.StartAsync();
+        await host.StopAsync();
+
+        await Eventually.TrueAsync(async () => await ReadAsync() is { IsRunning: false }, "the instance counts as stopped");
+
+        async Task<InstanceReport?> ReadAsync() => (await reports.ReadAllAsync(default)).Find(report => report.Service == "slow");
+
+        async Task UntilNextReportAsync()
+        {
+            var previous = await ReadAsync();
+            await Eventually.TrueAsync(
+                async () => await ReadAsync() is { IsRunning: true } next && next.At != previous?.At, "the instance has reported");
+        }
+    }
+
+    [Fact]
+    public async Task Instance_reports_while_the_creation_of_a_health_check_blocks()
+    {
+        var database = new TaskCompletionSource<IHealthCheck>();
+        var check = new HealthCheckRegistration("database", _ => database.Task.Result, null, null);
+        var host = await StartAsync(app => app.Services.AddHealthChecks().Add(check));
+        var reports = host.Services.GetRequiredService<RedisBackend>().Instances;
+        try
+        {
+            await Eventually.HoldsAsync(async () =>
+            {
+                var report = Assert.Single(await reports.ReadAllAsync(default));
+                Assert.Contains(report.FailedChecks, failed => failed.Name == "database");
+            }, "the report names the check");
+        }
+        finally
+        {
+            database.SetCanceled();
+        }
     }
 
     [Fact]
@@ -199,5 +250,12 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         options.AllowAdmin = true;
         await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
         await connection.GetServers()[0].ExecuteAsync(command, arguments);
+    }
+
+    private sealed class StartAndStopStep(Func<Task> stepAsync) : IHostedService
+    {
+        public Task StartAsync(CancellationToken cancellationToken) => stepAsync();
+
+        public Task StopAsync(CancellationToken cancellationToken) => stepAsync();
     }
 }

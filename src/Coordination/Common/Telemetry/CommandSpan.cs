@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Net;
 
 namespace AspireRedis.Coordination.Common;
 
@@ -29,22 +28,6 @@ internal static class CommandSpan
         {
             span.DisplayName = names;
             span.SetTag("db.operation.name", names);
-        }
-    }
-
-    /// <summary>Adds the address of the node that ran the command.</summary>
-    public static void SetServer(this Activity span, EndPoint? node)
-    {
-        var (address, port) = node switch
-        {
-            IPEndPoint ip => (ip.Address.ToString(), ip.Port),
-            DnsEndPoint name => (name.Host, name.Port),
-            _ => (null, 0),
-        };
-        if (address is not null)
-        {
-            span.SetTag("server.address", address);
-            span.SetTag("server.port", port);
         }
     }
 }

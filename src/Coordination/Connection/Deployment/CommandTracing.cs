@@ -1,5 +1,7 @@
 using System.Diagnostics;
+using System.Net;
 using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 using StackExchange.Redis.Profiling;
 
@@ -36,6 +38,16 @@ internal static class CommandTracing
     /// <param name="runAsync">The call. Its argument is the span, or null if no span was started.</param>
     public static ValueTask<T> TraceAsync<T>(this RedisPrimary primary, string? script, Func<Activity?, ValueTask<T>> runAsync)
         => CommandSpan.IsWanted ? primary.RunInSpanAsync(script, runAsync) : runAsync(null);
+
+    /// <summary>Adds the address of the node that ran the command.</summary>
+    public static void SetServer(this Activity span, EndPoint? node)
+    {
+        if (node is IPEndPoint or DnsEndPoint)
+        {
+            var (address, port) = NodeAddress.HostAndPort(node);
+            span.SetTag("server.address", address).SetTag("server.port", port);
+        }
+    }
 
     private static async ValueTask<T> RunInSpanAsync<T>(this RedisPrimary primary, string? script, Func<Activity?, ValueTask<T>> runAsync)
     {

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Net;
-using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;

@@ -12,7 +12,7 @@ internal sealed class InstanceReports(RedisDeployment deployment)
     /// <summary>The time after which an instance without a new report counts as stopped.</summary>
     public static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(20);
 
-    /// <summary>The longest normal gap between two reports. It covers their interval and the timeout of the health checks.</summary>
+    /// <summary>The longest normal gap between two reports: an interval of 5 s, 5 s for health checks, and 1 s of margin.</summary>
     public static readonly TimeSpan MaxGap = TimeSpan.FromSeconds(11);
 
     private static readonly TimeSpan s_refreshInterval = TimeSpan.FromMilliseconds(500);
@@ -25,9 +25,9 @@ internal sealed class InstanceReports(RedisDeployment deployment)
     /// <summary>Gets the text with which the id of this instance's report begins.</summary>
     public string OwnIdPrefix { get; } = Guid.NewGuid().ToString("N");
 
-    /// <summary>Returns the running instances; null while some may be missing.</summary>
+    /// <summary>Returns the running instances; null if the list may be incomplete.</summary>
     /// <remarks>
-    /// After an outage or a data loss, the report of a running instance can be outdated or missing. The list is therefore trusted
+    /// After an outage or a data loss, the report of a running instance can be stale or missing. The list is therefore trusted
     /// only if this instance's own reports are uninterrupted, which shows that the others have had time to report too.
     /// </remarks>
     public async Task<List<InstanceReport>?> ListRunningAsync(CancellationToken cancellationToken)
@@ -112,7 +112,7 @@ internal sealed class InstanceReports(RedisDeployment deployment)
                 parts[0].Split(','),
                 time => DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(time, CultureInfo.InvariantCulture)));
 
-            // A report from the future would make the instances of all other services seem to have stopped.
+            // Ages are measured from the newest report, so a time in the future would make all other reports seem stale.
             var at = times[0] > now ? now : times[0];
             var since = times[^1];
             var isUninterrupted = at - since >= MaxAge && now - at <= MaxGap;

@@ -20,7 +20,7 @@ internal static class MigrationSteps
         return [.. progress?.BlockingRecords.Select(record => record.Id) ?? []];
     }
 
-    /// <summary>Backdates the first report of an instance, so that its migrations need not wait for 20 seconds.</summary>
+    /// <summary>Pretends that an instance has been reporting for a long time, so that its migrations need not wait.</summary>
     public static async Task SkipWaitForReportsAsync(this IServiceProvider services)
     {
         if (services.Deployment().Backend is not RedisBackend { Deployment: var deployment })
