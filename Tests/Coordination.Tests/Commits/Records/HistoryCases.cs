@@ -94,7 +94,7 @@ public abstract class HistoryCases : TestHosts
 
         Assert.Empty(await repaired.MigrateAsync<Account>());
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => AppendAsync(1));
+        await Assert.ThrowsAsync<InvalidDataException>(() => AppendAsync(1));
         Assert.Equal(["bob", "ann"], (await repaired.ListAsync<Account>("by-balance")).Items.Select(item => item.Key));
         Assert.Equal(3, await repaired.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Credited("ann"))));
     }

@@ -121,8 +121,8 @@ public abstract class IndexCases : TestHosts
 
         await current.MigrateAsync<Hold>();
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => old.WriteAsync(tx => tx.Set("new", new Hold("ann", null, 5))));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => old.WriteAsync(tx => tx.Set("a", new Hold("bob", null, 5))));
+        await Assert.ThrowsAsync<InvalidDataException>(() => old.WriteAsync(tx => tx.Set("new", new Hold("ann", null, 5))));
+        await Assert.ThrowsAsync<InvalidDataException>(() => old.WriteAsync(tx => tx.Set("a", new Hold("bob", null, 5))));
         Assert.Equal(["a", "b", "c"], (await current.ListAsync<Hold>("by-owner", "ann")).Items.Select(item => item.Key));
         Assert.Equal("c", (await current.FindAsync<Hold>("code", "y"))?.Key);
         Assert.Single(await EntriesAsync("@expiring"));
@@ -165,8 +165,8 @@ public abstract class IndexCases : TestHosts
         var plain = await StoreAsync(redis => redis.Record<Hold>(
             record => record.RemoveIndex("by-owner").RemoveIndex("by-rank").RemoveIndex("code")));
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => rolledBack.MigrateAsync<Hold>());
-        await Assert.ThrowsAsync<InvalidOperationException>(() => rolledBack.WriteAsync(tx => tx.Set("b", new Hold("ann", "x", 1))));
+        await Assert.ThrowsAsync<InvalidDataException>(() => rolledBack.MigrateAsync<Hold>());
+        await Assert.ThrowsAsync<InvalidDataException>(() => rolledBack.WriteAsync(tx => tx.Set("b", new Hold("ann", "x", 1))));
         Assert.Equal("a", (await Store.FindAsync<Hold>("code", "x"))?.Key);
 
         await plain.MigrateAsync<Hold>();

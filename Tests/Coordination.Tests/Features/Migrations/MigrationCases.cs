@@ -96,7 +96,7 @@ public abstract class MigrationCases : TestHosts
         await current.CheckRecordsAsync();
         var old = await DeployAsync<Member>();
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => SetAsync(old, "bob"));
+        await Assert.ThrowsAsync<InvalidDataException>(() => SetAsync(old, "bob"));
 
         await AssertFoundAsync(current, "ann");
     }
@@ -330,7 +330,7 @@ public abstract class MigrationCases : TestHosts
         await UntilBlockedAsync(withdrawn, "email");
         await withdrawn.StopAsync();
         var rolledBack = await DeployAsync<Member>();
-        await Assert.ThrowsAsync<InvalidOperationException>(() => SetAsync(rolledBack, "cem"));
+        await Assert.ThrowsAsync<InvalidDataException>(() => SetAsync(rolledBack, "cem"));
         await UntilAsync(rolledBack, MigrationState.Outdated, "declares this index, or RemoveIndex(\"email\")");
         await RepairAsync(rolledBack, "bob", Repair.Delete);
         await rolledBack.StopAsync();
@@ -358,7 +358,7 @@ public abstract class MigrationCases : TestHosts
 
         await UntilFinishedAsync(current);
         Assert.Equal(new Member("bob"), await current.Store().GetAsync<Member>("bob"));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => SetAsync(old, "cem"));
+        await Assert.ThrowsAsync<InvalidDataException>(() => SetAsync(old, "cem"));
     }
 
     [Fact]

@@ -96,7 +96,7 @@ public sealed class MigrationOutageTests : IAsyncLifetime
 
         await _current.CheckRecordsAsync();
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => WriteAsync(_old));
+        await Assert.ThrowsAsync<InvalidDataException>(() => WriteAsync(_old));
     }
 
     [Fact]
@@ -108,7 +108,7 @@ public sealed class MigrationOutageTests : IAsyncLifetime
 
         await _current.CheckRecordsAsync();
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => WriteAsync(_old));
+        await Assert.ThrowsAsync<InvalidDataException>(() => WriteAsync(_old));
     }
 
     private static InstanceReporter ReporterOf(IHost host) => host.Services.GetRequiredService<InstanceReporter>();

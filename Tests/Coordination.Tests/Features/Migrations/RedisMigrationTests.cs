@@ -135,7 +135,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         await current.CheckRecordsAsync();
 
         var old = await DeployAsync<Member>(record => record.Options.Partitions = s_partitions);
-        await Assert.ThrowsAsync<InvalidOperationException>(() => SetAsync(old, "ann"));
+        await Assert.ThrowsAsync<InvalidDataException>(() => SetAsync(old, "ann"));
     }
 
     [Fact]

@@ -312,6 +312,77 @@ public abstract class ProcessCases : ProcessHosts
     }
 
     [Fact]
+    public async Task Rolling_back_an_index_of_the_state_undoes_no_process()
+    {
+        var client = await DeployAsync("", record: record => record.OrderedIndex("all"));
+        await BeginAsync();
+        await client.Store().MigrationOf<Trip>().RequireChangesAsync(default);
+
+        var old = await DeployAsync("flight", step => step.MaxAttempts = 1, trip => trip.Group(group => group.MaxDeliveries = 3));
+        var stuck = await UntilAsync(trip => trip.Status is Stuck or Undone);
+        Assert.Equal(Stuck, stuck.Status);
+        Assert.Contains("does not declare the index", stuck.Error);
+        await old.StopAsync();
+
+        await DeployAsync("flight", record: record => record.OrderedIndex("all"));
+        await Trips.RetryAsync(stuck);
+        Assert.Equal("flight", (await UntilAsync(Completed)).State.Done);
+    }
+
+    [Fact]
+    public async Task Instance_with_steps_counts_as_a_writer_of_the_state_before_its_first_step()
+    {
+        var idle = await DeployAsync("flight");
+
+        Assert.Contains(Name, idle.Services.Deployment().Migrations.DescribeInstance().Changes.Keys);
+    }
+
+    [Fact]
+    public async Task New_unique_index_does_not_undo_a_process_that_already_had_a_duplicate()
+    {
+        await WaitAndStopAsync("flight wait");
+        await DeployAsync(
+            "flight wait",
+            more: trip => trip.Group(group => group.MaxDeliveries = 3),
+            record: record => record.UniquePerPartitionKey("seat", _ => "1A"));
+        await WriteAsync(tx => tx.Set("acme/2", new Trip()));
+
+        await ApproveAsync();
+        var stuck = await UntilAsync(Stuck);
+        Assert.Contains("cannot have the same 'seat'", stuck.Error);
+
+        await WriteAsync(tx => tx.Delete<Trip>("acme/2"));
+        await Trips.RetryAsync(stuck);
+        Assert.Equal("flight ann", (await UntilAsync(Completed)).State.Done);
+    }
+
+    [Fact]
+    public async Task Upcast_with_a_random_result_does_not_count_as_a_change_of_the_state()
+    {
+        await DeployAsync("");
+        await BeginAsync();
+
+        await DeployAsync("flight", record: record => record.Version(2).Upcast<Trip>(1, old => old.After($"{Guid.NewGuid()}")));
+
+        await UntilAsync(Completed);
+        Assert.Equal("flight", CallNames);
+    }
+
+    [Fact]
+    public async Task Process_with_a_newer_state_waits_for_an_instance_that_can_read_it()
+    {
+        // An ordinary retry would come too late for this test.
+        await DeployAsync("flight", more: trip => trip.Group(group => group.RetryDelay = group.MaxRetryDelay));
+        await DeployAsync("", record: record => record.Version(2));
+        await BeginAsync();
+        Assert.Contains("lacks version 2 of the state", (await UntilAsync(trip => trip.Error is not null)).Error);
+
+        await DeployAsync("flight", record: record => record.Version(2));
+
+        Assert.Equal("flight", (await UntilAsync(Completed)).State.Done);
+    }
+
+    [Fact]
     public async Task Tenant_with_blocked_steps_does_not_delay_another_tenant()
     {
         On["flight"] = call => call.Context.ProcessId == "other/1" ? Task.FromResult(Next.Continue(call.Trip)) : HoldAsync(call);

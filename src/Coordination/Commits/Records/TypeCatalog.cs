@@ -77,7 +77,7 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
     {
         if ((FindNewerVersion(ChangeStage.Required) ?? FindUndeclaredIndex()) is { } problem)
         {
-            throw new InvalidOperationException($"Nothing was written. {problem}");
+            throw new InvalidDataException($"Nothing was written. {problem}");
         }
     }
 

@@ -25,6 +25,7 @@ public interface IRedisStore
     /// </param>
     /// <returns>The result of the run that was committed.</returns>
     /// <exception cref="InvalidOperationException">The changes should have been declared repeatable. Nothing was committed.</exception>
+    /// <exception cref="InvalidDataException">This code is too old to change a record. Nothing was committed.</exception>
     /// <exception cref="PartitionException">The function used two partitions. Nothing was committed.</exception>
     /// <exception cref="CoordinationException">
     /// Redis is unavailable or rejected the commit, the time ran out, or a lease was lost. <see cref="CoordinationException.Outcome"/> shows

@@ -18,6 +18,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
 
     private readonly ProcessMessage _message = (ProcessMessage)delivery.Event!;
     private (string Key, StoredValue Value)[] _earlierReads = [];
+    private bool _isStateMigrated;
 
     private string Id => _message.ProcessId;
 
@@ -70,31 +71,45 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         }
 
         _earlierReads = [.. keys.Zip(values)];
-        if (writer.Definition.Find(process.Step) is not { } step || (process.IsUndoing && !step.HasUndo))
-        {
-            var part = process.IsUndoing ? "the undo of the step" : "the step";
-            var reason = $"The service lacks {part} '{process.Step}'.";
-            var format = new EventFormat(Name, Version: 1, Code: ProcessDefinition.CodeOf(process.Step, process.IsUndoing));
-            await NoteWaitAsync(reason).ConfigureAwait(false);
-            throw new StreamDecodeException(reason) { UnknownFormat = format };
-        }
-
         try
         {
-            var state = writer.State.Read<T>(keys[1], StoredRecord.Parse(keys[1], values[1].Value))
+            var stored = StoredRecord.Parse(keys[1], values[1].Value)
                 ?? throw new PermanentFailureException($"The record with the state of '{Id}' was deleted.");
-            await RunOrWaitAsync(step, process, state).ConfigureAwait(false);
+            var step = FindStep(process, stored.Version);
+            _isStateMigrated = writer.State.IsCurrent(stored);
+            await RunOrWaitAsync(step, process, writer.State.Read<T>(keys[1], stored)!).ConfigureAwait(false);
         }
-        catch (InvalidDataException e)
+        catch (Exception e) when ((e is StreamDecodeException || NeedsUpgradeOrRepair(e)) && process.Error != e.Message)
         {
-            await NoteWaitAsync(e.Message).ConfigureAwait(false);
+            await ChangeAsync(rules => rules.NoteError("Waits for another instance or a repair", e.Message)).ConfigureAwait(false);
             throw;
         }
-
-        Task NoteWaitAsync(string error) => process.Error == error
-            ? Task.CompletedTask
-            : ChangeAsync(rules => rules.NoteError("Waits for another instance", error));
     }
+
+    /// <exception cref="StreamDecodeException">Only another instance can run the step.</exception>
+    private StepDefinition FindStep(ProcessRecord process, int stateVersion)
+    {
+        string missing;
+        if (writer.Definition.Find(process.Step) is not { } step || (process.IsUndoing && !step.HasUndo))
+        {
+            missing = process.IsUndoing ? $"the undo of the step '{process.Step}'" : $"the step '{process.Step}'";
+        }
+        else if (stateVersion > writer.State.Options.Version)
+        {
+            missing = $"version {stateVersion} of the state";
+        }
+        else
+        {
+            return step;
+        }
+
+        var format = new EventFormat(Name, stateVersion, Code: ProcessDefinition.CodeOf(process.Step!, process.IsUndoing));
+        throw new StreamDecodeException($"The service lacks {missing}.") { UnknownFormat = format };
+    }
+
+    // Such a failure is not the fault of the step. A state from before a unique index may already have a duplicate value.
+    private bool NeedsUpgradeOrRepair(Exception failure)
+        => failure is InvalidDataException || (failure is DuplicateValueException && !_isStateMigrated);
 
     private Task ContinueWithoutStep(Transaction tx, ProcessRecord process)
     {
@@ -164,8 +179,8 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
             var retries = step.Options.RetriesOf(isUndo: context.UndoReason is not null);
             var decision = delivery.Run.Decide(new EntryAttempts { Failures = context.Attempt - 1 }, failure, retries);
             var isOutcomeOfStep = decision is { BlamesEvent: true } or { Outcome: EntryOutcome.Deferred, Scope: RetryScope.Event };
-            var needsOtherInstance = call.IsCompletedSuccessfully && e is InvalidDataException;
-            if (!isOutcomeOfStep || needsOtherInstance)
+            var mustWait = call.IsCompletedSuccessfully && NeedsUpgradeOrRepair(e);
+            if (!isOutcomeOfStep || mustWait)
             {
                 throw;
             }
@@ -211,11 +226,16 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
     private async Task<Next> StoreStateAsync(Transaction tx, Next next, byte[] stateBefore)
     {
         var current = await tx.GetAsync<T>(Id).ConfigureAwait(false) ?? throw new RetryLaterException(TimeSpan.Zero);
+        var (key, before) = _earlierReads[1];
+        var stored = await tx.ReadStoredAsync(key).ConfigureAwait(false);
+
+        // A migration rewrites the state without changing it, so the version alone does not decide.
+        var hasChanged = stored.Version != before.Version && !writer.State.Schema.Serialize(current).SequenceEqual(stateBefore);
         if (next.DecideAsync is not null)
         {
             next = await next.DecideAsync(current, tx).ConfigureAwait(false);
         }
-        else if (next.State is not null && !writer.State.Schema.Serialize(current).SequenceEqual(stateBefore))
+        else if (next.State is not null && hasChanged)
         {
             // The step's result would overwrite that change.
             throw new InvalidOperationException("Other code has changed the state during the step. Use a signal instead.");

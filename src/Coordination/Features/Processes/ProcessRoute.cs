@@ -15,7 +15,7 @@ internal sealed class ProcessRoute<T>(EventType type, IServiceScopeFactory scope
         }
         catch (StreamDecodeException e) when (e.UnknownFormat is not null)
         {
-            // Only another instance has the code of the step.
+            // Only another instance has the code of the step, or can read the state.
             return new DeliveryDecision(EntryOutcome.Unreadable, Cause: e) { UnknownFormat = e.UnknownFormat };
         }
     }
@@ -31,7 +31,14 @@ internal sealed class ProcessRoute<T>(EventType type, IServiceScopeFactory scope
     }
 
     public override bool CanHandle(EventFormat format)
-        => format.Code.Length == 0 ? base.CanHandle(format) : writer.Definition.HasCode(format.Code);
+    {
+        if (format.Code.Length == 0)
+        {
+            return base.CanHandle(format);
+        }
+
+        return writer.Definition.HasCode(format.Code) && format.Version <= writer.State.Options.Version;
+    }
 
     private Task<DeliveryDecision> CallAsync(Delivery delivery, Func<ProcessDelivery<T>, Task> callAsync)
         => delivery.CallAsync(scopes, scope => callAsync(new ProcessDelivery<T>(writer, delivery, scope)));

@@ -9,6 +9,9 @@ internal sealed class ProcessWriter : IProcessWriter
         Records = records;
         Definition = definition;
         State = records.Records.Of(definition.State);
+
+        // A migration must wait for an instance that runs steps, even if it has not run one yet.
+        State.IsWriter |= definition.Steps.Count > 0;
         Store = new ProcessStore(records, definition.Describe(State.Options.Partitions));
         if (State.Name != definition.Name || State.Options.Fold is not null)
         {
