@@ -256,9 +256,7 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
             do
             {
                 object[] arguments = [cursor, "MATCH", $"*{_name}*", "COUNT", 10_000];
-                var page = await primary.RunAsync(
-                    database => database.ExecuteAsync("SCAN", arguments, CommandFlags.DemandMaster),
-                    repeatable: true);
+                var page = await primary.QueryAsync("SCAN", arguments);
                 cursor = (string)page[0]!;
                 foreach (var key in (RedisKey[])page[1]!)
                 {

@@ -27,10 +27,7 @@ internal sealed class KeyScan(RedisDeployment deployment, PartitionLayout layout
         object[] arguments = [parts[1], "MATCH", string.Concat(escaped) + ":{*", "COUNT", KeysPerPage, "TYPE", "string"];
         try
         {
-            var reply = await _primaries[number].RunAsync(
-                database => database.ExecuteAsync("SCAN", arguments, CommandFlags.DemandMaster),
-                repeatable: true,
-                cancellationToken).ConfigureAwait(false);
+            var reply = await _primaries[number].QueryAsync("SCAN", arguments, cancellationToken).ConfigureAwait(false);
             var next = (string)reply[0]!;
             return new((string[])reply[1]!, next == "0" ? $"{number + 1} 0" : $"{number} {next}");
         }

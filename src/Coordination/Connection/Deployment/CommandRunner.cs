@@ -28,6 +28,16 @@ internal static class CommandRunner
         CancellationToken cancellationToken = default)
         => primary.TraceAsync(script.Name, _ => primary.RunWithRetriesAsync(script, keys, arguments, durable: null, cancellationToken));
 
+    /// <summary>Runs a command that has no key and changes nothing, such as SCAN.</summary>
+    public static Task<RedisResult> QueryAsync(
+        this RedisPrimary primary,
+        string command,
+        object[] arguments,
+        CancellationToken cancellationToken = default) => primary.RunAsync(
+            database => database.ExecuteAsync(command, arguments, CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken);
+
     /// <summary>Runs a command that has no key, because it concerns the primary itself.</summary>
     /// <inheritdoc cref="RedisDeployment.RunAsync"/>
     public static Task<T> RunAsync<T>(

@@ -31,12 +31,7 @@ internal sealed record ServerCapabilities(bool HasRole, bool HasWait, string? St
     {
         try
         {
-            await primary
-                .RunAsync(
-                    database => database.ExecuteAsync(command, arguments, CommandFlags.DemandMaster),
-                    repeatable: true)
-                .AsReadAsync()
-                .ConfigureAwait(false);
+            await primary.QueryAsync(command, arguments).AsReadAsync().ConfigureAwait(false);
             return null;
         }
         catch (Exception e) when (e is RedisServerException or RedisCommandException)

@@ -88,12 +88,7 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
     {
         try
         {
-            var acknowledgements = await primary
-                .RunAsync(
-                    database => database.ExecuteAsync("WAIT", [1, 1000], CommandFlags.DemandMaster),
-                    repeatable: true)
-                .AsReadAsync()
-                .ConfigureAwait(false);
+            var acknowledgements = await primary.QueryAsync("WAIT", [1, 1000]).AsReadAsync().ConfigureAwait(false);
             return (long)acknowledgements > 0;
         }
         catch (RedisUnavailableException)

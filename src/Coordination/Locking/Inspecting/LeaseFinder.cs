@@ -34,7 +34,8 @@ internal sealed class LeaseFinder(RedisDeployment deployment)
         List<BusyLease> leases = [];
         for (var scans = 0; scans < ScansPerCall && shard < primaries.Count; scans++)
         {
-            var reply = await ScanAsync(primaries[shard], position, cancellationToken).ConfigureAwait(false);
+            object[] arguments = [position, "MATCH", "*:fence*", "COUNT", KeysPerScan];
+            var reply = await primaries[shard].QueryAsync("SCAN", arguments, cancellationToken).ConfigureAwait(false);
             var keys = ((string[])reply[1]!).Select(LeaseKeys.LeaseOfFence).OfType<string>();
             var found = await Task.WhenAll(keys.Select(key => DescribeAsync(key, cancellationToken)))
                 .ConfigureAwait(false);
@@ -49,18 +50,6 @@ internal sealed class LeaseFinder(RedisDeployment deployment)
 
         var next = shard < primaries.Count ? $"{shard}/{position}" : null;
         return new Page<BusyLease>(leases, next);
-    }
-
-    private static Task<RedisResult> ScanAsync(
-        RedisPrimary primary,
-        string position,
-        CancellationToken cancellationToken)
-    {
-        List<object> arguments = [position, "MATCH", "*:fence*", "COUNT", KeysPerScan];
-        return primary.RunAsync(
-            database => database.ExecuteAsync("SCAN", arguments, CommandFlags.DemandMaster),
-            repeatable: true,
-            cancellationToken);
     }
 
     private async Task<BusyLease?> DescribeAsync(string key, CancellationToken cancellationToken)
