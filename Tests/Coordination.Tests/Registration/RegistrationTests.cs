@@ -19,9 +19,7 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
             .AddHandler<Numbered, Recorder>("one").AddHandler<Numbered, Recorder>("two"));
         var provider = host.Services;
         // A web server starts after these services. If its port is in use, no event may have been handled.
-        var services = provider.GetServices<IHostedService>().ToList();
-        await Task.WhenAll(services.OfType<IHostedLifecycleService>().Select(service => service.StartingAsync(default)));
-        foreach (var service in services)
+        foreach (var service in provider.GetServices<IHostedService>())
         {
             await service.StartAsync(default);
         }

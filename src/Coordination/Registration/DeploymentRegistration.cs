@@ -57,13 +57,18 @@ internal sealed class DeploymentRegistration(IServiceCollection services, Deploy
     {
         // Services stop in reverse order. The jobs stop after the consumers, because their runs may take a while.
         services.AddSingleton<IHostedService>(provider => new HostedServiceGroup(CreateServerServices(provider)));
+        services.AddSingleton(ReporterOf);
         services.AddSingleton<IHostedService>(provider => RootOf(provider).JobService);
         services.AddSingleton<IHostedService>(provider => RootOf(provider).Consumers);
     }
 
     private IHostedService[] CreateServerServices(IServiceProvider provider) => BackendOf(provider).IsInMemory
         ? []
-        : RootOf(provider).CreateServerServices(RedisOf(provider), provider.GetRequiredKeyedService<InstanceReporter>(id.Name));
+        : RootOf(provider).CreateServerServices(RedisOf(provider));
+
+    private IHostedService ReporterOf(IServiceProvider provider) => BackendOf(provider).IsInMemory
+        ? new HostedServiceGroup([])
+        : provider.GetRequiredKeyedService<InstanceReporter>(id.Name);
 
     private DeploymentTypes CreateTypes(IServiceProvider provider)
         => new(provider.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(id.Name));

@@ -98,7 +98,7 @@ internal sealed class DeploymentRoot
     public RecordMigrations Migrations { get; }
 
     /// <summary>Creates the background work that monitors and maintains the servers.</summary>
-    public IHostedService[] CreateServerServices(RedisBackend redis, InstanceReporter reporter)
+    public IHostedService[] CreateServerServices(RedisBackend redis)
     {
         // The connection monitor comes first, because the other services need the connection when they start.
         var deployment = redis.Deployment;
@@ -109,7 +109,6 @@ internal sealed class DeploymentRoot
             new ServerRequirements(deployment, Types.Options.Durability ?? Durability.Memory, Logger<ServerRequirements>()),
             new StreamMaintenance(deployment, Types.Events, redis.CreateDeadLetters(Types.Events), Clock, Logger<StreamMaintenance>()),
             new IndexSweeper(deployment, Store, Logger<IndexSweeper>()),
-            reporter,
             Migrations,
         ];
     }

@@ -17,7 +17,7 @@ public sealed class ServerHealthTests
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         using var host = await StartAsync(own.ConnectionString);
         var monitor = host.Services.Deployment()
-            .CreateServerServices(host.Services.GetRequiredService<RedisBackend>(), host.Services.GetRequiredService<InstanceReporter>())
+            .CreateServerServices(host.Services.GetRequiredService<RedisBackend>())
             .OfType<ServerMonitor>().Single();
         var database = host.Services.GetRequiredService<RedisDeployment>().Database;
         var limits = host.Services.GetRequiredService<IOptions<ServerHealthOptions>>().Value;

@@ -91,6 +91,28 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
     }
 
     [Fact]
+    public async Task Report_runs_no_health_check_before_the_hosted_services_have_started()
+    {
+        await StartAsync(app => app.Services
+            .AddHostedService(services => new StartAndStopStep(() => ReportAndNoteAsync(services)))
+            .AddHealthChecks().AddCheck("database", Check));
+
+        Assert.Equal("initialized", Notes.First());
+
+        async Task ReportAndNoteAsync(IServiceProvider services)
+        {
+            await services.GetRequiredService<InstanceReporter>().ReportAsync(default);
+            Notes.Enqueue("initialized");
+        }
+
+        HealthCheckResult Check()
+        {
+            Notes.Enqueue("checked");
+            return HealthCheckResult.Healthy();
+        }
+    }
+
+    [Fact]
     public async Task Instance_reports_while_the_creation_of_a_health_check_blocks()
     {
         var database = new TaskCompletionSource<IHealthCheck>();

@@ -8,6 +8,10 @@ namespace AspireRedis.Coordination;
 /// <summary>
 /// Stores the report of this instance in Redis every five seconds.
 /// </summary>
+/// <remarks>
+/// Reports begin before the hosted services start, and end after they have stopped. Otherwise, an instance that still writes
+/// could seem to have stopped, and a migration would not wait for it.
+/// </remarks>
 internal sealed class InstanceReporter(
     RedisDeployment deployment,
     string idPrefix,
@@ -18,7 +22,7 @@ internal sealed class InstanceReporter(
     RecordMigrations migrations,
     TimeProvider clock,
     IHostEnvironment? host = null,
-    HealthProbe? probe = null) : BackgroundService
+    HealthProbe? probe = null) : BackgroundService, IHostedLifecycleService
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_contentionInterval = TimeSpan.FromSeconds(1);
@@ -29,6 +33,7 @@ internal sealed class InstanceReporter(
     private readonly bool _isDevelopment = host?.IsDevelopment() == true;
     private volatile IReadOnlyList<FailedCheck> _failedChecks = [];
     private volatile string? _failure;
+    private volatile bool _isStarting;
 
     /// <summary>Gets the reason why the last report was not stored; null if it was stored.</summary>
     public string? Failure => _failure;
@@ -66,6 +71,27 @@ internal sealed class InstanceReporter(
         _failure = null;
     }
 
+    public Task StartingAsync(CancellationToken cancellationToken)
+    {
+        _isStarting = true;
+        return StartAsync(cancellationToken);
+    }
+
+    public override Task StartAsync(CancellationToken cancellationToken)
+        => ExecuteTask is null ? base.StartAsync(cancellationToken) : Task.CompletedTask;
+
+    public Task StartedAsync(CancellationToken cancellationToken)
+    {
+        _isStarting = false;
+        return Task.CompletedTask;
+    }
+
+    public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public override Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StoppedAsync(CancellationToken cancellationToken) => base.StopAsync(cancellationToken);
+
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         // A health check that ran before the connection is open would report an outage.
@@ -96,7 +122,8 @@ internal sealed class InstanceReporter(
 
     private async Task<IReadOnlyList<FailedCheck>> RunChecksAsync(CancellationToken cancellationToken)
     {
-        if (probe is not null)
+        // The checks of the application may depend on hosted services that have not started yet.
+        if (probe is not null && !_isStarting)
         {
             return await probe(cancellationToken).ConfigureAwait(false);
         }
