@@ -16,7 +16,7 @@ internal sealed class FailoverRow(string redis) : StatusRow($"{redis}-failovers"
         // A connection measures a failover by the commands that it delays, so each primary must get some.
         await deployment.WaitUntilStartedAsync(cancellationToken);
         var pings = deployment.Primaries.Select(
-            primary => primary.RunAsync(database => database.PingAsync(), repeatable: true, CancellationToken.None));
+            primary => primary.RunAsync(key: null, database => database.PingAsync(), repeatable: true, CancellationToken.None));
         await Task.WhenAll(pings).WaitAsync(cancellationToken);
         foreach (var report in deployment.Primaries.SelectMany(primary => primary.Route?.Observer.Recent ?? []))
         {

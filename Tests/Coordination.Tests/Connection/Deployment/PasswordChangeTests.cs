@@ -67,7 +67,7 @@ public sealed class PasswordChangeTests
 
         foreach (var shard in deployment.Primaries)
         {
-            await shard.RunAsync(database => database.PingAsync(), repeatable: true);
+            await shard.RunAsync(key: null, database => database.PingAsync(), repeatable: true);
             await Eventually.HoldsAsync(() => shard.InfoAsync("server", default), "the node responds to its monitor");
         }
     }

@@ -166,7 +166,7 @@ public sealed partial class RedisFailureTests(RedisFixture redis) : IClassFixtur
         var clock = new FakeTimeProvider();
         var primary = new RedisPrimary(() => client.Connection, () => new()) { Clock = clock };
 
-        var call = primary.RunAsync<bool>(_ =>
+        var call = primary.RunAsync<bool>(key: null, _ =>
         {
             clock.Advance(RedisPrimary.DefaultRetryTimeout - TimeSpan.FromMilliseconds(16));
             throw new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None, "No connection.",

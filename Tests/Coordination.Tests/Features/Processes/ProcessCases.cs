@@ -369,6 +369,37 @@ public abstract class ProcessCases : ProcessHosts
     }
 
     [Fact]
+    public async Task Step_is_repeated_if_a_migration_stores_another_result_of_the_upcast()
+    {
+        On["flight"] = HoldAsync;
+        await DeployAsync("");
+        await BeginAsync();
+        var current = await DeployAsync(
+            "flight",
+            step => step.MaxAttempts = 1,
+            record: record => record.Version(2).Upcast<Trip>(1, old => old.After($"{Guid.NewGuid()}")));
+        await _entered.Task.WaitAsync(Eventually.DefaultBound);
+
+        await current.Store().TransactAsync(tx => current.Store().MigrationOf<Trip>().MigrateAsync((Transaction)tx, Id));
+        _released.SetResult();
+
+        await UntilAsync(Completed);
+    }
+
+    [Fact]
+    public async Task Step_that_takes_the_unique_value_of_another_record_fails_during_a_migration()
+    {
+        await DeployAsync("", record: record => record.UniquePerPartitionKey("done", trip => trip.Done));
+        await WriteAsync(tx => tx.Set("acme/2", new Trip("flight")));
+        await BeginAsync();
+
+        await DeployAsync("flight", record: record => record.UniquePerPartitionKey("done", trip => trip.Done).OrderedIndex("all"));
+
+        await UntilAsync(Undone);
+        Assert.Equal("flight, flight, undo flight", CallNames);
+    }
+
+    [Fact]
     public async Task Process_with_a_newer_state_waits_for_an_instance_that_can_read_it()
     {
         // An ordinary retry would come too late for this test.

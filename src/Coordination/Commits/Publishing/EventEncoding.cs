@@ -47,7 +47,6 @@ internal sealed partial class EventEncoding
     public EventEncoding(string eventType, int version, JsonTypeInfo json)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(eventType);
-        ArgumentNullException.ThrowIfNull(json);
         if (json.Kind == JsonTypeInfoKind.Enumerable)
         {
             throw new ArgumentException($"The event '{eventType}' must be a JSON object, not an array.", nameof(json));

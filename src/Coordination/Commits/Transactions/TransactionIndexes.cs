@@ -98,7 +98,7 @@ internal sealed class TransactionIndexes(Transaction tx)
             var holder = await FindHolderAsync(write.Type, place.List).ConfigureAwait(false);
             if (holder is not null && holder != write.Id)
             {
-                throw new DuplicateValueException(write.Type.Name, place.Index.Name, write.Id, holder);
+                throw new DuplicateValueException(write.Type.Name, place.Index.Name, write.Id, holder) { Claim = (write.Key, place.List) };
             }
 
             tx.Write(KeyOf(write.Type, place.List), Encoding.UTF8.GetBytes(write.Id));

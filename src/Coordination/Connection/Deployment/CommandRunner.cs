@@ -34,18 +34,10 @@ internal static class CommandRunner
         string command,
         object[] arguments,
         CancellationToken cancellationToken = default) => primary.RunAsync(
+            key: null,
             database => database.ExecuteAsync(command, arguments, CommandFlags.DemandMaster),
             repeatable: true,
             cancellationToken);
-
-    /// <summary>Runs a command that has no key, because it concerns the primary itself.</summary>
-    /// <inheritdoc cref="RedisDeployment.RunAsync"/>
-    public static Task<T> RunAsync<T>(
-        this RedisPrimary primary,
-        Func<IDatabase, Task<T>> command,
-        bool repeatable,
-        CancellationToken cancellationToken = default)
-        => primary.RunAsync(null, command, repeatable, cancellationToken);
 
     /// <inheritdoc cref="RedisDeployment.RunAsync"/>
     public static Task<T> RunAsync<T>(

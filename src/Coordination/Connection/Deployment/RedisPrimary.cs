@@ -168,7 +168,7 @@ internal sealed class RedisPrimary(
             return shard.InfoAsync(section, cancellationToken);
         }
 
-        return this.RunAsync(ReadAsync, repeatable: true, cancellationToken);
+        return this.RunAsync(key: null, ReadAsync, repeatable: true, cancellationToken);
 
         async Task<(EndPoint? At, string Info)> ReadAsync(IDatabase database)
         {

@@ -45,8 +45,6 @@ internal sealed class DurableWriter : IAsyncDisposable
     /// <exception cref="ArgumentOutOfRangeException">An option is out of range.</exception>
     public DurableWriter(RedisDeployment deployment, IOptions<DurableWriterOptions> options)
     {
-        ArgumentNullException.ThrowIfNull(deployment);
-        ArgumentNullException.ThrowIfNull(options);
         options.Value.Validate();
         _deployment = deployment;
         _options = options.Value;
@@ -94,8 +92,6 @@ internal sealed class DurableWriter : IAsyncDisposable
         Durability durability,
         CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(script);
-        ArgumentNullException.ThrowIfNull(arguments);
         ObjectDisposedException.ThrowIf(_stopped.IsCancellationRequested, this);
 
         if (durability == Durability.Memory)

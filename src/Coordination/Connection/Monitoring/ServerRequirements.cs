@@ -47,7 +47,7 @@ internal sealed class ServerRequirements(
         if (durability == Durability.Fsync)
         {
             var reason = await primary
-                .RunAsync(DurabilitySupport.FindMissingFsyncSupportAsync, repeatable: true, cancellationToken)
+                .RunAsync(key: null, DurabilitySupport.FindMissingFsyncSupportAsync, repeatable: true, cancellationToken)
                 .ConfigureAwait(false);
             if (reason is not null)
             {

@@ -18,7 +18,6 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
 
     private readonly ProcessMessage _message = (ProcessMessage)delivery.Event!;
     private (string Key, StoredValue Value)[] _earlierReads = [];
-    private bool _isStateMigrated;
 
     private string Id => _message.ProcessId;
 
@@ -76,10 +75,10 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
             var stored = StoredRecord.Parse(keys[1], values[1].Value)
                 ?? throw new PermanentFailureException($"The record with the state of '{Id}' was deleted.");
             var step = FindStep(process, stored.Version);
-            _isStateMigrated = writer.State.IsCurrent(stored);
             await RunOrWaitAsync(step, process, writer.State.Read<T>(keys[1], stored)!).ConfigureAwait(false);
         }
-        catch (Exception e) when ((e is StreamDecodeException || NeedsUpgradeOrRepair(e)) && process.Error != e.Message)
+        catch (Exception e)
+            when (e is StreamDecodeException or InvalidDataException or DuplicateValueException && process.Error != e.Message)
         {
             await ChangeAsync(rules => rules.NoteError("Waits for another instance or a repair", e.Message)).ConfigureAwait(false);
             throw;
@@ -107,9 +106,18 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         throw new StreamDecodeException($"The service lacks {missing}.") { UnknownFormat = format };
     }
 
-    // Such a failure is not the fault of the step. A state from before a unique index may already have a duplicate value.
-    private bool NeedsUpgradeOrRepair(Exception failure)
-        => failure is InvalidDataException || (failure is DuplicateValueException && !_isStateMigrated);
+    /// <summary>Returns whether a commit has failed for a reason that the step has not caused.</summary>
+    private bool NeedsUpgradeOrRepair(Exception failure, byte[] stateBefore)
+    {
+        if (failure is not DuplicateValueException { Claim: var claim })
+        {
+            return failure is InvalidDataException;
+        }
+
+        // A state that is older than a unique index may have had the duplicate value before the step.
+        var unchanged = new RecordWrite(writer.State, Id, stateBefore);
+        return claim.Key == unchanged.Key && unchanged.IsIn(claim.List);
+    }
 
     private Task ContinueWithoutStep(Transaction tx, ProcessRecord process)
     {
@@ -179,7 +187,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
             var retries = step.Options.RetriesOf(isUndo: context.UndoReason is not null);
             var decision = delivery.Run.Decide(new EntryAttempts { Failures = context.Attempt - 1 }, failure, retries);
             var isOutcomeOfStep = decision is { BlamesEvent: true } or { Outcome: EntryOutcome.Deferred, Scope: RetryScope.Event };
-            var mustWait = call.IsCompletedSuccessfully && NeedsUpgradeOrRepair(e);
+            var mustWait = call.IsCompletedSuccessfully && NeedsUpgradeOrRepair(e, stateBefore);
             if (!isOutcomeOfStep || mustWait)
             {
                 throw;
@@ -229,7 +237,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         var (key, before) = _earlierReads[1];
         var stored = await tx.ReadStoredAsync(key).ConfigureAwait(false);
 
-        // A migration rewrites the state without changing it, so the version alone does not decide.
+        // A migration rewrites the state without changing it, so compare the values too.
         var hasChanged = stored.Version != before.Version && !writer.State.Schema.Serialize(current).SequenceEqual(stateBefore);
         if (next.DecideAsync is not null)
         {
@@ -237,6 +245,12 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         }
         else if (next.State is not null && hasChanged)
         {
+            if (StoredRecord.Parse(key, before.Value)!.Version < writer.State.Options.Version)
+            {
+                // A migration may have stored another result of the upcast.
+                throw new RetryLaterException(TimeSpan.Zero);
+            }
+
             // The step's result would overwrite that change.
             throw new InvalidOperationException("Other code has changed the state during the step. Use a signal instead.");
         }
