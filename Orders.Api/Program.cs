@@ -20,6 +20,7 @@ builder.Services.AddOptions<OrderOptions>()
 builder.Services.AddServiceClient(InventoryClient.Service);
 builder.Services.AddSingleton<InventoryClient>();
 builder.Services.AddSingleton<OrderStore>();
+builder.Services.AddSingleton<OrderLimiter>();
 builder.Services.AddSingleton<OrderFeed>();
 builder.Services.AddSingleton<SystemView>();
 builder.Services.AddSingleton<FlashSale>();
@@ -58,6 +59,7 @@ builder.AddRedisRateLimits();
 var app = builder.Build();
 app.UseServiceDefaults();
 app.UseRateLimiter();
+app.UseMiddleware<OrderLimiter>();
 app.UseShopPage();
 app.MapApiReference();
 app.MapOrderPlacement(partitions);
