@@ -23,6 +23,7 @@ internal sealed class OrderLimiter(IOptions<OrderOptions> options) : IMiddleware
 
     public async Task InvokeAsync(HttpContext context, RequestDelegate next)
     {
+        // POST /orders is the only endpoint of this service that has a rate limit.
         if (context.GetEndpoint()?.Metadata.GetMetadata<EnableRateLimitingAttribute>() is null)
         {
             await next(context);

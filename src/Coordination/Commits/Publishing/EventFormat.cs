@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>The names that a program must know to read an event.</summary>
 /// <param name="Type">The name of the event's type.</param>
-/// <param name="Version">The schema version of the event. For a step of a process, that of its state.</param>
+/// <param name="Version">The schema version of the event, or of the process's state if the event requests a step.</param>
 /// <param name="Subtype">The JSON discriminator of a derived class in the event; empty if none is in question.</param>
 /// <param name="Code">The stable id of code that the handler needs, such as <c>undo:hotel</c>; empty for none.</param>
 internal sealed record EventFormat(string Type, int Version, string Subtype = "", string Code = "")

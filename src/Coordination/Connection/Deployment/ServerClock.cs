@@ -2,7 +2,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Reads the clock of a primary, which all instances share.</summary>
+/// <summary>Reads the time from a Redis primary, so that all instances use the same clock.</summary>
 internal static class ServerClock
 {
     public static async Task<DateTimeOffset> ReadAsync(IDatabase database)

@@ -152,7 +152,7 @@ internal sealed class RecordMigrations(
             }
             catch (Exception e) when (e is not OperationCanceledException && !RedisFailure.IsOutage(e))
             {
-                // One type must not stop the migrations of the others.
+                // An error in one record type must not stop the migrations of the others.
                 return new(type.Name, MigrationState.Outdated, $"This instance cannot use '{type.Name}': {e.Message}");
             }
         }

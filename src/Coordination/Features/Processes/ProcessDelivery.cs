@@ -237,7 +237,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         var (key, before) = _earlierReads[1];
         var stored = await tx.ReadStoredAsync(key).ConfigureAwait(false);
 
-        // A migration rewrites the state without changing it, so compare the values too.
+        // A migration changes the key's version even if the value stays the same, so compare the values too.
         var hasChanged = stored.Version != before.Version && !writer.State.Schema.Serialize(current).SequenceEqual(stateBefore);
         if (next.DecideAsync is not null)
         {
@@ -247,7 +247,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         {
             if (StoredRecord.Parse(key, before.Value)!.Version < writer.State.Options.Version)
             {
-                // A migration may have stored another result of the upcast.
+                // A migration may have run the upcast again and stored a different value, such as a new random id.
                 throw new RetryLaterException(TimeSpan.Zero);
             }
 

@@ -15,7 +15,7 @@ internal sealed class ProcessRoute<T>(EventType type, IServiceScopeFactory scope
         }
         catch (StreamDecodeException e) when (e.UnknownFormat is not null)
         {
-            // Only another instance has the code of the step, or can read the state.
+            // This instance lacks the step or cannot read the state, so the message waits for another instance.
             return new DeliveryDecision(EntryOutcome.Unreadable, Cause: e) { UnknownFormat = e.UnknownFormat };
         }
     }
