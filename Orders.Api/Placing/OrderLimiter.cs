@@ -38,7 +38,6 @@ internal sealed class OrderLimiter(IOptions<OrderOptions> options) : IMiddleware
         using var permit = await _limiter.AcquireAsync(cancellationToken: context.RequestAborted);
         if (!permit.IsAcquired)
         {
-            context.Response.Headers.RetryAfter = "1";
             await TypedResults.Problem("Too many orders are waiting. Try again.", statusCode: StatusCodes.Status503ServiceUnavailable)
                 .ExecuteAsync(context);
             return;
