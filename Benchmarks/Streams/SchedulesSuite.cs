@@ -73,7 +73,7 @@ internal sealed class SchedulesSuite : ISuite
     }
 
     private static Task ScheduleAsync(StreamClient client, int number)
-        => client.EventsOf(Key).ScheduleAsync(BenchmarkEvent.Now(number), TimeSpan.FromHours(1), Id(number));
+        => client.StoreOf(Key).WriteAsync(tx => tx.Schedule(BenchmarkEvent.Now(number), TimeSpan.FromHours(1), Id(number)));
 
     private static Task<bool> AddAsync(StreamClient client, int number)
         => client.Database.SortedSetAddAsync(
@@ -99,8 +99,8 @@ internal sealed class SchedulesSuite : ISuite
         for (var n = 1; n <= count && await timer.WaitForNextTickAsync(); n++)
         {
             var value = BenchmarkEvent.Now(n);
-            await client.EventsOf(Key).ScheduleAsync(
-                value with { At = value.At + Stopwatch.Frequency }, TimeSpan.FromSeconds(1), Id(n));
+            await client.StoreOf(Key).WriteAsync(tx => tx.Schedule(
+                value with { At = value.At + Stopwatch.Frequency }, TimeSpan.FromSeconds(1), Id(n)));
         }
     }
 

@@ -18,9 +18,9 @@ internal sealed class StreamClient(RedisDeployment deployment) : IAsyncDisposabl
     public static async Task<StreamClient> ConnectAsync(string connectionString)
         => new(await RedisDeployment.ConnectAsync(ConfigurationOptions.Parse(connectionString)));
 
-    public IEventPublisher EventsOf(string key)
-        => _publishers.GetOrAdd(key, static (key, client) => client.Configure(key).Services.BuildServiceProvider(), this)
-            .GetRequiredService<IEventPublisher>();
+    public IEventPublisher EventsOf(string key) => ServicesOf(key).GetRequiredService<IEventPublisher>();
+
+    public IRedisStore StoreOf(string key) => ServicesOf(key).GetRequiredService<IRedisStore>();
 
     /// <summary>Runs a scoped handler with the library's default options until <paramref name="stopping"/> is cancelled.</summary>
     public async Task ConsumeAsync(string key, string group, Action<BenchmarkEvent> handle, CancellationToken stopping)
@@ -33,6 +33,9 @@ internal sealed class StreamClient(RedisDeployment deployment) : IAsyncDisposabl
     }
 
     public ValueTask DisposeAsync() => deployment.DisposeAsync();
+
+    private ServiceProvider ServicesOf(string key)
+        => _publishers.GetOrAdd(key, static (key, client) => client.Configure(key).Services.BuildServiceProvider(), this);
 
     private RedisCoordinationBuilder Configure(string key) => new ServiceCollection().AddSingleton(deployment).AddRedisCoordinationCore()
         .Configure(options => options.Durability = Durability.Memory).ConfigureEvent<BenchmarkEvent>(events => events.Stream = key);

@@ -107,8 +107,8 @@ internal sealed class SystemView(
             // Inventory.Api is unavailable.
             return _latest.Leases;
         }
-        var names = skus.Select(partitions.StockLockOf);
-        var statuses = await leases.DescribeAsync(names).WaitAsync(s_timeout);
+        var reads = skus.Select(sku => leases.DescribeAsync(partitions.StockLockOf(sku)));
+        var statuses = await Task.WhenAll(reads).WaitAsync(s_timeout);
         // The expiry would make each snapshot differ from the previous one.
         return [.. statuses.Select(lease => lease with { Holder = Shorten(lease.Holder), ExpiresIn = null })];
     }

@@ -34,7 +34,7 @@ public sealed class ClusterTests
             + ",topology=cluster,password={secret.value}",
             cluster.ConnectionStringExpression.ValueExpression);
         var resource = builder.CreateResourceBuilder(cluster);
-        Assert.Equal("Primaries", Assert.Throws<ArgumentException>(() => resource.WithPrimaries(2)).ParamName);
+        Assert.Equal("Primaries", Assert.Throws<ArgumentException>(() => resource.WithCluster(o => o with { Primaries = 2 })).ParamName);
         Assert.Equal("ReplicasPerPrimary", Assert.Throws<ArgumentException>(() => resource.WithReplicas(-1)).ParamName);
         Assert.Equal("NodeTimeout", Assert.Throws<ArgumentException>(() => resource.WithCluster(o => o with { NodeTimeout = TimeSpan.FromMilliseconds(10) })).ParamName);
         Assert.Equal(9, cluster.Nodes.Count);
@@ -50,7 +50,7 @@ public sealed class ClusterTests
     {
         using var bound = new CancellationTokenSource(s_bound);
         var builder = OwnModel.Create("executable");
-        builder.AddRedisCluster("redis").WithReplicas(0).WithSpareShards(1);
+        builder.AddRedisCluster("redis").WithReplicas(0).WithCluster(o => o with { SpareShards = 1 });
         await using var app = builder.Build();
         await app.StartAsync(bound.Token);
         await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);

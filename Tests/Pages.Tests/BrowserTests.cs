@@ -90,7 +90,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await Eventually.TrueAsync(
             async () => (await host.Get<IConsumerGroups>().ListAsync()).All(group => group is { Lag: 0, Pending: 0 }), "all is handled");
         await host.KillAsync(new MailRequested("order-7", "Receipt", new string('s', 40_000)));
-        await host.Publisher.ScheduleAsync(new MailRequested("order-7", "Survey"), TimeSpan.FromDays(7));
+        await host.Store.WriteAsync(tx => tx.Schedule(new MailRequested("order-7", "Survey"), TimeSpan.FromDays(7)));
         await using var tab = await OpenPage.SignInAsync(chromium, host);
 
         await tab.ShowStoryAsync("order-7");
@@ -255,7 +255,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await using var host = await StartAsync();
         await host.KillAsync(new("5f0c9e2a", "Your order is confirmed", Card: new("Ada Lovelace", "4111")), new("b71d03c4", "Your refund"));
         await host.FailOnceAsync(new("5f0c9e2a-2", "Your order is on its way"));
-        await host.Publisher.ScheduleAsync(new MailRequested("5f0c9e2a", "How do you like your sofa?"), TimeSpan.FromDays(7));
+        await host.Store.WriteAsync(tx => tx.Schedule(new MailRequested("5f0c9e2a", "How do you like your sofa?"), TimeSpan.FromDays(7)));
         await host.Get<IRedisStore>().WriteAsync(tx => tx.Set("5f0c9e2a", new Purchase("confirmed", new("Ada Lovelace", "4111"))));
         await host.ActAsync("groups/pause", new { stream = Orders, group = "sales" });
         await host.ActAsync("jobs/run", new { name = "reports/leap-day" });

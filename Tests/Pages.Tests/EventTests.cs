@@ -17,7 +17,7 @@ public sealed class EventTests
         await host.Publisher.PublishAsync(new MailRequested("done", "Hello"));
         await Eventually.TrueAsync(async () => (await host.EventsAsync("done")).Count == 1, "the email is acknowledged");
         await host.FailOnceAsync(new("pending", "Hello"));
-        await host.Publisher.ScheduleAsync(new MailRequested("scheduled", "Hello"), TimeSpan.FromHours(1));
+        await host.Store.WriteAsync(tx => tx.Schedule(new MailRequested("scheduled", "Hello"), TimeSpan.FromHours(1)));
 
         foreach (var state in (string[])["done", "pending", "scheduled"])
         {
@@ -39,7 +39,7 @@ public sealed class EventTests
         var mails = Enumerable.Range(0, 330).Select(n => new MailRequested($"{n}", "Hi")).ToArray();
         var due = DateTimeOffset.UtcNow.AddDays(1);
         await host.KillAsync(mails);
-        await Task.WhenAll(mails.Select(mail => host.Publisher.ScheduleAsync(mail, due, $"{mail.OrderId}/a")));
+        await Task.WhenAll(mails.Select(mail => host.Store.WriteAsync(tx => tx.Schedule(mail, due, $"{mail.OrderId}/a"))));
 
         foreach (var query in (string[])["dead", "scheduled", "done&group=mailers", "waiting&group=absent"])
         {

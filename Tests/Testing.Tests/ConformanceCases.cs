@@ -12,6 +12,7 @@ public abstract class ConformanceCases : TestHosts
 {
     private static readonly TimeSpan s_brief = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(45);
+    private static readonly LeaseOptions s_longWait = new() { WaitTimeout = s_patience };
     private static readonly TimeSpan s_long = TimeSpan.FromHours(1);
 
     private IConsumerGroups Groups => Get<IConsumerGroups>();
@@ -243,11 +244,11 @@ public abstract class ConformanceCases : TestHosts
         Assert.Null(await Leases.TryAcquireAsync("door"));
         using var impatient = new CancellationTokenSource();
         // Calls that overlap have no order, so each waiter must be in the queue before the next one starts.
-        var cancelled = Leases.AcquireAsync("door", s_patience, impatient.Token);
+        var cancelled = Leases.AcquireAsync("door", s_longWait, impatient.Token);
         await UntilWaitingAsync("door", 1);
-        var second = Leases.AcquireAsync("door", s_patience);
+        var second = Leases.AcquireAsync("door", s_longWait);
         await UntilWaitingAsync("door", 2);
-        var third = Leases.AcquireAsync("door", s_patience);
+        var third = Leases.AcquireAsync("door", s_longWait);
         await UntilWaitingAsync("door", 3);
         await impatient.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => cancelled);
@@ -267,7 +268,8 @@ public abstract class ConformanceCases : TestHosts
         await StartAsync();
         await using var renewed = await Leases.AcquireAsync("renewed");
         await using var expired = await Leases.AcquireAsync("door", new LeaseOptions { Ttl = 5 * s_brief, AutoRenew = false });
-        var (refused, next) = (Leases.TryAcquireAsync("renewed", s_brief), Leases.AcquireAsync("door", s_patience));
+        var refused = Leases.TryAcquireAsync("renewed", new() { WaitTimeout = s_brief });
+        var next = Leases.AcquireAsync("door", s_longWait);
 
         await SoonAsync(() => Assert.True(expired.LostToken.IsCancellationRequested));
 
@@ -286,7 +288,7 @@ public abstract class ConformanceCases : TestHosts
         var options = new LeaseOptions { Ttl = 20 * s_brief, AutoRenew = false, WaitTimeout = s_patience };
         var acquiring = Leases.AcquireAsync(["a", "b"], options);
         await Eventually.TrueAsync(async () => (await Get<ILeaseInspector>().DescribeAsync("b")).Waiting == 1, "the set waits");
-        var taking = Leases.AcquireAsync("a", s_patience);
+        var taking = Leases.AcquireAsync("a", s_longWait);
         await SoonAsync(() => taking.WaitAsync(Eventually.DefaultBound));
         var taken = await taking;
 

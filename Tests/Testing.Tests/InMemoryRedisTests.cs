@@ -21,7 +21,7 @@ public sealed class InMemoryRedisTests : TestHosts
     public async Task Timer_fires_when_the_application_clock_reaches_its_time()
     {
         await StartHandlerAsync();
-        await Events.ScheduleAsync(new Credited("ann"), TimeSpan.FromMinutes(10));
+        await Store.WriteAsync(tx => tx.Schedule(new Credited("ann"), TimeSpan.FromMinutes(10)));
         await Redis.AdvanceAsync(TimeSpan.FromSeconds(599));
         Assert.Empty(Redis.Published<Credited>());
 
@@ -111,7 +111,7 @@ public sealed class InMemoryRedisTests : TestHosts
         var clock = new JumpingClock();
         _clock = clock;
         await StartHandlerAsync();
-        await Events.ScheduleAsync(new Credited("ann"), JumpingClock.Jump);
+        await Store.WriteAsync(tx => tx.Schedule(new Credited("ann"), JumpingClock.Jump));
         await clock.TimerStarted.Task.WaitAsync(Eventually.DefaultBound);
 
         await Task.Run(() =>
@@ -267,7 +267,7 @@ public sealed class InMemoryRedisTests : TestHosts
         _clock = TimeProvider.System;
         await StartHandlerAsync();
 
-        await Events.ScheduleAsync(new Credited("ann"), TimeSpan.FromMilliseconds(50));
+        await Store.WriteAsync(tx => tx.Schedule(new Credited("ann"), TimeSpan.FromMilliseconds(50)));
 
         await Eventually.TrueAsync(() => !Deliveries.IsEmpty, "the event arrives");
         await Assert.ThrowsAsync<InvalidOperationException>(() => Redis.AdvanceAsync(TimeSpan.FromMinutes(1)));

@@ -240,9 +240,9 @@ public abstract class ProductionLimitCases : TestHosts
         await Groups.PauseAsync(Stream, "bank");
         await StartHandlerAsync();
 
-        await Events.ScheduleAsync(new Credited("ann"), s_brief, "key");
+        await Store.WriteAsync(tx => tx.Schedule(new Credited("ann"), s_brief, "key"));
         await SoonAsync(async () => Assert.Equal(0, await Groups.CountScheduledAsync(Stream)));
-        await Events.CancelScheduledAsync<Credited>("key");
+        await Store.WriteAsync(tx => tx.CancelScheduled<Credited>("key"));
         await Groups.ResumeAsync(Stream, "bank");
 
         await SoonAsync(() => Assert.Single(Deliveries));

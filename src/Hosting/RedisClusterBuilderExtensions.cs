@@ -38,16 +38,6 @@ public static class RedisClusterBuilderExtensions
         return cluster.WithStatusRows();
     }
 
-    /// <summary>Sets the number of primaries that share the slots. Default 3.</summary>
-    /// <param name="builder">The resource builder for the cluster.</param>
-    /// <param name="count">The number of primaries; at least 3.</param>
-    /// <returns>The same builder.</returns>
-    /// <exception cref="ArgumentException">The number is less than 3 or greater than the number of slots.</exception>
-    public static IResourceBuilder<RedisClusterResource> WithPrimaries(
-        this IResourceBuilder<RedisClusterResource> builder,
-        int count)
-        => builder.WithCluster(o => o with { Primaries = count });
-
     /// <summary>Sets the number of replicas per primary. Default 1.</summary>
     /// <param name="builder">The resource builder for the cluster.</param>
     /// <param name="count">The number of replicas. With only one, durable writes to a shard fail while its replica is unavailable.</param>
@@ -57,19 +47,6 @@ public static class RedisClusterBuilderExtensions
         this IResourceBuilder<RedisClusterResource> builder,
         int count)
         => builder.WithCluster(o => o with { ReplicasPerPrimary = count });
-
-    /// <summary>
-    /// Sets the number of additional shards that start without slots. Default 0. The dashboard command <c>add-shard</c> moves slots to
-    /// them.
-    /// </summary>
-    /// <param name="builder">The resource builder for the cluster.</param>
-    /// <param name="count">The number of additional shards.</param>
-    /// <returns>The same builder.</returns>
-    /// <exception cref="ArgumentException">The number is negative or greater than the number of slots.</exception>
-    public static IResourceBuilder<RedisClusterResource> WithSpareShards(
-        this IResourceBuilder<RedisClusterResource> builder,
-        int count)
-        => builder.WithCluster(o => o with { SpareShards = count });
 
     /// <summary>Changes the options of the cluster.</summary>
     /// <param name="builder">The resource builder for the cluster.</param>

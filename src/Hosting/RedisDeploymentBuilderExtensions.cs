@@ -28,17 +28,6 @@ public static class RedisDeploymentBuilderExtensions
     }
 
     /// <summary>
-    /// Sets what the servers write to disk. Default <see cref="RedisPersistence.AofAlways"/>. With any other value, a primary that
-    /// restarts before a failover can erase durable writes from its replicas.
-    /// </summary>
-    /// <param name="builder">The resource builder for the deployment.</param>
-    /// <param name="persistence">The persistence setting.</param>
-    /// <returns>The same builder.</returns>
-    public static IResourceBuilder<T> WithPersistence<T>(this IResourceBuilder<T> builder, RedisPersistence persistence)
-        where T : RedisTopologyResource
-        => builder.WithTopology(options => options with { Persistence = persistence });
-
-    /// <summary>
     /// Protects all nodes with a password. By default, there is none, because the nodes accept connections only from this machine.
     /// </summary>
     /// <param name="builder">The resource builder for the deployment.</param>

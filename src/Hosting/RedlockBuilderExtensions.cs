@@ -11,7 +11,7 @@ public static class RedlockBuilderExtensions
     /// <remarks>
     /// <para>
     /// By default, the servers write each change to disk before they reply, so that a restarted server does not lose locks. To change this,
-    /// call <see cref="RedisDeploymentBuilderExtensions.WithPersistence"/>.
+    /// set <see cref="RedisNodeOptions.Persistence"/> with <see cref="RedisDeploymentBuilderExtensions.WithTopology"/>.
     /// </para>
     /// <para>
     /// The servers are containers if a container engine is running; otherwise, they are processes of the installed <c>redis-server</c>. To

@@ -10,13 +10,6 @@ internal sealed class MemoryLeaseInspector(MemoryState state) : ILeaseInspector
         return state.CallAsync(() => Describe(resource), cancellationToken);
     }
 
-    public Task<IReadOnlyList<LeaseStatus>> DescribeAsync(
-        IEnumerable<string> resources,
-        CancellationToken cancellationToken = default)
-    {
-        return state.CallAsync<IReadOnlyList<LeaseStatus>>(() => [.. resources.Select(Describe)], cancellationToken);
-    }
-
     private LeaseStatus Describe(string resource)
     {
         LeaseKeys.Validate(resource);

@@ -198,7 +198,7 @@ public sealed class OperatorPageTests
 
         async Task<object> ScheduleAsync(string orderId, string subject)
         {
-            await host.Publisher.ScheduleAsync(new MailRequested(orderId, subject), TimeSpan.FromDays(1), orderId);
+            await host.Store.WriteAsync(tx => tx.Schedule(new MailRequested(orderId, subject), TimeSpan.FromDays(1), orderId));
             var timer = Assert.Single(await host.EventsAsync("scheduled", orderId));
             return new { stream = Mails, id = timer.Text("id"), eventId = timer.Field("event_id") };
         }
@@ -268,7 +268,7 @@ public sealed class OperatorPageTests
         await (state switch
         {
             "pending" => host.FailOnceAsync(large),
-            "scheduled" => host.Publisher.ScheduleAsync(large, TimeSpan.FromDays(1)),
+            "scheduled" => host.Store.WriteAsync(tx => tx.Schedule(large, TimeSpan.FromDays(1))),
             _ => host.KillAsync(large),
         });
 

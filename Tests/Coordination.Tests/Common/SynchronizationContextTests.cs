@@ -34,7 +34,7 @@ public sealed class SynchronizationContextTests(RedisFixture redis) : IClassFixt
         var deployment = Wait(RedisDeployment.ConnectAsync(redis.ConnectionString));
         var leases = new RedisLeaseProvider(deployment);
         var lease = Wait(leases.AcquireAsync("blocking"));
-        Assert.Null(Wait(leases.TryAcquireAsync("blocking", TimeSpan.FromMilliseconds(50))));
+        Assert.Null(Wait(leases.TryAcquireAsync("blocking", new() { WaitTimeout = TimeSpan.FromMilliseconds(50) })));
         Wait(lease.DisposeAsync().AsTask());
         Wait(deployment.RunAsync("blocking:key", database => database.StringSetAsync("blocking:key", 1), repeatable: true));
         var client = new TestClient(deployment, TimeProvider.System);

@@ -78,7 +78,7 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
     public async Task Null_arguments_are_rejected()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await Assert.ThrowsAsync<ArgumentNullException>(() => client.Leases.AcquireAsync(null!));
+        await Assert.ThrowsAsync<ArgumentNullException>(() => client.Leases.AcquireAsync((string)null!));
     }
 
     [Theory]

@@ -82,7 +82,7 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
         await client.Database.StringSetAsync("foreign:{default}", "host:7:x");
         await client.Database.HashSetAsync("no-lease:{default}", "a", "b");
 
-        var statuses = await inspector.DescribeAsync(["foreign", "free"]);
+        var statuses = await Task.WhenAll(inspector.DescribeAsync("foreign"), inspector.DescribeAsync("free"));
         Assert.Equal([new LeaseStatus("foreign", "host:7:x", null, null, 0, 0), new LeaseStatus("free", null, null, null, 0, 0)], statuses);
         var thrown = await Assert.ThrowsAsync<RedisServerException>(() => inspector.DescribeAsync("no-lease"));
         Assert.Equal(RedisErrorKind.WrongType, thrown.Kind);

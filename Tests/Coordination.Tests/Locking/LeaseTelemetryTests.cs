@@ -46,8 +46,7 @@ public sealed class LeaseTelemetryTests(RedisFixture redis) : IClassFixture<Redi
 
         Assert.Contains(telemetry.Values, value => value is ("redis.lock.waiters", > 0));
         // Checks only the expected instruments, because other tests in this process also record measurements.
-        string[] expected = ["redis.lock.acquisitions", "redis.lock.handovers", "redis.lock.wait.duration", "redis.lock.hold.duration",
-            "redis.lock.contentions"];
+        string[] expected = ["redis.lock.wait.duration", "redis.lock.hold.duration", "redis.lock.contentions"];
         Assert.All(expected, name => Assert.Contains(telemetry.Values, v => v.Name == name));
         Assert.Empty(telemetry.With("measured-lease"));
     }

@@ -45,7 +45,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
         await client.Database.StringSetAsync("endless:{default}", "somebody");
-        var waiting = client.Leases.AcquireAsync("endless", Timeout.InfiniteTimeSpan);
+        var waiting = client.Leases.AcquireAsync("endless", new() { WaitTimeout = Timeout.InfiniteTimeSpan });
         await client.UntilQueuedAsync("endless", 1);
         clock.Advance(TimeSpan.FromDays(400));
         Assert.False(waiting.IsCompleted);
@@ -160,13 +160,13 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Timeout_can_be_passed_as_a_parameter()
+    public async Task Exception_names_the_timeout_of_the_wait()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await using var held = await client.Leases.AcquireAsync("parameter", TimeSpan.Zero);
-        Assert.Null(await client.Leases.TryAcquireAsync("parameter", TimeSpan.FromMilliseconds(100)));
+        await using var held = await client.Leases.AcquireAsync("timed");
+        Assert.Null(await client.Leases.TryAcquireAsync("timed", new() { WaitTimeout = TimeSpan.FromMilliseconds(100) }));
         var thrown = await Assert.ThrowsAsync<LeaseNotAcquiredException>(
-            () => client.Leases.AcquireAsync("parameter", TimeSpan.FromMilliseconds(200)));
+            () => client.Leases.AcquireAsync("timed", new() { WaitTimeout = TimeSpan.FromMilliseconds(200) }));
         Assert.Contains("0.2 s", thrown.Message, StringComparison.Ordinal);
     }
 

@@ -29,8 +29,6 @@ public sealed class LimitTelemetryTests(RedisFixture redis) : IClassFixture<Redi
 
         Assert.Equal(["permitted redis", "rejected redis", "permitted redis", "permitted local"],
             Of("redis.ratelimit.decisions").Select(t => $"{t["redis.ratelimit.outcome"]} {t["redis.ratelimit.source"]}"));
-        Assert.Equal(["permitted", "rejected", "permitted", "permitted"],
-            Of("redis.ratelimit.decision.duration").Select(t => $"{t["redis.ratelimit.outcome"]}"));
         Assert.DoesNotContain(telemetry.With("counted").SelectMany(m => m.Tags),
             t => $"{t.Value}".Contains("somebody", StringComparison.Ordinal));
 

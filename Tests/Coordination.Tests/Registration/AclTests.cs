@@ -214,9 +214,9 @@ public sealed class AclTests
         var (letters, groups) = (publisher.Get<IDeadLetters>(), publisher.Get<IConsumerGroups>());
         await using var first = await ConsumerAsync(deletesHandled: false);
         await Task.WhenAll(Enumerable.Range(0, 10).Select(n => publisher.Events.PublishAsync(new Numbered(n))));
-        await publisher.Events.ScheduleAsync(new Numbered(11), TimeSpan.FromMilliseconds(1));
-        await publisher.Events.ScheduleAsync(new Numbered(12), TimeSpan.FromHours(1), "2");
-        await publisher.Events.CancelScheduledAsync<Numbered>("2");
+        await publisher.Store.WriteAsync(tx => tx.Schedule(new Numbered(11), TimeSpan.FromMilliseconds(1)));
+        await publisher.Store.WriteAsync(tx => tx.Schedule(new Numbered(12), TimeSpan.FromHours(1), "2"));
+        await publisher.Store.WriteAsync(tx => tx.CancelScheduled<Numbered>("2"));
         await UntilAsync(first, credits: 9, deadLetters: 2);
 
         // This instance takes over from the first one.

@@ -28,7 +28,7 @@ internal static class HostingSnippets
     {
         #region redis-cluster
         var cluster = builder.AddRedisCluster("redis")
-            .WithPrimaries(3)
+            .WithCluster(options => options with { Primaries = 3 })
             .WithReplicas(1);
         api.WithReference(cluster).WaitFor(cluster);
         #endregion

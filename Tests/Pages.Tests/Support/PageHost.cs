@@ -44,6 +44,8 @@ internal sealed class PageHost : IAsyncDisposable
 
     public Mailer Mailer => Get<Mailer>();
 
+    public IRedisStore Store => Get<IRedisStore>();
+
     public IEventPublisher Publisher => Get<IEventPublisher>();
 
     public IEnumerable<string> Audit => Get<LogLines>().Of("AspireRedis.Audit");

@@ -19,8 +19,8 @@ public sealed class PaymentCrashTests(ManualShopFixture fixture)
         var stream = _shop.StreamOf(ShopSystem.Payments, orderIds[0]);
         foreach (var orderId in orderIds)
         {
-            await _shop.OrdersInstance.Get<IEventPublisher>()
-                .ScheduleAsync(new PaymentResult(orderId, true, DateTimeOffset.UtcNow), TimeSpan.FromHours(1), orderId);
+            await _shop.OrdersInstance.Get<IRedisStore>()
+                .WriteAsync(tx => tx.Schedule(new PaymentResult(orderId, true, DateTimeOffset.UtcNow), TimeSpan.FromHours(1), orderId));
         }
         await _shop.OrdersInstance.StopAsync();
         await using var doomed = await _shop.StartProcessAsync(ShopSystem.OrdersApi);

@@ -11,8 +11,6 @@ public static class LeaseProviderExtensions
     /// <param name="provider">The provider.</param>
     /// <inheritdoc cref="ILeaseProvider.TryAcquireAsync"/>
     /// <exception cref="LeaseNotAcquiredException">The lease did not become free in time.</exception>
-    // Without the priority, a call with "new() { ... }" would be ambiguous, because it could also mean a TimeSpan.
-    [OverloadResolutionPriority(1)]
     public static async Task<ILease> AcquireAsync(
         this ILeaseProvider provider,
         string resource,
@@ -37,20 +35,6 @@ public static class LeaseProviderExtensions
         return lease ?? throw new LeaseNotAcquiredException(resource, options.Wait, obstacle.Value);
     }
 
-    /// <summary>Acquires a lease. Waits for up to <paramref name="timeout"/>.</summary>
-    /// <param name="provider">The provider.</param>
-    /// <param name="timeout">
-    /// The maximum time to wait if the lease is held; see <see cref="LeaseOptions.WaitTimeout"/>.
-    /// </param>
-    /// <inheritdoc cref="ILeaseProvider.TryAcquireAsync"/>
-    /// <exception cref="LeaseNotAcquiredException">The lease did not become free in time.</exception>
-    public static Task<ILease> AcquireAsync(
-        this ILeaseProvider provider,
-        string resource,
-        TimeSpan timeout,
-        CancellationToken cancellationToken = default)
-        => provider.AcquireAsync(resource, new LeaseOptions { WaitTimeout = timeout }, cancellationToken);
-
     /// <summary>
     /// Acquires several leases, either all or none. Callers that name the same leases in different orders cannot
     /// deadlock.
@@ -73,23 +57,5 @@ public static class LeaseProviderExtensions
         ArgumentNullException.ThrowIfNull(provider);
         ArgumentNullException.ThrowIfNull(resources);
         return LeaseSet.AcquireAsync(provider, resources, options ?? LeaseOptions.Default, cancellationToken);
-    }
-
-    /// <summary>
-    /// Tries to acquire a lease. Returns null if the lease is still held after <paramref name="timeout"/>.
-    /// </summary>
-    /// <param name="provider">The provider.</param>
-    /// <param name="timeout">
-    /// The maximum time to wait if the lease is held; see <see cref="LeaseOptions.WaitTimeout"/>.
-    /// </param>
-    /// <inheritdoc cref="ILeaseProvider.TryAcquireAsync"/>
-    public static Task<ILease?> TryAcquireAsync(
-        this ILeaseProvider provider,
-        string resource,
-        TimeSpan timeout,
-        CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(provider);
-        return provider.TryAcquireAsync(resource, new LeaseOptions { WaitTimeout = timeout }, cancellationToken);
     }
 }

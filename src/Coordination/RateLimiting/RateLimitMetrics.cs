@@ -12,10 +12,6 @@ internal sealed class RateLimitMetrics(string policy)
         "{decision}",
         "Rate limit decisions, by outcome and source.");
 
-    private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
-        "redis.ratelimit.decision.duration",
-        "Duration of calls to acquire permits, including the time in the queue.");
-
     private static readonly KeyValuePair<string, object?>[] s_sources = Enum.GetNames<RateLimitSource>()
         .Select(name => new KeyValuePair<string, object?>("redis.ratelimit.source", name.ToLowerInvariant()))
         .ToArray();
@@ -25,10 +21,9 @@ internal sealed class RateLimitMetrics(string policy)
 
     private readonly KeyValuePair<string, object?> _policy = new("redis.ratelimit.policy", policy);
 
-    public void Decided(bool permitted, RateLimitSource source, TimeSpan duration)
+    public void Decided(bool permitted, RateLimitSource source)
     {
         var outcome = permitted ? s_permitted : s_rejected;
         s_decisions.Add(1, _policy, outcome, s_sources[(int)source]);
-        s_duration.Record(duration.TotalSeconds, _policy, outcome);
     }
 }

@@ -115,7 +115,6 @@ internal abstract class RedisRateLimiter(LimitPartition partition) : RateLimiter
         CancellationToken cancellationToken)
     {
         Check(permitCount);
-        var start = Clock.GetTimestamp();
         Interlocked.Increment(ref _inUse);
         Action? release = null;
         try
@@ -123,7 +122,7 @@ internal abstract class RedisRateLimiter(LimitPartition partition) : RateLimiter
             var decision = await DecideOrWaitAsync(permitCount, cancellationToken).ConfigureAwait(false);
             Volatile.Write(ref _remaining, decision.Remaining);
             Interlocked.Increment(ref decision.IsPermitted ? ref _succeeded : ref _failed);
-            _metrics.Decided(decision.IsPermitted, decision.Source, Clock.GetElapsedTime(start));
+            _metrics.Decided(decision.IsPermitted, decision.Source);
             release = decision.Release;
             if (release is null)
             {

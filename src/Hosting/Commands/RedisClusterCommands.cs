@@ -147,7 +147,7 @@ internal static class RedisClusterCommands
         if (shards.Find(s => s.Slots.Count == 0) is not { } target)
         {
             return CommandResults.Failure(
-                "All shards already have slots. Call WithSpareShards in the AppHost, and restart it.");
+                "All shards already have slots. Set SpareShards with WithCluster in the AppHost, and restart it.");
         }
 
         // Takes the surplus slots from each shard in turn, so that the load stays balanced even if the operation is interrupted.

@@ -16,14 +16,8 @@ internal static class RegionMetrics
     public static readonly Gauge<double> Lag = CoordinationDiagnostics.Meter.CreateGauge<double>(
         "redis.region.replication.lag", "s", "The standby's replication lag in time.");
 
-    public static readonly Gauge<long> LagBytes = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.region.replication.lag.size", "By", "Replication data that the standby has not received yet.");
-
     public static readonly Counter<long> Promotions = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.region.promotions", "{promotion}", "Planned and unplanned promotions performed by this process.");
-
-    public static readonly Counter<long> Rejected = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.region.rejected_writes", "{write}", "Writes that were rejected because their region is not active.");
 
     public static readonly Counter<long> AgentSuccesses = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.region.agent.successes", "{check}", "Checks in which an agent has done its job, or was ready to take over.");

@@ -46,7 +46,6 @@ internal sealed class ReplicationLag(string region)
         }
 
         Bytes = Math.Max(0, primary.Offset - standbyOffset);
-        RegionMetrics.LagBytes.Record(Bytes.Value, RegionMetrics.Of(region));
         _samples.Enqueue((measuredAt, primary.Offset));
         while (_samples.TryPeek(out var oldest) && oldest.Offset <= standbyOffset)
         {

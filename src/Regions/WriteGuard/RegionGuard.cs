@@ -124,8 +124,5 @@ internal sealed class RegionGuard : IWriteGuard
             && Stopwatch.GetTimestamp() < state.ActiveUntil;
 
     private RegionNotActiveException Reject(string? activeRegion, long epoch, Exception? cause = null)
-    {
-        RegionMetrics.Rejected.Add(1, RegionMetrics.Of(Region));
-        return new RegionNotActiveException(Region, activeRegion, epoch, cause);
-    }
+        => new(Region, activeRegion, epoch, cause);
 }

@@ -167,7 +167,7 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
 
     private async Task UseTimersAsync(CancellationToken token)
     {
-        await Get<IEventPublisher>().ScheduleAsync(new TrialEvent("timer"), TimeSpan.FromMilliseconds(100), null, token);
+        await Get<IRedisStore>().WriteAsync(tx => tx.Schedule(new TrialEvent("timer"), TimeSpan.FromMilliseconds(100)), null, token);
         await WaitForAsync("timer", token);
     }
 

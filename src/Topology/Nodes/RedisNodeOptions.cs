@@ -6,7 +6,10 @@ namespace AspireRedis.Hosting;
 /// <summary>The options that all kinds of deployments have. Immutable.</summary>
 public abstract record RedisNodeOptions
 {
-    /// <summary>Gets what the servers write to disk. Default <see cref="RedisPersistence.AofAlways"/>.</summary>
+    /// <summary>
+    /// Gets what the servers write to disk. Default <see cref="RedisPersistence.AofAlways"/>. With any other value, a primary that
+    /// restarts before a failover can erase durable writes from its replicas.
+    /// </summary>
     public RedisPersistence Persistence { get; init; } = RedisPersistence.AofAlways;
 
     /// <summary>

@@ -75,7 +75,8 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
         {
             var refused = await Assert.ThrowsAsync<PartitionException>(() => client.PublishAsync(other, new Numbered(2)));
             Assert.Matches($"4 partitions 'numbers' in Redis, but this process uses {named}", refused.Message);
-            await Assert.ThrowsAsync<PartitionException>(() => client.EventsOf(other).ScheduleAsync(new Numbered(2), TimeSpan.Zero));
+            await Assert.ThrowsAsync<PartitionException>(
+                () => client.StoreOf(other).WriteAsync(tx => tx.Schedule(new Numbered(2), TimeSpan.Zero)));
             var group = new RunningGroup<Numbered>(client, other, new() { Group = "g" });
             await Assert.ThrowsAsync<PartitionException>(() => group.Completion.WaitAsync(Eventually.DefaultBound));
         }

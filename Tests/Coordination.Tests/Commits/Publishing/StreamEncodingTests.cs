@@ -121,7 +121,7 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
         await Assert.ThrowsAsync<InvalidOperationException>(() => client.AppendNumbersAsync(topic.Name, 0, 10_001));
         await Assert.ThrowsAsync<ArgumentException>("eventId", () => client.PublishAsync(topic, new Numbered(1), eventId: ""));
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(
-            "delay", () => client.EventsOf(topic).ScheduleAsync(new Numbered(1), TimeSpan.MaxValue));
+            "delay", () => client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(1), TimeSpan.MaxValue)));
 
         Assert.False(await client.Database.KeyExistsAsync(topic.Key));
     }

@@ -218,7 +218,7 @@ public abstract class GuardedScriptCases(IRedisFixture redis)
 
             var tokens = (long[])(await running.WaitAsync(s_bound))!;
 
-            var after = await inspector.DescribeAsync(names);
+            var after = await Task.WhenAll(names.Select(name => inspector.DescribeAsync(name)));
             Assert.All(after, lease => Assert.Null(lease.Holder));
             Assert.Equal(after.Select(lease => lease.LastFencingToken), tokens);
         }

@@ -302,7 +302,8 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
             tx.Set("a", new Account(9));
             tx.Publish(new Audited("in the default partition"));
         }));
-        await Assert.ThrowsAsync<ArgumentException>("key", () => host.Events.ScheduleAsync(new Credited("a"), TimeSpan.Zero, "b"));
+        await Assert.ThrowsAsync<ArgumentException>(
+            "key", () => host.Store.WriteAsync(tx => tx.Schedule(new Credited("a"), TimeSpan.Zero, "b")));
 
         Assert.Contains($"'{a}' and '{b}'", records.Message, StringComparison.Ordinal);
         Assert.Equal((1, 0), (await host.Store.BalanceAsync("a"), await host.Store.BalanceAsync("b")));

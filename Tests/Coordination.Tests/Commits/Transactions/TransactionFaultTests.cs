@@ -407,7 +407,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         await held.DisposeAsync();
         await predecessor;
 
-        await using var lease = await host.Leases.TryAcquireAsync(otherLock, TimeSpan.Zero);
+        await using var lease = await host.Leases.TryAcquireAsync(otherLock);
         stall.SetResult();
         await stalled;
         Assert.NotNull(lease);

@@ -22,8 +22,7 @@ public sealed class ServerMonitorTests(SentinelFixture redis) : IClassFixture<Se
 
         await Eventually.TrueAsync(
             () => telemetry.Values.Contains(("redis.replicas", 2)) && telemetry.Values.Contains(("redis.sentinel.quorum", 1))
-                && telemetry.Values.Contains(("redis.sentinels", 3)) && telemetry.Values.Any(v => v.Name == "redis.replication.lag")
-                && telemetry.Values.Any(v => v is { Name: "redis.replication.lag.size", Value: >= 0 }),
+                && telemetry.Values.Contains(("redis.sentinels", 3)) && telemetry.Values.Any(v => v.Name == "redis.replication.lag"),
             "all values are measured");
         var deployment = host.Services.GetRequiredService<RedisDeployment>();
         Assert.NotNull(deployment.Primaries[0].Follower);

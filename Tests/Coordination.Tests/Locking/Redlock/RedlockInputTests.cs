@@ -58,7 +58,7 @@ public sealed class RedlockInputTests(RedlockFixture redis) : IClassFixture<Redl
     public async Task Names_and_lease_options_are_checked()
     {
         await using var client = await RedlockClient.ConnectAsync(redis.Redis, o => o.MaxTtl = TimeSpan.FromSeconds(20));
-        await Assert.ThrowsAsync<ArgumentNullException>(() => client.Leases.AcquireAsync(null!));
+        await Assert.ThrowsAsync<ArgumentNullException>(() => client.Leases.AcquireAsync((string)null!));
         await Assert.ThrowsAnyAsync<ArgumentException>(() => client.Leases.AcquireAsync(""));
         await Assert.ThrowsAnyAsync<ArgumentException>(() => client.Leases.AcquireAsync(new string('x', 1025)));
         await Assert.ThrowsAnyAsync<ArgumentException>(() => client.Leases.AcquireAsync("x",

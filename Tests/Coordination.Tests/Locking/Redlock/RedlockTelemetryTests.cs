@@ -29,7 +29,6 @@ public sealed class RedlockTelemetryTests(RedlockFixture redis) : IClassFixture<
         Assert.Equal(3, refused.GetTagItem("redis.lock.nodes.held"));
         Assert.InRange((int)spans[1].GetTagItem("redis.lock.nodes.granted")!, 3, 5);
         var redlock = telemetry.With("redlock").ConvertAll(m => m.Name);
-        Assert.Contains("redis.lock.acquisitions", redlock);
         Assert.Contains("redis.lock.wait.duration", redlock);
         Assert.Contains("redis.lock.hold.duration", redlock);
         Assert.DoesNotContain(telemetry.With("redlock").SelectMany(m => m.Tags), t => t.Value is string value

@@ -71,7 +71,8 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
 
         Assert.Equal(1, await host.Store.BalanceAsync("a"));
         await Assert.ThrowsAsync<InvalidOperationException>(() => host.Store.TransactAsync(_ => host.Store.GetAsync<Account>("a")));
-        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => host.Events.ScheduleAsync(new Credited("a"), Timeout.InfiniteTimeSpan));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(
+            () => host.Store.WriteAsync(tx => tx.Schedule(new Credited("a"), Timeout.InfiniteTimeSpan)));
     }
 
     [Fact]

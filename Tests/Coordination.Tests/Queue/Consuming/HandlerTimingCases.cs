@@ -12,7 +12,7 @@ public abstract class HandlerTimingCases(IRedisFixture redis) : HandlerTestBase(
     {
         await using var host = await StartAsync(new Script(
             (_, credited, context) => context.CommitAsync(tx => tx.CreditAsync("a", credited.Amount))));
-        await host.Events.ScheduleAsync(new Credited("a", 1000), TimeSpan.FromHours(1), "reminder");
+        await host.Store.WriteAsync(tx => tx.Schedule(new Credited("a", 1000), TimeSpan.FromHours(1), "reminder"));
         await host.Store.WriteAsync(tx =>
         {
             tx.Schedule(new Credited("a", 100), TimeSpan.Zero, "cancelled");
@@ -21,7 +21,7 @@ public abstract class HandlerTimingCases(IRedisFixture redis) : HandlerTestBase(
 
         for (var round = 1; round <= 3; round++)
         {
-            await host.Events.ScheduleAsync(new Credited("a"), TimeSpan.FromMilliseconds(10), "reminder");
+            await host.Store.WriteAsync(tx => tx.Schedule(new Credited("a"), TimeSpan.FromMilliseconds(10), "reminder"));
             await Eventually.TrueAsync(async () => await host.Store.BalanceAsync("a") == round, $"reminder {round} has its effect");
         }
 

@@ -80,7 +80,7 @@ public sealed class ScheduledEventKillTests
         var due = Enumerable.Range(0, 20).ToDictionary(n => n, _ => DateTimeOffset.UtcNow);
         foreach (var (number, time) in due)
         {
-            await client.EventsOf(s_topic).ScheduleAsync(new WorkItem(number), time, Id(number));
+            await client.StoreOf(s_topic).WriteAsync(tx => tx.Schedule(new WorkItem(number), time, Id(number)));
         }
 
         await AppendInTwoStepsAsync(crashAfter: 10);

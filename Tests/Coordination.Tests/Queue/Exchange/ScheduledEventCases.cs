@@ -17,7 +17,8 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
 
         // The events are due in reverse order.
         await Task.WhenAll(Enumerable.Range(0, 20).Select(
-            n => client.EventsOf(topic).ScheduleAsync(new Numbered(n), start.AddMilliseconds(1000 - (50 * n)), $"event-{n}")));
+            n => client.StoreOf(topic).WriteAsync(
+                tx => tx.Schedule(new Numbered(n), start.AddMilliseconds(1000 - (50 * n)), $"event-{n}"))));
 
         await Eventually.TrueAsync(() => other.Received.Count == 20 && first.Received.Count + second.Received.Count == 20, "all events arrive");
         Assert.Equal(Enumerable.Range(0, 20), other.Received.Numbers());
@@ -37,18 +38,18 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{changed}");
         // These events are due immediately, but stay scheduled until the test starts a consumer.
-        await client.EventsOf(topic).ScheduleAsync(new Numbered(1), TimeSpan.Zero, "replaced");
-        await client.EventsOf(topic).ScheduleAsync(new Numbered(2), TimeSpan.Zero, "cancelled");
-        await client.EventsOf(topic).ScheduleAsync(new Numbered(3), TimeSpan.FromHours(1), "earlier");
+        await client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(1), TimeSpan.Zero, "replaced"));
+        await client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(2), TimeSpan.Zero, "cancelled"));
+        await client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(3), TimeSpan.FromHours(1), "earlier"));
 
-        await client.EventsOf(topic).ScheduleAsync(new Numbered(4), TimeSpan.FromHours(1), "replaced");
-        await client.EventsOf(topic).ScheduleAsync(new Numbered(5), TimeSpan.Zero, "earlier");
-        await client.EventsOf(topic).CancelScheduledAsync<Numbered>("cancelled");
-        await client.EventsOf(topic).CancelScheduledAsync<Numbered>("cancelled");
+        await client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(4), TimeSpan.FromHours(1), "replaced"));
+        await client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(5), TimeSpan.Zero, "earlier"));
+        await client.StoreOf(topic).WriteAsync(tx => tx.CancelScheduled<Numbered>("cancelled"));
+        await client.StoreOf(topic).WriteAsync(tx => tx.CancelScheduled<Numbered>("cancelled"));
 
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
         await group.ReceivedAsync(1);
-        await client.EventsOf(topic).ScheduleAsync(new Numbered(6), TimeSpan.Zero, "last");
+        await client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(6), TimeSpan.Zero, "last"));
         await Eventually.TrueAsync(() => group.Received.Count > 1, "the last event arrives");
         Assert.Equal([5, 6], group.Received.Select(m => m.Value.Number));
         Assert.Equal(["numbered:replaced"], await client.Database.SortedSetRangeByRankAsync("{changed}:schedule"));
@@ -70,7 +71,7 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
             }));
         }
 
-        await client.EventsOf(topic).ScheduleAsync(new Numbered(3), TimeSpan.FromMilliseconds(2), "event-3");
+        await client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(3), TimeSpan.FromMilliseconds(2), "event-3"));
         await Eventually.TrueAsync(() => group.Received.Any(m => m.Value.Number == 3), "the last event arrives");
         Assert.Equal([1, 3], group.Received.Numbers());
     }
@@ -82,9 +83,9 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
         var topic = Numbered.Topic("scheduled-parts", 5);
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(3) });
 
-        await Task.WhenAll(Enumerable.Range(0, 20).Select(n => client.EventsOf(topic).ScheduleAsync(
-            new Numbered(n), n < 10 ? TimeSpan.FromMilliseconds(n) : TimeSpan.FromHours(1), $"{n % 10}/{n}")));
-        await client.EventsOf(topic).CancelScheduledAsync<Numbered>("1/11");
+        await Task.WhenAll(Enumerable.Range(0, 20).Select(n => client.StoreOf(topic).WriteAsync(tx => tx.Schedule(
+            new Numbered(n), n < 10 ? TimeSpan.FromMilliseconds(n) : TimeSpan.FromHours(1), $"{n % 10}/{n}"))));
+        await client.StoreOf(topic).WriteAsync(tx => tx.CancelScheduled<Numbered>("1/11"));
         Assert.Null(await client.Database.SortedSetScoreAsync($"{topic.KeyOf("1")}:schedule", "numbered:1/11"));
         Assert.NotNull(await client.Database.SortedSetScoreAsync($"{topic.KeyOf("2")}:schedule", "numbered:2/12"));
 
@@ -101,7 +102,7 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
         var earliest = DateTimeOffset.UtcNow.AddMilliseconds(300);
 
-        await client.EventsOf(topic).ScheduleAsync(new Numbered(1), TimeSpan.FromMilliseconds(300));
+        await client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(1), TimeSpan.FromMilliseconds(300)));
 
         await group.ReceivedAsync(1);
         Assert.InRange(group.Received.Single().Context.OccurredAt, earliest, DateTimeOffset.MaxValue);

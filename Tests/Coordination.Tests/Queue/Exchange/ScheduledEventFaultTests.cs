@@ -16,7 +16,7 @@ public sealed class ScheduledEventFaultTests(RedisFixture redis) : IClassFixture
         var topic = Numbered.Topic($"{{dying-{commands}}}");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await Task.WhenAll(Enumerable.Range(0, 250).Select(
-            n => client.EventsOf(topic).ScheduleAsync(new Numbered(n), TimeSpan.Zero, $"event-{n}")));
+            n => client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(n), TimeSpan.Zero, $"event-{n}"))));
         using var proxy = new FaultyProxy(redis.ConnectionString);
         proxy.CrashAfter(commands, topic.Key);
         await using var dying = await TestClient.ConnectAsync(proxy.ConnectionString);
@@ -35,12 +35,12 @@ public sealed class ScheduledEventFaultTests(RedisFixture redis) : IClassFixture
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{woken}");
-        await client.EventsOf(topic).ScheduleAsync(new Numbered(0), TimeSpan.FromHours(1), "later");
+        await client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(0), TimeSpan.FromHours(1), "later"));
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
 
         // The first wake-up follows the subscription.
         await group.Woken.WaitAsync(1);
-        await client.EventsOf(topic).ScheduleAsync(new Numbered(1), TimeSpan.FromMilliseconds(50), "earlier");
+        await client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(1), TimeSpan.FromMilliseconds(50), "earlier"));
         await group.Woken.WaitAsync(2);
         await group.AcknowledgedAsync(1);
         await client.PublishAsync(topic, new Numbered(2));

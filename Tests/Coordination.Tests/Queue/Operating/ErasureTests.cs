@@ -44,13 +44,13 @@ public sealed class ErasureTests : IAsyncLifetime
         {
             await _host.Store.TransactAsync(tx => tx.AppendAsync<Account>(name, new Credited($"{name}-history")));
             await _host.Events.PublishAsync(new Credited($"{name}-dead", -1));
-            await _host.Events.ScheduleAsync(new Credited($"{name}-timer"), TimeSpan.FromDays(1), name);
+            await _host.Store.WriteAsync(tx => tx.Schedule(new Credited($"{name}-timer"), TimeSpan.FromDays(1), name));
         }
         await UntilHandledAsync();
         Assert.Equal(new ErasedEvents(2, 2), await EraseAsync(_host));
         var letters = _host.Get<IDeadLetters>();
         await letters.DeleteAsync(Stream, (await letters.ListAsync(Stream)).Items[0].Id);
-        await _host.Events.CancelScheduledAsync<Credited>(Secret);
+        await _host.Store.WriteAsync(tx => tx.CancelScheduled<Credited>(Secret));
         await _host.Store.WriteAsync(tx => tx.Delete<Account>(Secret));
         Assert.Contains($"{Secret}-dead", await SaveAsync(_servers.Server), StringComparison.Ordinal);
 
@@ -97,14 +97,14 @@ public sealed class ErasureTests : IAsyncLifetime
         await using var hasty = await TestHost.StartAsync(_servers.ConnectionString, app => Declare(app).Services
             .Configure<DurableWriterOptions>(options => options.AcknowledgeTimeout = TimeSpan.FromMilliseconds(100)));
         await _host.Store.TransactAsync(tx => tx.AppendAsync<Account>("a", new Credited(Secret)));
-        await _host.Events.ScheduleAsync(new Credited(Secret), TimeSpan.FromDays(1), "timer");
+        await _host.Store.WriteAsync(tx => tx.Schedule(new Credited(Secret), TimeSpan.FromDays(1), "timer"));
         var letter = await _host.Database.StreamAddAsync(StreamKeys.DeadLettersOf(Key), "field", Secret);
         Replica.Freeze();
 
         for (var call = 0; call < 3; call++)
         {
             await Assert.ThrowsAsync<NotDurableException>(() => hasty.Store.WriteAsync(tx => tx.Delete<Account>("a")));
-            await Assert.ThrowsAsync<NotDurableException>(() => hasty.Events.CancelScheduledAsync<Credited>("timer"));
+            await Assert.ThrowsAsync<NotDurableException>(() => hasty.Store.WriteAsync(tx => tx.CancelScheduled<Credited>("timer")));
             await Assert.ThrowsAsync<NotDurableException>(() => EraseAsync(hasty));
             await Assert.ThrowsAsync<NotDurableException>(() => hasty.Get<IDeadLetters>().DeleteAsync(Stream, letter!));
         }

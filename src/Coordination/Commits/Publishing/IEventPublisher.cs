@@ -23,22 +23,6 @@ public interface IEventPublisher
     Task PublishAsync<T>(T message, CancellationToken cancellationToken)
         where T : class
         => PublishAsync(message, null, cancellationToken);
-
-    /// <inheritdoc cref="IRedisTransaction.Schedule{T}(T, TimeSpan, string?, IReadOnlyDictionary{string, string}?)"/>
-    Task ScheduleAsync<T>(T message, TimeSpan delay, string? key = null, CancellationToken cancellationToken = default)
-        where T : class;
-
-    /// <inheritdoc cref="IRedisTransaction.Schedule{T}(T, DateTimeOffset, string?, IReadOnlyDictionary{string, string}?)"/>
-    Task ScheduleAsync<T>(
-        T message,
-        DateTimeOffset dueAt,
-        string? key = null,
-        CancellationToken cancellationToken = default)
-        where T : class;
-
-    /// <inheritdoc cref="IRedisTransaction.CancelScheduled"/>
-    Task CancelScheduledAsync<T>(string key, CancellationToken cancellationToken = default)
-        where T : class;
 }
 
 /// <summary>The options for publishing an event.</summary>

@@ -24,24 +24,4 @@ internal sealed class EventPublisher(IRedisStore store) : IEventPublisher
             transaction,
             cancellationToken);
     }
-
-    public Task ScheduleAsync<T>(
-        T message,
-        TimeSpan delay,
-        string? key = null,
-        CancellationToken cancellationToken = default)
-        where T : class
-        => store.WriteAsync(tx => tx.Schedule(message, delay, key), null, cancellationToken);
-
-    public Task ScheduleAsync<T>(
-        T message,
-        DateTimeOffset dueAt,
-        string? key = null,
-        CancellationToken cancellationToken = default)
-        where T : class
-        => store.WriteAsync(tx => tx.Schedule(message, dueAt, key), null, cancellationToken);
-
-    public Task CancelScheduledAsync<T>(string key, CancellationToken cancellationToken = default)
-        where T : class
-        => store.WriteAsync(tx => tx.CancelScheduled<T>(key), null, cancellationToken);
 }

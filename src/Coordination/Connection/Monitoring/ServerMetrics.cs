@@ -26,11 +26,6 @@ internal static class ServerMetrics
         "s",
         "Longest time since a connected replica last acknowledged data.");
 
-    public static readonly Gauge<long> LagBytes = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.replication.lag.size",
-        "By",
-        "Amount of data that the slowest replica has not acknowledged yet.");
-
     public static readonly Gauge<long> Available = CoordinationDiagnostics.Meter.CreateGauge<long>(
         "redis.primary.available",
         unit: null,
@@ -47,11 +42,6 @@ internal static class ServerMetrics
 
     private static readonly Counter<long> s_evicted = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.keys.evicted", "{key}", "Keys that the primary evicted while this process monitored it.");
-
-    private static readonly Counter<long> s_rejected = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.connections.rejected",
-        "{connection}",
-        "Connections that the primary rejected while this process monitored it.");
 
     private static readonly Gauge<long> s_failing = CoordinationDiagnostics.Meter.CreateGauge<long>(
         "redis.persistence.failing",
@@ -72,7 +62,6 @@ internal static class ServerMetrics
         }
 
         s_evicted.Add(reading.NewlyEvicted, tags);
-        s_rejected.Add(reading.NewlyRejected, tags);
         foreach (var file in ServerReading.Writes.Values)
         {
             var isFailing = reading.FailedWrites.Contains(file);
@@ -88,7 +77,6 @@ internal static class ServerMetrics
         if (reading.Replication.InSync.Count > 0)
         {
             Lag.Record(reading.Replication.Lag.TotalSeconds, tags);
-            LagBytes.Record(reading.Replication.LagBytes, tags);
         }
     }
 }

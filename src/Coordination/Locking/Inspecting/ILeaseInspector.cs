@@ -19,17 +19,6 @@ public interface ILeaseInspector
     /// <exception cref="RedisUnavailableException">No primary replied in time.</exception>
     /// <exception cref="RedisServerException">The key contains something other than a lease.</exception>
     Task<LeaseStatus> DescribeAsync(string resource, CancellationToken cancellationToken = default);
-
-    /// <summary>
-    /// Returns the states of several leases in a single round trip. The result is not an atomic snapshot.
-    /// </summary>
-    /// <param name="resources">The names of the leases.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <returns>The states, in the same order as the names.</returns>
-    /// <inheritdoc cref="DescribeAsync(string, CancellationToken)" path="/exception"/>
-    Task<IReadOnlyList<LeaseStatus>> DescribeAsync(
-        IEnumerable<string> resources,
-        CancellationToken cancellationToken = default);
 }
 
 /// <summary>Describes the state of a lease.</summary>

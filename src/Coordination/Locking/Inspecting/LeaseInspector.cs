@@ -38,16 +38,6 @@ internal sealed class LeaseInspector(RedisDeployment deployment) : ILeaseInspect
         return new LeaseStatus(resource, holder, token, remaining, waiting, lastToken);
     }
 
-    public async Task<IReadOnlyList<LeaseStatus>> DescribeAsync(
-        IEnumerable<string> resources,
-        CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(resources);
-
-        var reads = resources.Select(resource => DescribeAsync(resource, cancellationToken));
-        return await Task.WhenAll(reads).ConfigureAwait(false);
-    }
-
     private static long? ParseToken(ReadOnlySpan<char> text)
         => long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var token) ? token : null;
 }

@@ -10,16 +10,6 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal sealed class LeaseTelemetry(string kind, ILogger logger)
 {
-    private static readonly Counter<long> s_acquisitions = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.lock.acquisitions",
-        "{acquisition}",
-        "Attempts to acquire a lease, by outcome.");
-
-    private static readonly Counter<long> s_handoffs = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.lock.handovers",
-        "{handover}",
-        "Leases that a holder handed to a waiter.");
-
     private static readonly Histogram<double> s_wait = CoordinationDiagnostics.Duration(
         "redis.lock.wait.duration",
         "Time that callers took to acquire a lease, or to give up.");
@@ -112,12 +102,6 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
         return new Wait(this, resource, activity, Stopwatch.GetTimestamp());
     }
 
-    public void HandedOff(Activity? activity)
-    {
-        s_handoffs.Add(1, _kind);
-        activity?.SetTag("redis.lock.handed_over", true);
-    }
-
     public void Held(TimeSpan time) => s_hold.Record(time.TotalSeconds, _kind);
 
     public void Lost(Lease lease)
@@ -166,7 +150,6 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     {
         activity?.SetTag("redis.lock.outcome", outcome);
         var tag = new KeyValuePair<string, object?>("redis.lock.outcome", outcome);
-        s_acquisitions.Add(1, _kind, tag);
         s_wait.Record(waited.TotalSeconds, _kind, tag);
     }
 

@@ -188,7 +188,7 @@ internal sealed class LeaseQueue(
 
         if (reply.WasHandedOff)
         {
-            telemetry.HandedOff(activity);
+            activity?.SetTag("redis.lock.handed_over", true);
         }
 
         waiter.FencingToken = token;
