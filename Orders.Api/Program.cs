@@ -25,7 +25,9 @@ builder.Services.AddSingleton<OrderFeed>();
 builder.Services.AddSingleton<SystemView>();
 builder.Services.AddSingleton<FlashSale>();
 builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(Tracing.Source.Name));
-builder.Services.AddHealthChecks().AddCheck<InventoryClient>(InventoryClient.Service);
+builder.Services.AddHealthChecks()
+    .AddCheck<InventoryClient>(InventoryClient.Service)
+    .AddCheck<OrderLimiter>("order-queue");
 builder.Services.AddSingleton<IPaymentGateway, SimulatedPaymentGateway>();
 
 var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);

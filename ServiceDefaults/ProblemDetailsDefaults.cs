@@ -115,6 +115,7 @@ internal static class ProblemDetailsDefaults
             StatusCodes.Status422UnprocessableEntity => "This shop has no standby region. Omit the header Durability.",
             StatusCodes.Status500InternalServerError
                 => "An internal error occurred. To find the reason, search the service's log for this trace id.",
+            StatusCodes.Status504GatewayTimeout => ExplainUnavailability(new TimeoutException()),
             _ => context.Exception is { } exception ? ExplainUnavailability(exception) : null,
         };
         if (problem.Status == StatusCodes.Status503ServiceUnavailable)

@@ -34,6 +34,9 @@ internal sealed class Stock(
     IOptions<ReservationOptions> options,
     TimeProvider clock)
 {
+    // Orders.Api waits 8 s for a response. After that, it considers this instance faulty, and stops calling it for any product.
+    private static readonly TimeSpan s_lockTimeout = TimeSpan.FromSeconds(6);
+
     /// <summary>Reserves all items, or none if a line is refused. Repeating the call has no further effect.</summary>
     public async Task<Offer[]> ReserveAsync(
         string orderId,
@@ -59,13 +62,13 @@ internal sealed class Stock(
         {
             return await store.TransactAsync(
                 tx => ReserveAsync(tx, buyer, lines, isDryRun: false),
-                new() { Locks = LocksOf(lines) },
+                new() { Locks = LocksOf(lines), Timeout = s_lockTimeout },
                 cancellationToken);
         }
 
         // A transaction cannot span partitions, so check the stock in each partition before reserving anything.
         // If this process dies halfway, the timers free the items.
-        await using var held = await leases.AcquireAsync(LocksOf(lines), cancellationToken: cancellationToken);
+        await using var held = await leases.AcquireAsync(LocksOf(lines), new() { WaitTimeout = s_lockTimeout }, cancellationToken);
         var offers = await InEachPartitionAsync(isDryRun: true);
         if (offers.Any(offer => offer.IsRefused))
         {

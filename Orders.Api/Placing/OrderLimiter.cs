@@ -1,6 +1,7 @@
 using System.Threading.RateLimiting;
 using Microsoft.AspNetCore.RateLimiting;
 using Microsoft.AspNetCore.WebUtilities;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Orders.Placing;
@@ -10,8 +11,11 @@ namespace AspireRedis.Orders.Placing;
 /// After an outage, all waiting customers retry together. Without a limit, their requests would slow each other down until
 /// all of them time out, and the next retries would keep the service overloaded.
 /// </remarks>
-internal sealed class OrderLimiter(IOptions<OrderOptions> options) : IMiddleware, IDisposable
+internal sealed class OrderLimiter(IOptions<OrderOptions> options, TimeProvider clock) : IMiddleware, IHealthCheck, IDisposable
 {
+    private static readonly TimeSpan s_maxPermitTime = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_maxBusyTime = TimeSpan.FromSeconds(5);
+
     private readonly ConcurrencyLimiter _limiter = new(new()
     {
         PermitLimit = options.Value.MaxConcurrency,
@@ -20,6 +24,18 @@ internal sealed class OrderLimiter(IOptions<OrderOptions> options) : IMiddleware
         // The oldest request is the most likely to time out before its order is placed.
         QueueProcessingOrder = QueueProcessingOrder.NewestFirst,
     });
+
+    private long _queueWasEmptyAt;
+
+    private long QueueLength => _limiter.GetStatistics()!.CurrentQueuedCount;
+
+    /// <summary>Reports degraded while the queue has not been empty for five seconds.</summary>
+    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    {
+        var waiting = QueueLength;
+        var isOverloaded = waiting > 0 && clock.GetElapsedTime(_queueWasEmptyAt) >= s_maxBusyTime;
+        return Task.FromResult(isOverloaded ? HealthCheckResult.Degraded($"Orders in the queue: {waiting}.") : HealthCheckResult.Healthy());
+    }
 
     public async Task InvokeAsync(HttpContext context, RequestDelegate next)
     {
@@ -35,6 +51,11 @@ internal sealed class OrderLimiter(IOptions<OrderOptions> options) : IMiddleware
         await context.Request.Body.DrainAsync(context.RequestAborted);
         context.Request.Body.Position = 0;
 
+        if (QueueLength == 0)
+        {
+            _queueWasEmptyAt = clock.GetTimestamp();
+        }
+
         using var permit = await _limiter.AcquireAsync(cancellationToken: context.RequestAborted);
         if (!permit.IsAcquired)
         {
@@ -43,7 +64,11 @@ internal sealed class OrderLimiter(IOptions<OrderOptions> options) : IMiddleware
             return;
         }
 
-        await next(context);
+        // A slow order probably waits for a locked product or a lost shard. It must not keep other orders waiting too.
+        var order = next(context);
+        await order.WaitAsync(s_maxPermitTime, clock).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        permit.Dispose();
+        await order;
     }
 
     public void Dispose() => _limiter.Dispose();

@@ -32,7 +32,7 @@ internal static class OrderPlacement
             .ProducesProblem(StatusCodes.Status410Gone)
             .WithTags("Orders")
             .WithSummary("Places an order.")
-            .WithDescription("After a 503, repeat the request with the same Idempotency-Key. All requests with this key create one order. "
+            .WithDescription("After a 503 or 504, repeat the request with the same Idempotency-Key. A key creates only one order. "
                 + "After 24 hours, a repetition gets that order with status 200. "
                 + "If an expectedPrice is outdated, the response is 409 with the current prices. "
                 + "With the header 'Durability: region', the response waits until the standby region has the order.");

@@ -97,6 +97,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
         using var response = await client.GetAsync("/endless").WaitAsync(Eventually.DefaultBound);
 
         Assert.Equal(HttpStatusCode.GatewayTimeout, response.StatusCode);
+        Assert.Contains("Try again.", await response.Content.ReadAsStringAsync(), StringComparison.Ordinal);
     }
 
     [Fact]

@@ -5,15 +5,20 @@ using AspireRedis.Orders.Placing;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.RateLimiting;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
+using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Shop.Tests.Orders;
 
 [Trait("Speed", "Fast")]
 public sealed class OrderLimiterTests : IDisposable
 {
-    private readonly OrderLimiter _limiter = new(Options.Create(new OrderOptions { MaxConcurrency = 1, MaxQueueLength = 1 }));
+    private readonly FakeTimeProvider _clock = new();
+    private readonly OrderLimiter _limiter;
     private readonly ServiceProvider _services = new ServiceCollection().AddLogging().BuildServiceProvider();
+
+    public OrderLimiterTests() => _limiter = new(Options.Create(new OrderOptions { MaxConcurrency = 1, MaxQueueLength = 1 }), _clock);
 
     public void Dispose()
     {
@@ -50,11 +55,43 @@ public sealed class OrderLimiterTests : IDisposable
         Assert.Equal(200, await slow);
     }
 
-    private async Task<int> PlaceAsync(Task work, Stream body)
+    [Fact]
+    public async Task Order_that_waits_for_a_locked_product_delays_the_next_order_by_one_second()
+    {
+        var stocktake = new TaskCompletionSource();
+        var slow = PlaceAsync(stocktake.Task, Stream.Null);
+        var next = PlaceAsync(Task.CompletedTask, Stream.Null);
+
+        _clock.Advance(TimeSpan.FromSeconds(1));
+
+        Assert.Equal(200, await next);
+        stocktake.SetException(new InvalidDataException());
+        await Assert.ThrowsAsync<InvalidDataException>(() => slow);
+    }
+
+    [Fact]
+    public async Task Health_is_degraded_while_the_queue_has_not_been_empty_for_five_seconds()
+    {
+        using var limiter = new OrderLimiter(Options.Create(new OrderOptions { MaxConcurrency = 1 }), _clock);
+        var inventory = new TaskCompletionSource();
+        var orders = Enumerable.Range(0, 10).Select(_ => PlaceAsync(limiter, inventory.Task, Stream.Null)).ToList();
+        Assert.Equal(HealthStatus.Healthy, (await limiter.CheckHealthAsync(new())).Status);
+
+        _clock.Advance(TimeSpan.FromSeconds(5));
+        Assert.Equal(HealthStatus.Degraded, (await limiter.CheckHealthAsync(new())).Status);
+
+        inventory.SetResult();
+        await Task.WhenAll(orders);
+        Assert.Equal(HealthStatus.Healthy, (await limiter.CheckHealthAsync(new())).Status);
+    }
+
+    private Task<int> PlaceAsync(Task work, Stream body) => PlaceAsync(_limiter, work, body);
+
+    private async Task<int> PlaceAsync(OrderLimiter limiter, Task work, Stream body)
     {
         var context = new DefaultHttpContext { RequestServices = _services, Request = { Body = body } };
         context.SetEndpoint(new Endpoint(null, new(new EnableRateLimitingAttribute("orders")), "POST /orders"));
-        await _limiter.InvokeAsync(context, _ => Task.WhenAll(work, context.Request.Body.CopyToAsync(Stream.Null)))
+        await limiter.InvokeAsync(context, _ => Task.WhenAll(work, context.Request.Body.CopyToAsync(Stream.Null)))
             .WaitAsync(Eventually.DefaultBound);
         return context.Response.StatusCode;
     }

@@ -102,6 +102,28 @@ public abstract class PartitionedShopCases(ShopSystem shop)
         Assert.Equal(10, await _shop.StockAsync(first));
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public async Task Inventory_responds_before_its_caller_gives_up_while_a_product_stays_locked(int otherPartition)
+    {
+        var locked = await NewProductInAsync(0, stock: 1);
+        var other = await NewProductInAsync(otherPartition, stock: 1);
+        var log = ((HostedService)_shop.InventoryInstance.Running).Log;
+        var earlierRefusals = CountRefusals();
+        var lease = await _shop.InventoryInstance.Get<ILeaseProvider>().AcquireAsync(_shop.Partitions.StockLockOf(locked));
+
+        var order = _shop.PlaceOrderAsync(new OrderRequest("88", "anna@example.org", [new(locked, 1), new(other, 1)]));
+
+        // Without a response, the circuit breaker in Orders.Api would refuse the orders for all products.
+        await Eventually.TrueAsync(() => CountRefusals() > earlierRefusals, "Inventory.Api responds with status 503");
+        await lease.DisposeAsync();
+        await order;
+        Assert.Equal(0, await _shop.StockAsync(locked));
+
+        int CountRefusals() => log.Of("AspireRedis.ServiceDefaults.ProblemDetailsDefaults").Count();
+    }
+
     [Fact]
     public async Task Partly_reserved_basket_is_completed_by_a_retry_or_released_by_its_timer()
     {

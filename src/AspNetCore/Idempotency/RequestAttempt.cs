@@ -50,7 +50,8 @@ internal sealed class RequestAttempt(
         }
         catch (Exception e) when (_final is not null)
         {
-            logger.LogError(
+            logger.Log(
+                e is OperationCanceledException ? LogLevel.Warning : LogLevel.Error,
                 e,
                 "The endpoint failed after its final commit. The client gets the response of that commit.");
             return _final;
