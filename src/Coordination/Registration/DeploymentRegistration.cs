@@ -55,9 +55,11 @@ internal sealed class DeploymentRegistration(IServiceCollection services, Deploy
 
     private void AddHostedServices()
     {
+        // The reporter must start before the services that the application has already added, and stop after them.
+        services.Insert(0, ServiceDescriptor.Singleton(ReporterOf));
+
         // Services stop in reverse order. The jobs stop after the consumers, because their runs may take a while.
         services.AddSingleton<IHostedService>(provider => new HostedServiceGroup(CreateServerServices(provider)));
-        services.AddSingleton(ReporterOf);
         services.AddSingleton<IHostedService>(provider => RootOf(provider).JobService);
         services.AddSingleton<IHostedService>(provider => RootOf(provider).Consumers);
     }

@@ -91,6 +91,30 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
     }
 
     [Fact]
+    public async Task Instance_keeps_reporting_if_it_is_asked_to_stop_while_an_earlier_service_is_starting()
+    {
+        var reports = (await StartAsync()).Services.GetRequiredService<RedisBackend>().Instances;
+        var database = new TaskCompletionSource();
+        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "slow" });
+        builder.Services.AddHostedService(_ => new StartingStep(database.Task));
+        builder.AddRedisCoordination();
+        Connect(builder);
+        using var host = builder.Build();
+        var start = host.StartAsync();
+        await Eventually.TrueAsync(async () => await ReadAsync() is not null, "the instance has reported");
+
+        host.Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
+
+        var previous = await ReadAsync();
+        await Eventually.TrueAsync(
+            async () => await ReadAsync() is { IsRunning: true } next && next.At != previous!.At, "the instance has reported again");
+        database.SetCanceled();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => start);
+
+        async Task<InstanceReport?> ReadAsync() => (await reports.ReadAllAsync(default)).Find(report => report.Service == "slow");
+    }
+
+    [Fact]
     public async Task Report_runs_no_health_check_before_the_hosted_services_have_started()
     {
         await StartAsync(app => app.Services
@@ -110,6 +134,28 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
             Notes.Enqueue("checked");
             return HealthCheckResult.Healthy();
         }
+    }
+
+    [Fact]
+    public async Task Instance_does_not_report_as_healthy_while_a_hosted_service_is_starting()
+    {
+        var reports = (await StartAsync()).Services.GetRequiredService<RedisBackend>().Instances;
+        var database = new TaskCompletionSource();
+        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "slow" });
+        builder.Services.AddHostedService(_ => new StartAndStopStep(() => database.Task));
+        builder.AddRedisCoordination();
+        Connect(builder);
+        using var host = builder.Build();
+
+        var start = host.StartAsync();
+        await Eventually.TrueAsync(async () => await ReadAsync() is { FailedChecks: [{ Name: "start" }] }, "the report shows the start");
+
+        database.SetResult();
+        await start;
+        await Eventually.TrueAsync(async () => await ReadAsync() is { FailedChecks: [] }, "the report shows no problem");
+        await host.StopAsync();
+
+        async Task<InstanceReport?> ReadAsync() => (await reports.ReadAllAsync(default)).Find(report => report.Service == "slow");
     }
 
     [Fact]
@@ -272,6 +318,21 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         options.AllowAdmin = true;
         await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
         await connection.GetServers()[0].ExecuteAsync(command, arguments);
+    }
+
+    private sealed class StartingStep(Task step) : IHostedLifecycleService
+    {
+        public Task StartingAsync(CancellationToken cancellationToken) => step;
+
+        public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
     }
 
     private sealed class StartAndStopStep(Func<Task> stepAsync) : IHostedService

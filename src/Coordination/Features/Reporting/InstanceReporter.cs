@@ -77,8 +77,9 @@ internal sealed class InstanceReporter(
         return StartAsync(cancellationToken);
     }
 
+    // A request to stop cancels this token, but a service that is still starting may go on writing.
     public override Task StartAsync(CancellationToken cancellationToken)
-        => ExecuteTask is null ? base.StartAsync(cancellationToken) : Task.CompletedTask;
+        => ExecuteTask is null ? base.StartAsync(CancellationToken.None) : Task.CompletedTask;
 
     public Task StartedAsync(CancellationToken cancellationToken)
     {
@@ -123,7 +124,12 @@ internal sealed class InstanceReporter(
     private async Task<IReadOnlyList<FailedCheck>> RunChecksAsync(CancellationToken cancellationToken)
     {
         // The checks of the application may depend on hosted services that have not started yet.
-        if (probe is not null && !_isStarting)
+        if (_isStarting)
+        {
+            return [new FailedCheck("start", "The hosted services have not all started yet.")];
+        }
+
+        if (probe is not null)
         {
             return await probe(cancellationToken).ConfigureAwait(false);
         }
