@@ -357,6 +357,49 @@ public abstract class ProcessCases : ProcessHosts
     }
 
     [Fact]
+    public async Task New_index_that_throws_for_an_existing_state_does_not_undo_the_process()
+    {
+        await WaitAndStopAsync("flight wait");
+        await DeployAsync(
+            "flight wait",
+            more: trip => trip.Group(group => group.MaxDeliveries = 3),
+            record: record => record.UniquePerPartitionKey("seat", trip => trip.Done[..20]));
+
+        await ApproveAsync();
+
+        Assert.Contains("cannot be indexed", (await UntilAsync(Stuck)).Error);
+        Assert.DoesNotContain("undo", CallNames);
+    }
+
+    [Fact]
+    public async Task Existing_duplicate_in_another_record_of_the_commit_does_not_undo_the_process()
+    {
+        var old = await DeployAsync("");
+        await WriteAsync(SetDuplicates);
+        await old.StopAsync();
+        On["flight"] = call =>
+        {
+            call.Context.OnCommit(SetDuplicates);
+            return Task.FromResult(Next.Finish(call.Trip));
+        };
+        await DeployAsync(
+            "flight",
+            more: trip => trip.Group(group => group.MaxDeliveries = 3),
+            record: record => record.UniquePerPartitionKey("done", trip => trip.Done));
+
+        await BeginAsync();
+
+        Assert.Contains("cannot have the same 'done'", (await UntilAsync(Stuck)).Error);
+        Assert.DoesNotContain("undo", CallNames);
+
+        static void SetDuplicates(IRedisTransaction tx)
+        {
+            tx.Set("acme/2", new Trip("same"));
+            tx.Set("acme/3", new Trip("same"));
+        }
+    }
+
+    [Fact]
     public async Task Upcast_with_a_random_result_does_not_count_as_a_change_of_the_state()
     {
         await DeployAsync("");

@@ -74,7 +74,7 @@ internal sealed class TransactionIndexes(Transaction tx)
         }
 
         var before = Memberships.Of(earlier);
-        var lists = await UpdateListsAsync(write, before.Lists).ConfigureAwait(false);
+        var lists = await UpdateListsAsync(write, FindPlaces(write, earlier), before.Lists).ConfigureAwait(false);
         var expiresAt = await ExpiryOfAsync(write, earlier, before).ConfigureAwait(false);
         var after = new Memberships(lists, expiresAt, write.HistoryVersion);
         if (before.SweepNoteOf(write.Id) is { } oldNote)
@@ -98,7 +98,9 @@ internal sealed class TransactionIndexes(Transaction tx)
             var holder = await FindHolderAsync(write.Type, place.List).ConfigureAwait(false);
             if (holder is not null && holder != write.Id)
             {
-                throw new DuplicateValueException(write.Type.Name, place.Index.Name, write.Id, holder) { Claim = (write.Key, place.List) };
+                var stored = await tx.Records.ReadAsync(write.Type, write.Id).ConfigureAwait(false);
+                var hadValue = FindStoredPlaces(write, stored)?.Exists(earlier => earlier.List == place.List) == true;
+                throw new DuplicateValueException(write.Type.Name, place.Index.Name, write.Id, holder) { PredatesIndex = hadValue };
             }
 
             tx.Write(KeyOf(write.Type, place.List), Encoding.UTF8.GetBytes(write.Id));
@@ -135,6 +137,33 @@ internal sealed class TransactionIndexes(Transaction tx)
         tx.Index(KeyOf(type, list), id, score: null);
     }
 
+    private static List<Placement> FindPlaces(RecordWrite write, StoredRecord? earlier)
+    {
+        try
+        {
+            return write.Places;
+        }
+        catch (Exception e) when (FindStoredPlaces(write, earlier) is null)
+        {
+            // The stored value fails too, so the writer has not caused the failure.
+            throw new InvalidDataException($"The record '{write.Key}' cannot be indexed. {e.Message}", e);
+        }
+    }
+
+    /// <summary>Returns the index entries that the stored value of a record needs; null if they cannot be computed.</summary>
+    private static List<Placement>? FindStoredPlaces(RecordWrite write, StoredRecord? stored)
+    {
+        try
+        {
+            var json = stored is null ? null : write.Type.Serialize(write.Type.Read(write.Key, stored));
+            return new RecordWrite(write.Type, write.Id, json).Places;
+        }
+        catch (Exception)
+        {
+            return null;
+        }
+    }
+
     private string KeyOf(RecordType type, string list) => type.IndexKeyOf(list, Partition);
 
     /// <summary>Throws if a write would undo a migration. Otherwise, adds this code's declarations to the catalog.</summary>
@@ -149,10 +178,9 @@ internal sealed class TransactionIndexes(Transaction tx)
     }
 
     /// <summary>Moves a record from its earlier lists to its new ones, and returns the new ones.</summary>
-    private async ValueTask<string[]> UpdateListsAsync(RecordWrite write, string[] earlierLists)
+    private async ValueTask<string[]> UpdateListsAsync(RecordWrite write, List<Placement> places, string[] earlierLists)
     {
         var type = write.Type;
-        var places = write.Places;
         if (places.Exists(place => !earlierLists.Contains(place.List)))
         {
             // Older code must not fill a removed index again.

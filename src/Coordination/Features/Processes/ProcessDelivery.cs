@@ -106,19 +106,6 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
         throw new StreamDecodeException($"The service lacks {missing}.") { UnknownFormat = format };
     }
 
-    /// <summary>Returns whether a commit has failed for a reason that the step has not caused.</summary>
-    private bool NeedsUpgradeOrRepair(Exception failure, byte[] stateBefore)
-    {
-        if (failure is not DuplicateValueException { Claim: var claim })
-        {
-            return failure is InvalidDataException;
-        }
-
-        // A state that is older than a unique index may have had the duplicate value before the step.
-        var unchanged = new RecordWrite(writer.State, Id, stateBefore);
-        return claim.Key == unchanged.Key && unchanged.IsIn(claim.List);
-    }
-
     private Task ContinueWithoutStep(Transaction tx, ProcessRecord process)
     {
         if (process.Step is not null)
@@ -187,7 +174,8 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
             var retries = step.Options.RetriesOf(isUndo: context.UndoReason is not null);
             var decision = delivery.Run.Decide(new EntryAttempts { Failures = context.Attempt - 1 }, failure, retries);
             var isOutcomeOfStep = decision is { BlamesEvent: true } or { Outcome: EntryOutcome.Deferred, Scope: RetryScope.Event };
-            var mustWait = call.IsCompletedSuccessfully && NeedsUpgradeOrRepair(e, stateBefore);
+            var needsUpgradeOrRepair = e is InvalidDataException or DuplicateValueException { PredatesIndex: true };
+            var mustWait = call.IsCompletedSuccessfully && needsUpgradeOrRepair;
             if (!isOutcomeOfStep || mustWait)
             {
                 throw;
