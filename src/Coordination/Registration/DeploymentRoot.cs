@@ -133,6 +133,7 @@ internal sealed class DeploymentRoot
         JobService,
         Migrations,
         Clock,
+        _application.GetService<IHostApplicationLifetime>(),
         _application.GetService<IHostEnvironment>(),
         _application.GetService<HealthProbe>());
 

@@ -96,7 +96,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         var reports = (await StartAsync()).Services.GetRequiredService<RedisBackend>().Instances;
         var database = new TaskCompletionSource();
         var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "slow" });
-        builder.Services.AddHostedService(_ => new StartingStep(database.Task));
+        builder.Services.AddHostedService(_ => new LifecycleSteps(starting: database.Task, started: Task.CompletedTask));
         builder.AddRedisCoordination();
         Connect(builder);
         using var host = builder.Build();
@@ -142,7 +142,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         var reports = (await StartAsync()).Services.GetRequiredService<RedisBackend>().Instances;
         var database = new TaskCompletionSource();
         var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "slow" });
-        builder.Services.AddHostedService(_ => new StartAndStopStep(() => database.Task));
+        builder.Services.AddHostedService(_ => new LifecycleSteps(starting: Task.CompletedTask, started: database.Task));
         builder.AddRedisCoordination();
         Connect(builder);
         using var host = builder.Build();
@@ -320,13 +320,13 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         await connection.GetServers()[0].ExecuteAsync(command, arguments);
     }
 
-    private sealed class StartingStep(Task step) : IHostedLifecycleService
+    private sealed class LifecycleSteps(Task starting, Task started) : IHostedLifecycleService
     {
-        public Task StartingAsync(CancellationToken cancellationToken) => step;
+        public Task StartingAsync(CancellationToken cancellationToken) => starting;
 
         public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
-        public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+        public Task StartedAsync(CancellationToken cancellationToken) => started;
 
         public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 

@@ -21,6 +21,7 @@ internal sealed class InstanceReporter(
     JobService jobs,
     RecordMigrations migrations,
     TimeProvider clock,
+    IHostApplicationLifetime? lifetime,
     IHostEnvironment? host = null,
     HealthProbe? probe = null) : BackgroundService, IHostedLifecycleService
 {
@@ -33,7 +34,7 @@ internal sealed class InstanceReporter(
     private readonly bool _isDevelopment = host?.IsDevelopment() == true;
     private volatile IReadOnlyList<FailedCheck> _failedChecks = [];
     private volatile string? _failure;
-    private volatile bool _isStarting;
+    private long? _startBeganAt;
 
     /// <summary>Gets the reason why the last report was not stored; null if it was stored.</summary>
     public string? Failure => _failure;
@@ -73,19 +74,15 @@ internal sealed class InstanceReporter(
 
     public Task StartingAsync(CancellationToken cancellationToken)
     {
-        _isStarting = true;
+        _startBeganAt = clock.GetTimestamp();
         return StartAsync(cancellationToken);
     }
 
-    // A request to stop cancels this token, but a service that is still starting may go on writing.
+    // Ignore the token: a request to stop cancels it, but reports must continue while a starting service can still write.
     public override Task StartAsync(CancellationToken cancellationToken)
         => ExecuteTask is null ? base.StartAsync(CancellationToken.None) : Task.CompletedTask;
 
-    public Task StartedAsync(CancellationToken cancellationToken)
-    {
-        _isStarting = false;
-        return Task.CompletedTask;
-    }
+    public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
@@ -124,9 +121,10 @@ internal sealed class InstanceReporter(
     private async Task<IReadOnlyList<FailedCheck>> RunChecksAsync(CancellationToken cancellationToken)
     {
         // The checks of the application may depend on hosted services that have not started yet.
-        if (_isStarting)
+        if (_startBeganAt is { } began && lifetime?.ApplicationStarted.IsCancellationRequested == false)
         {
-            return [new FailedCheck("start", "The hosted services have not all started yet.")];
+            var isSlow = clock.GetElapsedTime(began) >= s_interval;
+            return isSlow ? [new FailedCheck("start", "The hosted services have not all started yet.")] : [];
         }
 
         if (probe is not null)
