@@ -399,6 +399,60 @@ public abstract class ProcessCases : ProcessHosts
         }
     }
 
+    [Theory]
+    [InlineData("acme/2", "acme/3")]
+    [InlineData("acme/3", "acme/2")]
+    public async Task Step_that_duplicates_the_value_of_an_unmigrated_record_fails(string firstId, string secondId)
+    {
+        var old = await DeployAsync("");
+        await WriteAsync(tx => tx.Set("acme/2", new Trip("same")));
+        await old.StopAsync();
+        Returns("flight", call =>
+        {
+            call.Context.OnCommit(tx => tx.Set(firstId, new Trip("same")));
+            call.Context.OnCommit(tx => tx.Set(secondId, new Trip("same")));
+            return Next.Finish(call.Trip);
+        });
+        await DeployAsync("flight", record: record => record.UniquePerPartitionKey("done", trip => trip.Done));
+
+        await BeginAsync();
+
+        await UntilAsync(Undone);
+        Assert.Equal("flight, flight, undo flight", CallNames);
+    }
+
+    [Fact]
+    public async Task Write_that_replaces_an_unreadable_state_gets_the_exception_of_the_index()
+    {
+        var newer = await DeployAsync("", record: record => record.Version(2));
+        await WriteAsync(tx => tx.Set(Id, new Trip("long enough")));
+        await newer.StopAsync();
+        await DeployAsync("", record: record => record.UniquePerPartitionKey("done", trip => trip.Done[..5]));
+
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => WriteAsync(tx =>
+        {
+            tx.Delete<Trip>(Id);
+            tx.Set(Id, new Trip("x"));
+        }));
+    }
+
+    [Fact]
+    public async Task Query_after_a_write_reports_a_stored_state_that_cannot_be_indexed()
+    {
+        var old = await DeployAsync("", record: record => record.UniquePerPartitionKey("done", trip => trip.Done));
+        await WriteAsync(tx => tx.Set(Id, new Trip()));
+        await old.StopAsync();
+        var current = await DeployAsync("", record: record => record
+            .UniquePerPartitionKey("done", trip => trip.Done)
+            .UniquePerPartitionKey("seat", trip => trip.Done[..20]));
+
+        await Assert.ThrowsAsync<InvalidDataException>(() => current.Store().TransactAsync(tx =>
+        {
+            tx.Set(Id, new Trip());
+            return tx.FindAsync<Trip>("done", "flight", "acme");
+        }));
+    }
+
     [Fact]
     public async Task Upcast_with_a_random_result_does_not_count_as_a_change_of_the_state()
     {

@@ -49,8 +49,8 @@ public sealed class DuplicateValueException(string type, string index, string id
     /// <summary>Gets the id of the record that has the value.</summary>
     public string HolderId => holderId;
 
-    /// <summary>Gets a value indicating whether the record already had the value before the index was added.</summary>
-    internal bool PredatesIndex { get; init; }
+    /// <summary>Gets a value indicating whether both records had the value before this transaction.</summary>
+    internal bool ExistedBefore { get; init; }
 }
 
 /// <summary>The exception that is thrown when the history of a record does not have the expected version.</summary>

@@ -29,8 +29,18 @@ internal sealed class TransactionIndexes(Transaction tx)
         catalog.ThrowIfIncomplete(declared);
 
         // The indexes do not contain the changes of this transaction yet.
-        var own = Array.Find(tx.Records.CopyWrites(), write => write.Type == type && write.IsIn(list));
-        var id = own?.Id ?? await FindHolderAsync(type, list).ConfigureAwait(false);
+        string? id = null;
+        foreach (var write in tx.Records.CopyWrites().Where(write => write.Type == type))
+        {
+            var places = await FindPlacesAsync(write).ConfigureAwait(false);
+            if (places.Exists(place => place.List == list))
+            {
+                id = write.Id;
+                break;
+            }
+        }
+
+        id ??= await FindHolderAsync(type, list).ConfigureAwait(false);
         if (id is null)
         {
             return null;
@@ -74,7 +84,7 @@ internal sealed class TransactionIndexes(Transaction tx)
         }
 
         var before = Memberships.Of(earlier);
-        var lists = await UpdateListsAsync(write, FindPlaces(write, earlier), before.Lists).ConfigureAwait(false);
+        var lists = await UpdateListsAsync(write, before.Lists).ConfigureAwait(false);
         var expiresAt = await ExpiryOfAsync(write, earlier, before).ConfigureAwait(false);
         var after = new Memberships(lists, expiresAt, write.HistoryVersion);
         if (before.SweepNoteOf(write.Id) is { } oldNote)
@@ -98,9 +108,9 @@ internal sealed class TransactionIndexes(Transaction tx)
             var holder = await FindHolderAsync(write.Type, place.List).ConfigureAwait(false);
             if (holder is not null && holder != write.Id)
             {
-                var stored = await tx.Records.ReadAsync(write.Type, write.Id).ConfigureAwait(false);
-                var hadValue = FindStoredPlaces(write, stored)?.Exists(earlier => earlier.List == place.List) == true;
-                throw new DuplicateValueException(write.Type.Name, place.Index.Name, write.Id, holder) { PredatesIndex = hadValue };
+                var isOld = await WasInListAsync(write.Type, write.Id, place.List).ConfigureAwait(false)
+                    && await WasInListAsync(write.Type, holder, place.List).ConfigureAwait(false);
+                throw new DuplicateValueException(write.Type.Name, place.Index.Name, write.Id, holder) { ExistedBefore = isOld };
             }
 
             tx.Write(KeyOf(write.Type, place.List), Encoding.UTF8.GetBytes(write.Id));
@@ -137,30 +147,42 @@ internal sealed class TransactionIndexes(Transaction tx)
         tx.Index(KeyOf(type, list), id, score: null);
     }
 
-    private static List<Placement> FindPlaces(RecordWrite write, StoredRecord? earlier)
+    /// <exception cref="InvalidDataException">Neither the new nor the stored value can be indexed.</exception>
+    private async ValueTask<List<Placement>> FindPlacesAsync(RecordWrite write)
     {
         try
         {
             return write.Places;
         }
-        catch (Exception e) when (FindStoredPlaces(write, earlier) is null)
+        catch (Exception e)
         {
-            // The stored value fails too, so the writer has not caused the failure.
-            throw new InvalidDataException($"The record '{write.Key}' cannot be indexed. {e.Message}", e);
+            if (await FindStoredPlacesAsync(write.Type, write.Id).ConfigureAwait(false) is null)
+            {
+                throw new InvalidDataException($"The record '{write.Key}' cannot be indexed. {e.Message}", e);
+            }
+
+            throw;
         }
     }
 
-    /// <summary>Returns the index entries that the stored value of a record needs; null if they cannot be computed.</summary>
-    private static List<Placement>? FindStoredPlaces(RecordWrite write, StoredRecord? stored)
+    private async Task<bool> WasInListAsync(RecordType type, string id, string list)
     {
+        var places = await FindStoredPlacesAsync(type, id).ConfigureAwait(false) ?? [];
+        return places.Exists(place => place.List == list);
+    }
+
+    /// <summary>Returns the index entries that a record's stored value needs: none if it is unreadable, null if an index throws.</summary>
+    private async Task<List<Placement>?> FindStoredPlacesAsync(RecordType type, string id)
+    {
+        var stored = await tx.Records.ReadReplayedAsync(type, id).ConfigureAwait(false);
         try
         {
-            var json = stored is null ? null : write.Type.Serialize(write.Type.Read(write.Key, stored));
-            return new RecordWrite(write.Type, write.Id, json).Places;
+            var json = stored is null ? null : type.Serialize(type.Read(type.KeyOf(id), stored));
+            return new RecordWrite(type, id, json).Places;
         }
-        catch (Exception)
+        catch (Exception e)
         {
-            return null;
+            return e is InvalidDataException ? [] : null;
         }
     }
 
@@ -178,9 +200,10 @@ internal sealed class TransactionIndexes(Transaction tx)
     }
 
     /// <summary>Moves a record from its earlier lists to its new ones, and returns the new ones.</summary>
-    private async ValueTask<string[]> UpdateListsAsync(RecordWrite write, List<Placement> places, string[] earlierLists)
+    private async ValueTask<string[]> UpdateListsAsync(RecordWrite write, string[] earlierLists)
     {
         var type = write.Type;
+        var places = await FindPlacesAsync(write).ConfigureAwait(false);
         if (places.Exists(place => !earlierLists.Contains(place.List)))
         {
             // Older code must not fill a removed index again.

@@ -174,7 +174,7 @@ internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery
             var retries = step.Options.RetriesOf(isUndo: context.UndoReason is not null);
             var decision = delivery.Run.Decide(new EntryAttempts { Failures = context.Attempt - 1 }, failure, retries);
             var isOutcomeOfStep = decision is { BlamesEvent: true } or { Outcome: EntryOutcome.Deferred, Scope: RetryScope.Event };
-            var needsUpgradeOrRepair = e is InvalidDataException or DuplicateValueException { PredatesIndex: true };
+            var needsUpgradeOrRepair = e is InvalidDataException or DuplicateValueException { ExistedBefore: true };
             var mustWait = call.IsCompletedSuccessfully && needsUpgradeOrRepair;
             if (!isOutcomeOfStep || mustWait)
             {
