@@ -29,7 +29,7 @@ internal sealed class OrderLimiter(IOptions<OrderOptions> options, TimeProvider 
 
     private long QueueLength => _limiter.GetStatistics()!.CurrentQueuedCount;
 
-    /// <summary>Reports degraded while the queue has not been empty for five seconds.</summary>
+    /// <summary>Reports degraded if orders have been queuing continuously for at least five seconds.</summary>
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         var waiting = QueueLength;
@@ -64,7 +64,7 @@ internal sealed class OrderLimiter(IOptions<OrderOptions> options, TimeProvider 
             return;
         }
 
-        // A slow order probably waits for a locked product or a lost shard. It must not keep other orders waiting too.
+        // A slow order is probably waiting for a locked product or an unreachable shard. Release its permit, so that others can run.
         var order = next(context);
         await order.WaitAsync(s_maxPermitTime, clock).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         permit.Dispose();

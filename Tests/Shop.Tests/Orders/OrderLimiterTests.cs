@@ -70,7 +70,7 @@ public sealed class OrderLimiterTests : IDisposable
     }
 
     [Fact]
-    public async Task Health_is_degraded_while_the_queue_has_not_been_empty_for_five_seconds()
+    public async Task Health_is_degraded_after_five_seconds_of_continuous_queuing()
     {
         using var limiter = new OrderLimiter(Options.Create(new OrderOptions { MaxConcurrency = 1 }), _clock);
         var inventory = new TaskCompletionSource();

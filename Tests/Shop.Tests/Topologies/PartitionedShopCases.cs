@@ -115,7 +115,7 @@ public abstract class PartitionedShopCases(ShopSystem shop)
 
         var order = _shop.PlaceOrderAsync(new OrderRequest("88", "anna@example.org", [new(locked, 1), new(other, 1)]));
 
-        // Without a response, the circuit breaker in Orders.Api would refuse the orders for all products.
+        // If Inventory.Api did not respond in time, the circuit breaker in Orders.Api would refuse the orders for all products.
         await Eventually.TrueAsync(() => CountRefusals() > earlierRefusals, "Inventory.Api responds with status 503");
         await lease.DisposeAsync();
         await order;

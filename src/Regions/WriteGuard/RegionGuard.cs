@@ -74,7 +74,7 @@ internal sealed class RegionGuard : IWriteGuard
         // If no server responds, a failover may be in progress. The command can continue, because the server checks the permit again.
         if (state is { IsReached: true, IsActive: false, ActiveRegion: { } active } && active != Region)
         {
-            throw Reject(active, state.Epoch);
+            throw new RegionNotActiveException(Region, active, state.Epoch);
         }
 
         return state.Epoch;
@@ -90,7 +90,7 @@ internal sealed class RegionGuard : IWriteGuard
         var state = await _monitor.RefreshAsync(cancellationToken).ConfigureAwait(false);
         if (!IsConfirmed(epoch))
         {
-            throw new RedisOutcomeUnknownException(Reject(state.ActiveRegion, state.Epoch));
+            throw new RedisOutcomeUnknownException(new RegionNotActiveException(Region, state.ActiveRegion, state.Epoch));
         }
     }
 
@@ -108,10 +108,10 @@ internal sealed class RegionGuard : IWriteGuard
         // A server that was unavailable may report an outdated epoch.
         if (reported is { } active && active.Epoch >= knownEpoch)
         {
-            return Reject(active.Region, active.Epoch, exception);
+            return new RegionNotActiveException(Region, active.Region, active.Epoch, exception);
         }
 
-        return Reject(known?.ActiveRegion, knownEpoch, exception);
+        return new RegionNotActiveException(Region, known?.ActiveRegion, knownEpoch, exception);
     }
 
     public Task WaitUntilActiveAsync(CancellationToken cancellationToken)
@@ -122,7 +122,4 @@ internal sealed class RegionGuard : IWriteGuard
         => _monitor.Current is { IsActive: true } state
             && (state.Epoch == epoch || state.FormerEpoch < epoch)
             && Stopwatch.GetTimestamp() < state.ActiveUntil;
-
-    private RegionNotActiveException Reject(string? activeRegion, long epoch, Exception? cause = null)
-        => new(Region, activeRegion, epoch, cause);
 }
