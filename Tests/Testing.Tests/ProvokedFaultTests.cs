@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Testing.Tests;
@@ -10,6 +11,8 @@ public sealed class ProvokedFaultTests : TestHosts
     private static readonly Partitions s_four = new("four", 4);
 
     private readonly InMemoryRedis _redis = new(new TestClock());
+    private readonly TaskCompletionSource _blocked = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _released = new();
 
     private IEnumerable<long> Amounts => Deliveries.Select(delivery => delivery.Event.Amount);
 
@@ -138,8 +141,6 @@ public sealed class ProvokedFaultTests : TestHosts
         Assert.Equal(start.AddSeconds(5), Assert.Single(_redis.DeadLetters()).At);
     }
 
-    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
-
     [Fact]
     public async Task Advancing_the_clock_stops_at_the_time_limit_of_a_sleeping_job()
     {
@@ -150,5 +151,64 @@ public sealed class ProvokedFaultTests : TestHosts
 
         var status = await Get<IRecurringJobs>().GetAsync("report");
         Assert.Equal([1, 1, 1], status!.History.Select(run => run.Duration!.Value.TotalMinutes));
+    }
+
+    [Fact]
+    public async Task Handler_is_busy_until_it_awaits_its_delay()
+    {
+        OnEvent = (_, _, token) =>
+        {
+            var delay = Task.Delay(TimeSpan.FromHours(1), _redis.Clock, token);
+            Block();
+            return delay;
+        };
+        await StartHandlerAsync();
+
+        await Events.PublishAsync(new Credited("ann"));
+
+        await AssertBusyWhileBlockedAsync();
+    }
+
+    [Fact]
+    public async Task Waiting_for_idle_includes_timers_that_fire_on_another_thread()
+    {
+        using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(1), _redis.Clock);
+        timeout.Token.Register(Block);
+
+        var advancing = Task.Run(() => ((TestClock)_redis.Clock).Advance(TimeSpan.FromSeconds(1)));
+
+        await AssertBusyWhileBlockedAsync();
+        await advancing;
+    }
+
+    [Fact]
+    public async Task Waiting_for_idle_includes_the_cancellation_of_a_lost_lease()
+    {
+        await StartHandlerAsync();
+        await _redis.WaitUntilIdleAsync();
+        await using var lease = await Get<ILeaseProvider>().AcquireAsync("report");
+        lease.LostToken.Register(Block);
+
+        _redis.LoseLeases("report");
+
+        await AssertBusyWhileBlockedAsync();
+    }
+
+    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
+
+    private void Block()
+    {
+        _blocked.SetResult();
+        _released.Task.Wait(Eventually.DefaultBound);
+    }
+
+    private async Task AssertBusyWhileBlockedAsync()
+    {
+        await _blocked.Task.WaitAsync(Eventually.DefaultBound);
+        var idle = _redis.WaitUntilIdleAsync();
+        var wasIdle = idle.IsCompleted;
+        _released.SetResult();
+        await idle;
+        Assert.False(wasIdle);
     }
 }

@@ -67,12 +67,22 @@ public sealed class InMemoryRedis
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         timeout.CancelAfter(IdleTimeout);
+
+        // A fake clock fires its due timers in order, but on any thread that reads it. This timer is the last of them.
+        var timersFired = new TaskCompletionSource();
+        using var lastTimer = Clock.CreateTimer(_ => timersFired.SetResult(), null, TimeSpan.Zero, Timeout.InfiniteTimeSpan);
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
+            var haveCallbacksEnded = timersFired.Task.IsCompleted && State.Read(() => State.Cancellations.IsCompleted);
             var (busy, changed) = State.Read(() => (State.Busy.ToList(), State.Changed));
             var wait = Timeout.InfiniteTimeSpan;
-            if (busy.Count == 0)
+            if (Clock is TestClock && !haveCallbacksEnded)
+            {
+                busy.Add("the callback of a timer or of a lost lease");
+                wait = TimeSpan.FromMilliseconds(1);
+            }
+            else if (busy.Count == 0)
             {
                 if (await WakeBusyOutboxAsync(cancellationToken).ConfigureAwait(false) is { } outbox)
                 {

@@ -79,7 +79,7 @@ internal sealed class MemoryLease(
         if (!wasWaiting)
         {
             // The callbacks of the token must not run under the lock.
-            _ = _lost.CancelAsync();
+            state.Cancellations = Task.WhenAll(state.Cancellations, _lost.CancelAsync());
         }
     }
 

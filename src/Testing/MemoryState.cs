@@ -52,6 +52,9 @@ internal sealed class MemoryState
 
     public LeaseTable Leases { get; }
 
+    /// <summary>Gets or sets a task that completes when the holders of all lost leases have been cancelled.</summary>
+    public Task Cancellations { get; set; } = Task.CompletedTask;
+
     public SharedLimits Limits { get; } = new();
 
     public IEnumerable<StoredStream> Streams => _streams.Values;

@@ -4,7 +4,10 @@ namespace AspireRedis.Testing;
 /// <remarks>Use the properties only under the lock of <see cref="MemoryState"/>.</remarks>
 internal sealed class RunningWork(MemoryState state, OpenEntry? entry = null)
 {
-    private static readonly AsyncLocal<RunningWork?> s_current = new();
+    private static readonly AsyncLocal<RunningWork?> s_current = new(_ => OnContextChanged());
+
+    [ThreadStatic]
+    private static Action? s_fallAsleep;
 
     private readonly List<(Task Delay, DateTimeOffset End)> _delays = [];
     private readonly List<DateTimeOffset> _timers = [];
@@ -48,10 +51,15 @@ internal sealed class RunningWork(MemoryState state, OpenEntry? entry = null)
             _timers.RemoveAll(time => time <= state.Now);
             _timers.Add(end);
             _delays.RemoveAll(sleep => sleep.Delay.IsCompleted);
-            if (delay is not null)
-            {
-                _delays.Add((delay, end));
-            }
         });
+
+        if (delay is not null)
+        {
+            // The delay does not listen to its token yet, so a timeout could not wake it. Wait until the handler awaits.
+            s_fallAsleep += () => state.Change(() => _delays.Add((delay, end)));
+        }
     }
+
+    /// <summary>Runs when a thread enters or leaves a handler, for example at an await.</summary>
+    private static void OnContextChanged() => Interlocked.Exchange(ref s_fallAsleep, null)?.Invoke();
 }
