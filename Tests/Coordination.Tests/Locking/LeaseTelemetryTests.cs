@@ -41,8 +41,10 @@ public sealed class LeaseTelemetryTests(RedisFixture redis) : IClassFixture<Redi
         var waiting = client.Leases.AcquireAsync("measured-lease");
         await client.UntilQueuedAsync("measured-lease", 1);
         await held.DisposeAsync();
-        telemetry.Observe();
         await (await waiting).DisposeAsync();
+
+        // Redis queues a waiter before its client counts it. The gauge keeps its peak, so read it after the wait.
+        telemetry.Observe();
 
         Assert.Contains(telemetry.Values, value => value is ("redis.lock.waiters", > 0));
         // Checks only the expected instruments, because other tests in this process also record measurements.
