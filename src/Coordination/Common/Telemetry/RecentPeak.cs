@@ -1,23 +1,30 @@
 namespace AspireRedis.Coordination.Common;
 
 /// <summary>Keeps the highest value for a period, so that a short peak stays visible. Not safe for concurrent use.</summary>
-internal sealed class RecentPeak(TimeSpan period)
+internal sealed class RecentPeak(TimeSpan period, TimeProvider? clock = null)
 {
-    private long _expiresAt;
+    private readonly TimeProvider _clock = clock ?? TimeProvider.System;
 
-    public long Value { get; private set; }
+    // Each sample is newer and lower than the one before it, and becomes the peak when that one expires.
+    private readonly LinkedList<(long Count, string? Name, long At)> _samples = [];
+
+    public long Value => _samples.First?.Value.Count ?? 0;
 
     /// <summary>Gets the name that was recorded together with <see cref="Value"/>.</summary>
-    public string? Name { get; private set; }
+    public string? Name => _samples.First?.Value.Name;
 
     public void Record(long value, string? name = null)
     {
-        var now = Environment.TickCount64;
-        if (value >= Value || now > _expiresAt)
+        while (_samples.First is { } oldest && _clock.GetElapsedTime(oldest.Value.At) > period)
         {
-            Value = value;
-            Name = name;
-            _expiresAt = now + (long)period.TotalMilliseconds;
+            _samples.RemoveFirst();
         }
+
+        while (_samples.Last?.Value.Count <= value)
+        {
+            _samples.RemoveLast();
+        }
+
+        _samples.AddLast((value, name, _clock.GetTimestamp()));
     }
 }
