@@ -199,8 +199,9 @@ public abstract class ConformanceCases : TestHosts
         });
 
         await SoonAsync(() => Assert.Equal(["due"], Deliveries.Select(delivery => delivery.Event.AccountId)));
-        var waiting = Assert.Single(await Groups.ListScheduledAsync(Stream));
-        Assert.Equal(("credited", "replaced", 1), (waiting.EventType, waiting.Key, await Groups.CountScheduledAsync(Stream)));
+        Assert.Equal(1, await Groups.CountScheduledAsync(Stream));
+        await Store.WriteAsync(tx => tx.CancelScheduled<Credited>("replaced"));
+        Assert.Equal(0, await Groups.CountScheduledAsync(Stream));
     }
 
     [Fact]

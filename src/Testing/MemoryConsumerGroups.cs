@@ -100,27 +100,6 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
         return state.CallAsync<long>(() => state.StreamOf(stream, events).Timers.Count, cancellationToken);
     }
 
-    public Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(
-        string stream,
-        int count = 100,
-        CancellationToken cancellationToken = default)
-    {
-        OptionRange.Check(count, 1, 10_000);
-        return state.CallAsync(List, cancellationToken);
-
-        IReadOnlyList<ScheduledEvent> List()
-        {
-            List<ScheduledEvent> scheduled = [];
-            foreach (var timer in state.StreamOf(stream, events).Timers.Take(count))
-            {
-                var typeAndKey = timer.Name.Split(':', 2);
-                scheduled.Add(new ScheduledEvent(typeAndKey[0], typeAndKey[1], timer.DueAt));
-            }
-
-            return scheduled;
-        }
-    }
-
     public Task<ErasedEvents> EraseAsync<TEvent>(
         Func<TEvent, bool> predicate,
         CancellationToken cancellationToken = default)

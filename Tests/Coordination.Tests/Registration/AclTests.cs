@@ -232,7 +232,7 @@ public sealed class AclTests
         Assert.True(await second.Get<IConsumerGroups>().PauseAsync(topic.Name, "replay"));
         Assert.Equal(1, await second.Get<IConsumerGroups>().RestartAsync(topic.Name, "replay", StartPosition.At(DateTimeOffset.UtcNow)));
         Assert.True(await second.Get<IConsumerGroups>().DeleteAsync(topic.Name, "replay"));
-        Assert.Equal((0, 0), (await groups.CountScheduledAsync(topic.Name), (await groups.ListScheduledAsync(topic.Name)).Count));
+        Assert.Equal(0, await groups.CountScheduledAsync(topic.Name));
         await new StreamTrimmer(publisher.Get<RedisDeployment>()).TrimAsync(topic.KeyOf("0"), TimeSpan.Zero);
         await second.StopAsync();
         await NothingWasRefusedAsync(own);

@@ -439,8 +439,8 @@ public sealed class ShopSystem : IAsyncDisposable
         {
             return await FireTimerAsync(StreamOf(stream, id), timer);
         }
-        var timers = await OrdersInstance.Get<IConsumerGroups>().ListScheduledAsync(stream, 10_000);
-        var found = timers.FirstOrDefault(scheduled => $"{scheduled.EventType}:{scheduled.Key}" == timer);
+        var state = _memory.State;
+        var found = state.Read(() => state.StreamOf(stream).Timers.FirstOrDefault(scheduled => scheduled.Name == timer));
         await _memory.AdvanceAsync(found?.DueAt - _memory.Clock.GetUtcNow() ?? TimeSpan.Zero);
         return found is not null;
     }

@@ -55,7 +55,7 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
 
     [Fact]
     [Trait("Speed", "Fast")]
-    public async Task Overdue_events_count_as_lag_and_can_be_listed()
+    public async Task Overdue_events_count_as_lag()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (topic, past) = (Numbered.Topic("overdue", 2), DateTimeOffset.FromUnixTimeSeconds(1_700_000_000));
@@ -68,9 +68,6 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
 
         Assert.Equal(7, (await groups.DescribeAsync("overdue", "g"))!.Lag);
         Assert.Equal(10, await groups.CountScheduledAsync("overdue"));
-        Assert.Equal(
-            [new("numbered", "6", past.AddYears(-6)), new("numbered", "5", past.AddYears(-5)), new("numbered", "4", past.AddYears(-4))],
-            await groups.ListScheduledAsync("overdue", 3));
     }
 
     [Fact]

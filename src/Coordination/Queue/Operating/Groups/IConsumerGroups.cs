@@ -81,16 +81,6 @@ public interface IConsumerGroups
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     Task<long> CountScheduledAsync(string stream, CancellationToken cancellationToken = default);
 
-    /// <summary>Returns the scheduled events of a stream that are due first, ordered by their time.</summary>
-    /// <param name="stream">The name of the stream.</param>
-    /// <param name="count">The maximum number of events, from 1 to 10,000.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <exception cref="ArgumentOutOfRangeException">The count is out of range.</exception>
-    Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(
-        string stream,
-        int count = 100,
-        CancellationToken cancellationToken = default);
-
     /// <summary>Returns the fairness keys with the most unfinished events, and the paused keys. The largest comes first.</summary>
     /// <remarks>Only running instances sort events by key, so newer events are missing while the group is stopped.</remarks>
     /// <param name="stream">The name of the stream.</param>

@@ -104,33 +104,15 @@ internal sealed class RedisConsumerGroups(
 
     public async Task<long> CountScheduledAsync(string stream, CancellationToken cancellationToken = default)
     {
-        var counts = await InEachScheduleAsync(
-            stream,
-            (database, key) => database.SortedSetLengthAsync(key, flags: Flags),
-            cancellationToken).ConfigureAwait(false);
+        var counts = await InEachPartAsync(stream, CountAsync, cancellationToken).ConfigureAwait(false);
         return counts.Sum();
-    }
 
-    public async Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(
-        string stream,
-        int count = 100,
-        CancellationToken cancellationToken = default)
-    {
-        OptionRange.Check(count, 1, 10_000);
-        var timers = await InEachScheduleAsync(
-            stream,
-            (database, key) => database.SortedSetRangeByRankWithScoresAsync(key, 0, count - 1, flags: Flags),
-            cancellationToken).ConfigureAwait(false);
-
-        List<ScheduledEvent> scheduled = [];
-        foreach (var timer in timers.SelectMany(ofPart => ofPart).OrderBy(timer => timer.Score).Take(count))
+        Task<long> CountAsync(StreamPart part)
         {
-            var name = timer.Element.ToString().Split(':', 2);
-            var dueAt = DateTimeOffset.FromUnixTimeMilliseconds((long)timer.Score);
-            scheduled.Add(new ScheduledEvent(name[0], name[^1], dueAt));
+            var key = StreamKeys.ScheduleOf(part.Key)[0];
+            return deployment.RunAsync(
+                key, database => database.SortedSetLengthAsync(key, flags: Flags), repeatable: true, cancellationToken);
         }
-
-        return scheduled;
     }
 
     /// <summary>Cancels a scheduled event, or makes it due now. Returns false if it is no longer scheduled.</summary>
@@ -268,20 +250,6 @@ internal sealed class RedisConsumerGroups(
         {
             RedisValue[] all = [group, .. arguments, target.Part.ChannelIn(deployment)];
             return (long)await commands.EvaluateAsync(script, target.Keys, all, options: null, cancellationToken).ConfigureAwait(false);
-        }
-    }
-
-    private Task<T[]> InEachScheduleAsync<T>(
-        string stream,
-        Func<IDatabase, RedisKey, Task<T>> readAsync,
-        CancellationToken cancellationToken)
-    {
-        return InEachPartAsync(stream, ReadAsync, cancellationToken);
-
-        Task<T> ReadAsync(StreamPart part)
-        {
-            var key = StreamKeys.ScheduleOf(part.Key)[0];
-            return deployment.RunAsync(key, database => readAsync(database, key), repeatable: true, cancellationToken);
         }
     }
 
