@@ -154,11 +154,52 @@ public sealed class ProvokedFaultTests : TestHosts
     }
 
     [Fact]
-    public async Task Handler_is_busy_until_it_awaits_its_delay()
+    public async Task Cancelled_job_stops_before_the_clock_advances()
+    {
+        OnJob = token => Task.Delay(TimeSpan.FromSeconds(15), _redis.Clock, token);
+        await StartAsync(redis => redis.AddRecurringJob<Handler>("report", "0 1 * * *"));
+        await _redis.AdvanceAsync(TimeSpan.FromHours(1));
+
+        await Get<IRecurringJobs>().CancelAsync("report");
+        await _redis.AdvanceAsync(TimeSpan.FromMinutes(1));
+
+        var run = Assert.Single((await Get<IRecurringJobs>().GetAsync("report"))!.History);
+        Assert.Equal((RecurringJobOutcome.Cancelled, TimeSpan.Zero), (run.Outcome, run.Duration));
+    }
+
+    [Fact]
+    public async Task Advancing_the_clock_wakes_a_handler_that_blocks_on_its_delay()
+    {
+        var start = _redis.Clock.GetUtcNow();
+        OnEvent = (_, _, token) =>
+        {
+            Task.Delay(TimeSpan.FromSeconds(2), _redis.Clock, token).Wait(token);
+            Notes.Enqueue($"{(_redis.Clock.GetUtcNow() - start).TotalSeconds}");
+            return Task.CompletedTask;
+        };
+        await StartHandlerAsync();
+        await Events.PublishAsync(new Credited("ann"));
+
+        await _redis.AdvanceAsync(TimeSpan.FromMinutes(1));
+
+        Assert.Equal(["2"], Notes);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Handler_is_busy_until_it_awaits_its_delay(bool hasGivenUpOnce)
     {
         OnEvent = (_, _, token) =>
         {
             var delay = Task.Delay(TimeSpan.FromHours(1), _redis.Clock, token);
+            if (hasGivenUpOnce)
+            {
+                using var givingUp = new CancellationTokenSource();
+                _ = delay.WaitAsync(givingUp.Token);
+                givingUp.Cancel();
+            }
+
             Block();
             return delay;
         };

@@ -68,7 +68,11 @@ public sealed class InMemoryRedis
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         timeout.CancelAfter(IdleTimeout);
 
-        // A fake clock fires its due timers in order, but on any thread that reads it. This timer is the last of them.
+        // Running jobs look for a cancellation only once per second, and the clock does not stop for that.
+        var checks = Task.WhenAll(State.RunningHosts.Select(host => host.JobStore.CheckCancellationsAsync()));
+        await checks.WaitAsync(timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        // Another thread may still be firing due timers. This timer fires after all of them.
         var timersFired = new TaskCompletionSource();
         using var lastTimer = Clock.CreateTimer(_ => timersFired.SetResult(), null, TimeSpan.Zero, Timeout.InfiniteTimeSpan);
         while (true)
@@ -76,19 +80,15 @@ public sealed class InMemoryRedis
             cancellationToken.ThrowIfCancellationRequested();
             var haveCallbacksEnded = timersFired.Task.IsCompleted && State.Read(() => State.Cancellations.IsCompleted);
             var (busy, changed) = State.Read(() => (State.Busy.ToList(), State.Changed));
-            var wait = Timeout.InfiniteTimeSpan;
             if (Clock is TestClock && !haveCallbacksEnded)
             {
-                busy.Add("the callback of a timer or of a lost lease");
-                wait = TimeSpan.FromMilliseconds(1);
+                busy.Add("the callback of a lost lease or of a timer (a fake clock stops if a timer throws)");
             }
             else if (busy.Count == 0)
             {
                 if (await WakeBusyOutboxAsync(cancellationToken).ConfigureAwait(false) is { } outbox)
                 {
-                    // A database does not report its changes.
                     busy.Add($"the outbox '{outbox.Name}'");
-                    wait = TimeSpan.FromMilliseconds(1);
                 }
                 else if (!changed.IsCompleted || !Outboxes.Any())
                 {
@@ -105,7 +105,8 @@ public sealed class InMemoryRedis
                     + "Otherwise, advance that clock first.");
             }
 
-            await changed.WaitAsync(wait, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            // Nothing reports that a database has changed, or that a handler has begun to await a delay.
+            await changed.WaitAsync(TimeSpan.FromMilliseconds(1), timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

@@ -81,9 +81,9 @@ internal sealed class MemorySubscription(
 
     private async Task HandleAllAsync()
     {
-        RunningWork.Current = _work;
         while (state.Change(HasMoreWork))
         {
+            RunningWork.Current = _work;
             await handleNextAsync(_buffer, _ended.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -91,11 +91,8 @@ internal sealed class MemorySubscription(
     /// <summary>Returns true if another message or gap is waiting; otherwise, ends the work.</summary>
     private bool HasMoreWork()
     {
-        if (_buffer.IsEmpty || _ended.IsCancellationRequested)
-        {
-            _work = null;
-        }
-
-        return _work is not null;
+        var hasMore = !_buffer.IsEmpty && !_ended.IsCancellationRequested;
+        _work = hasMore ? new RunningWork(state) : null;
+        return hasMore;
     }
 }

@@ -52,7 +52,7 @@ internal sealed class MemoryState
 
     public LeaseTable Leases { get; }
 
-    /// <summary>Gets or sets a task that completes when the holders of all lost leases have been cancelled.</summary>
+    /// <summary>Gets or sets a task that completes when the tokens of all lost leases have been cancelled.</summary>
     public Task Cancellations { get; set; } = Task.CompletedTask;
 
     public SharedLimits Limits { get; } = new();

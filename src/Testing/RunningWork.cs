@@ -1,13 +1,12 @@
+using System.Runtime.CompilerServices;
+
 namespace AspireRedis.Testing;
 
 /// <summary>One call of a handler, which may be sleeping on a <see cref="TestClock"/>.</summary>
 /// <remarks>Use the properties only under the lock of <see cref="MemoryState"/>.</remarks>
 internal sealed class RunningWork(MemoryState state, OpenEntry? entry = null)
 {
-    private static readonly AsyncLocal<RunningWork?> s_current = new(_ => OnContextChanged());
-
-    [ThreadStatic]
-    private static Action? s_fallAsleep;
+    private static readonly AsyncLocal<RunningWork?> s_current = new();
 
     private readonly List<(Task Delay, DateTimeOffset End)> _delays = [];
     private readonly List<DateTimeOffset> _timers = [];
@@ -22,7 +21,7 @@ internal sealed class RunningWork(MemoryState state, OpenEntry? entry = null)
     /// <summary>
     /// Gets a value indicating whether the handler is waiting for the clock, so that a test must not wait for it.
     /// </summary>
-    public bool IsAsleep => _delays.Exists(sleep => !sleep.Delay.IsCompleted && sleep.End > state.Now);
+    public bool IsAsleep => _delays.Exists(sleep => IsAwaited(sleep.Delay) && sleep.End > state.Now);
 
     /// <summary>Gets the times at which the handler wakes up or is cancelled.</summary>
     public IEnumerable<DateTimeOffset> Deadlines => IsAsleep ? _timers.Where(deadline => deadline > state.Now) : [];
@@ -51,15 +50,17 @@ internal sealed class RunningWork(MemoryState state, OpenEntry? entry = null)
             _timers.RemoveAll(time => time <= state.Now);
             _timers.Add(end);
             _delays.RemoveAll(sleep => sleep.Delay.IsCompleted);
+            if (delay is not null)
+            {
+                _delays.Add((delay, end));
+            }
         });
-
-        if (delay is not null)
-        {
-            // The delay does not listen to its token yet, so a timeout could not wake it. Wait until the handler awaits.
-            s_fallAsleep += () => state.Change(() => _delays.Add((delay, end)));
-        }
     }
 
-    /// <summary>Runs when a thread enters or leaves a handler, for example at an await.</summary>
-    private static void OnContextChanged() => Interlocked.Exchange(ref s_fallAsleep, null)?.Invoke();
+    // Task.Delay creates its timer before it registers with its token. Only an awaited delay is sure to notice a timeout.
+    private static bool IsAwaited(Task delay) => ContinuationOf(delay) is not (null or List<object> { Count: 0 }) && !delay.IsCompleted;
+
+    // No public member tells whether a task is awaited. This field holds an empty list after the waiter has given up.
+    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "m_continuationObject")]
+    private static extern ref object? ContinuationOf(Task task);
 }

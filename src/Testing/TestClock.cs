@@ -3,11 +3,11 @@ using Microsoft.Extensions.Time.Testing;
 namespace AspireRedis.Testing;
 
 /// <summary>
-/// A fake clock that lets <see cref="InMemoryRedis.AdvanceAsync"/> wake handlers that await <c>Task.Delay</c> with it.
+/// A fake clock that lets <see cref="InMemoryRedis.AdvanceAsync"/> wake handlers that call <c>Task.Delay</c> with it.
 /// </summary>
 /// <remarks>
-/// <see cref="InMemoryRedis"/> does not wait for a handler while one of its delays is pending, even if the handler awaits
-/// other work in the meantime. Safe for concurrent use.
+/// <see cref="InMemoryRedis"/> does not wait for a handler while it awaits such a delay, even if the handler does
+/// other work in parallel. Safe for concurrent use.
 /// </remarks>
 public sealed class TestClock : FakeTimeProvider
 {

@@ -43,7 +43,7 @@ public sealed class LeaseTelemetryTests(RedisFixture redis) : IClassFixture<Redi
         await held.DisposeAsync();
         await (await waiting).DisposeAsync();
 
-        // Redis queues a waiter before its client counts it. The gauge keeps its peak, so read it after the wait.
+        // The client counts a waiter only after Redis has replied. The gauge keeps its peak, so read it after the wait.
         telemetry.Observe();
 
         Assert.Contains(telemetry.Values, value => value is ("redis.lock.waiters", > 0));

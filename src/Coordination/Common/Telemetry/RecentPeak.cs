@@ -5,7 +5,7 @@ internal sealed class RecentPeak(TimeSpan period, TimeProvider? clock = null)
 {
     private readonly TimeProvider _clock = clock ?? TimeProvider.System;
 
-    // Each sample is newer and lower than the one before it, and becomes the peak when that one expires.
+    // Ordered from the oldest and highest to the newest and lowest. When the peak expires, the next sample replaces it.
     private readonly LinkedList<(long Count, string? Name, long At)> _samples = [];
 
     public long Value => _samples.First?.Value.Count ?? 0;

@@ -103,6 +103,8 @@ internal sealed class JobAttempt(
     /// <summary>Cancels the run when an operator has cancelled its occurrence, or when its job was removed.</summary>
     private Task WatchForCancellationAsync(CancellationTokenSource ending, CancellationToken ended)
     {
+        environment.Store.CancellationCheckRequested += CheckAsync;
+        ended.Register(() => environment.Store.CancellationCheckRequested -= CheckAsync);
         return Background.Start(() => Loop.EveryAsync(s_cancellationCheckInterval, environment.Clock, CheckAsync, Log, ended));
 
         async Task CheckAsync()

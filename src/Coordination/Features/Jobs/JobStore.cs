@@ -25,12 +25,24 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
 
     public IReadOnlyList<JobDefinition> Jobs => jobs;
 
+    /// <summary>Occurs when the jobs that run in this instance should check whether they were cancelled.</summary>
+    public event Func<Task>? CancellationCheckRequested;
+
     public IJobClock Clock => clock;
 
     /// <summary>
     /// Gets the interval at which an instance checks each job name. It grows so that the total cost is constant.
     /// </summary>
     public TimeSpan CheckInterval => TimeSpan.FromSeconds(5) * Jobs.Count;
+
+    public async Task CheckCancellationsAsync()
+    {
+        foreach (var checkAsync in Delegate.EnumerateInvocationList(CancellationCheckRequested))
+        {
+            // A check fails if its run has just ended.
+            await checkAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
 
     public async Task<RecurringJobState> GetAsync(JobDefinition job, string? argument, CancellationToken cancellationToken)
     {
