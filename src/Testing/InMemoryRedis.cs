@@ -105,7 +105,7 @@ public sealed class InMemoryRedis
                     + "Otherwise, advance that clock first.");
             }
 
-            // Nothing reports that a database has changed, or that a handler has begun to await a delay.
+            // Poll, because there is no signal when an outbox changes or when a handler begins to await a delay.
             await changed.WaitAsync(TimeSpan.FromMilliseconds(1), timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }

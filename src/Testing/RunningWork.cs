@@ -57,7 +57,8 @@ internal sealed class RunningWork(MemoryState state, OpenEntry? entry = null)
         });
     }
 
-    // Task.Delay creates its timer before it registers with its token. Only an awaited delay is sure to notice a timeout.
+    // Task.Delay creates its timer first, and then subscribes to its cancellation token. In between, a timeout cannot
+    // cancel the delay. Once the handler awaits the delay, both steps are done.
     private static bool IsAwaited(Task delay) => ContinuationOf(delay) is not (null or List<object> { Count: 0 }) && !delay.IsCompleted;
 
     // No public member tells whether a task is awaited. This field holds an empty list after the waiter has given up.

@@ -5,7 +5,7 @@ internal sealed class RecentPeak(TimeSpan period, TimeProvider? clock = null)
 {
     private readonly TimeProvider _clock = clock ?? TimeProvider.System;
 
-    // Ordered from the oldest and highest to the newest and lowest. When the peak expires, the next sample replaces it.
+    // The first sample is the peak. Each later sample is newer and lower, and takes over when those before it expire.
     private readonly LinkedList<(long Count, string? Name, long At)> _samples = [];
 
     public long Value => _samples.First?.Value.Count ?? 0;

@@ -35,11 +35,12 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
     /// </summary>
     public TimeSpan CheckInterval => TimeSpan.FromSeconds(5) * Jobs.Count;
 
+    /// <summary>Lets an in-memory test apply cancellations at once, instead of at the next periodic check.</summary>
     public async Task CheckCancellationsAsync()
     {
         foreach (var checkAsync in Delegate.EnumerateInvocationList(CancellationCheckRequested))
         {
-            // A check fails if its run has just ended.
+            // The check throws if the job has finished in the meantime. Nothing is left to cancel then.
             await checkAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
