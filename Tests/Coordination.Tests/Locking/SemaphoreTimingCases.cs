@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using AspireRedis.Harness;
 
 namespace AspireRedis.Coordination.Tests.Locking;
@@ -18,7 +17,7 @@ public abstract class SemaphoreTimingCases(IRedisFixture redis)
         var semaphore = client.Semaphores.WithPermits(2);
         var ttl = TimeSpan.FromSeconds(1);
         await using var living = await semaphore.AcquireAsync("died", s_long);
-        var clock = Stopwatch.StartNew();
+        var clock = new WallClock();
         await using var dead = await semaphore.AcquireAsync("died", s_once with { Ttl = ttl, AutoRenew = false });
         Assert.True(await WriteAsync(client, dead));
         await using var next = await semaphore.AcquireAsync("died", s_long).WaitAsync(s_bound);

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using AspireRedis.Harness;
 
 namespace AspireRedis.Coordination.Tests.Locking;
@@ -11,7 +10,7 @@ public abstract class SharedLeaseTimingCases(IRedisFixture redis) : SharedLeaseT
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var ttl = TimeSpan.FromSeconds(1);
-        var clock = Stopwatch.StartNew();
+        var clock = new WallClock();
         await using var dead = await client.SharedLeases.Exclusive.AcquireAsync("died", s_once with { Ttl = ttl, AutoRenew = false });
         await using var lease = await client.SharedLeases.Shared.AcquireAsync("died", s_long).WaitAsync(s_bound);
 

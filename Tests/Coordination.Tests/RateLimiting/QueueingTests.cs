@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Threading.RateLimiting;
 using AspireRedis.Harness;
 
@@ -30,7 +29,7 @@ public sealed class QueueingTests(RedisFixture redis) : IClassFixture<RedisFixtu
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.Create(limit, "x");
-        var clock = Stopwatch.StartNew();
+        var clock = new WallClock();
         using var first = await limiter.AcquireAsync();
         Assert.True(first.IsAcquired);
         await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
@@ -123,7 +122,7 @@ public sealed class QueueingTests(RedisFixture redis) : IClassFixture<RedisFixtu
         var limit = Bucket("shared") with { ReplenishmentPeriod = TimeSpan.FromMilliseconds(100) };
         await using var first = one.Limiters.Create(limit, "x");
         await using var second = other.Limiters.Create(limit, "x");
-        var clock = Stopwatch.StartNew();
+        var clock = new WallClock();
         var order = new ConcurrentQueue<int>();
         await Task.WhenAll(Enumerable.Range(0, 20).Select(i => TakeAsync(i % 2 == 0 ? first : second, i % 2, order))).WaitAsync(s_bound);
         Assert.True(clock.Elapsed > TimeSpan.FromMilliseconds(100 * 19 * 0.98), $"{clock.Elapsed}");

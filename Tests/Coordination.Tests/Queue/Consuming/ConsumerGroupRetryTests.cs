@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using StackExchange.Redis;
@@ -14,7 +13,8 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{backoff}", 0, 1);
         await client.AppendNumbersAsync("{backoff}", 1, 300);
-        var times = new ConcurrentQueue<long>();
+        var clock = new WallClock();
+        var times = new ConcurrentQueue<TimeSpan>();
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{backoff}"),
             new() { Group = "g", MaxConcurrency = 1, RetryDelay = TimeSpan.FromMilliseconds(400), MaxRetryDelay = TimeSpan.FromSeconds(5),
             MinIdle = TimeSpan.FromHours(1) }, (message, _) =>
@@ -23,7 +23,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
                 {
                     return Task.CompletedTask;
                 }
-                times.Enqueue(Stopwatch.GetTimestamp());
+                times.Enqueue(clock.Elapsed);
                 return message.DeliveryCount < 4 ? throw new InvalidOperationException("not yet") : Task.CompletedTask;
             });
 
@@ -31,7 +31,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
 
         Assert.Equal([1, 2, 3, 4], group.Received.Where(m => m.Value.Number == 0).Select(m => m.DeliveryCount));
         // The delays are 400, 800 and 1600 ms. The library randomizes them, but each delay is at least half of that value.
-        var waits = times.Zip(times.Skip(1), Stopwatch.GetElapsedTime).ToList();
+        var waits = times.Zip(times.Skip(1), (earlier, later) => later - earlier).ToList();
         Assert.All(waits.Zip([200, 400, 800]), w => Assert.True(w.First.TotalMilliseconds >= w.Second,
             $"{w.First.TotalMilliseconds} ms, expected at least {w.Second} ms"));
         Assert.True(group.Received.TakeWhile(m => m.DeliveryCount == 1).Count() > 1, "the later events had to wait for the retry");
@@ -209,7 +209,8 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{patient}", 0, 1);
         var minIdle = TimeSpan.FromSeconds(3);
-        var failed = 0L;
+        var clock = new WallClock();
+        var failed = TimeSpan.Zero;
         await using var failing = new RunningGroup<Numbered>(client, Numbered.Topic("{patient}"),
             new() { Group = "g", MinIdle = minIdle, RetryDelay = 5 * minIdle, MaxRetryDelay = 5 * minIdle },
             (message, _) =>
@@ -218,7 +219,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
                 {
                     return Task.CompletedTask;
                 }
-                failed = Stopwatch.GetTimestamp();
+                failed = clock.Elapsed;
                 throw new InvalidOperationException("once");
             });
         await failing.ReceivedAsync(1);
@@ -227,7 +228,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
 
         await Eventually.TrueAsync(() => failing.Received.Count + other.Received.Count == 2, "one of the two consumers retries the event");
 
-        var waited = Stopwatch.GetElapsedTime(failed);
+        var waited = clock.Elapsed - failed;
         Assert.True(waited >= 2.5 * minIdle, $"after {waited}");
     }
 }

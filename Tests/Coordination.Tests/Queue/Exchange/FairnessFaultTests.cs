@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using StackExchange.Redis;
@@ -177,16 +176,17 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
         await client.PublishAsync(topic, Enumerable.Range(0, 5).Select(number => new Numbered(number)));
         var options = new ConsumerGroupOptions { Group = "g", MaxGroupRate = 5 };
         var delay = TimeSpan.FromSeconds(3);
-        ConcurrentQueue<long> starts = [];
+        var clock = new WallClock();
+        ConcurrentQueue<TimeSpan> starts = [];
 
         await using var group = new RunningGroup<Numbered>(client, topic, options, (_, _) =>
         {
-            starts.Enqueue(Stopwatch.GetTimestamp());
+            starts.Enqueue(clock.Elapsed);
             return starts.Count == 2 ? throw new RetryLaterException(delay, RetryScope.Group) : Task.CompletedTask;
         });
 
         await group.AcknowledgedAsync(5);
-        Assert.True(Stopwatch.GetElapsedTime(starts.ElementAt(1), starts.ElementAt(3)) > delay * 0.9);
+        Assert.InRange(starts.ElementAt(3) - starts.ElementAt(1), delay * 0.9, TimeSpan.MaxValue);
     }
 
     [Fact]

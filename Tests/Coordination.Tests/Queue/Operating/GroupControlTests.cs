@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Coordination.Queue;
@@ -140,13 +139,13 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
         await using var second = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var one = Run(first);
         await using var other = Run(second);
-        var start = Stopwatch.GetTimestamp();
+        var clock = new WallClock();
 
         await first.AppendNumbersAsync("{throttled}", 0, 43);
 
         await Eventually.TrueAsync(() => one.Received.Count + other.Received.Count == 43, "all events are handled");
         // The burst is two events. A slow machine can only make this time longer.
-        Assert.True(Stopwatch.GetElapsedTime(start) >= TimeSpan.FromSeconds(2));
+        Assert.InRange(clock.Elapsed, TimeSpan.FromSeconds(2), TimeSpan.MaxValue);
 
         static RunningGroup<Numbered> Run(TestClient client)
             => new(client, Numbered.Topic("{throttled}"), new() { Group = "throttled", BatchSize = 1, MaxGroupRate = 20 });

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Threading.RateLimiting;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Jobs;
 
 namespace AspireRedis.Coordination.Tests.Support;
@@ -28,18 +29,19 @@ internal sealed class Crowd
             i => TestClient.ConnectAsync(connectionString, new SkewedClock(TimeSpan.FromMinutes(i)))));
         var limiters = clients.Select(c => c.Limiters.Create(limit.Patient(), "crowd")).ToList();
         var refused = 0;
-        var start = Stopwatch.GetTimestamp();
+        var running = Stopwatch.StartNew();
+        var clock = new WallClock();
         await Task.WhenAll(Enumerable.Range(0, Callers).Select(i => Task.Run(async () =>
         {
-            while (Stopwatch.GetElapsedTime(start) < time)
+            while (running.Elapsed < time)
             {
-                var asked = Stopwatch.GetElapsedTime(start);
+                var asked = clock.Elapsed;
                 using var lease = await limiters[i % limiters.Count].AcquireAsync(weight);
                 Assert.True(lease.TryGetMetadata(RateLimitMetadata.Status, out var status));
                 Assert.Equal(RateLimitSource.Redis, status!.Source);
                 if (lease.IsAcquired)
                 {
-                    crowd._permits.Enqueue(new Permit(asked, Stopwatch.GetElapsedTime(start)));
+                    crowd._permits.Enqueue(new Permit(asked, clock.Elapsed));
                 }
                 else
                 {
@@ -49,7 +51,7 @@ internal sealed class Crowd
                 }
             }
         }))).WaitAsync(TimeSpan.FromSeconds(60));
-        (crowd.Refused, crowd.Took) = (refused, Stopwatch.GetElapsedTime(start));
+        (crowd.Refused, crowd.Took) = (refused, clock.Elapsed);
         foreach (var client in clients)
         {
             await client.Limiters.DisposeAsync();
