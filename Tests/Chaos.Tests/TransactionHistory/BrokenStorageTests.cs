@@ -37,6 +37,7 @@ public sealed class BrokenStorageTests
             await InterruptAsync(call => one.TransferAsync(0, 2, 10, call), async () =>
             {
                 servers.Server.Kill();
+                await servers.Redis.WaitForPrimaryOtherThanAsync(servers.Redis.Topology.Primary);
                 await WaitForReplicasAsync(other);
                 // A counter now returns to the version of the lost write, but the balance is another one.
                 await other.TransferAsync(0, 3, 50, s_call);
