@@ -59,7 +59,11 @@ internal sealed class RedisClusterControl(
             }
 
             problem = "not all nodes are connected to one another";
-            await ConnectNodesAsync(views[topology.Nodes[0]], deadline.Token);
+            foreach (var node in topology.Nodes)
+            {
+                await IntroduceAsync(node, deadline.Token);
+            }
+
             await AttachReplicasAsync(deadline.Token);
             while (await FindProblemAsync(deadline.Token) is { } remaining)
             {
@@ -248,21 +252,19 @@ internal sealed class RedisClusterControl(
         return FindLinkProblem(node, report);
     }
 
-    /// <summary>Introduces all nodes to the first one, and waits until each node knows all others.</summary>
-    private async Task ConnectNodesAsync(ClusterView viewOfFirst, CancellationToken cancellationToken)
+    /// <summary>Introduces a node to the others until it knows them all. Redis abandons a handshake after the node timeout.</summary>
+    private async Task IntroduceAsync(RedisNode node, CancellationToken cancellationToken)
     {
-        var first = topology.Nodes[0];
-        foreach (var node in topology.Nodes.Skip(1).Where(n => !Knows(viewOfFirst, n)))
+        var view = await DescribeAsync(node, cancellationToken);
+        while (!KnowsAll(view))
         {
-            await ExecuteAsync(first, cancellationToken, "CLUSTER", "MEET", node.Host, node.Port, topology.BusPortOf(node));
-        }
-
-        foreach (var node in topology.Nodes)
-        {
-            while (!KnowsAll(await DescribeAsync(node, cancellationToken)))
+            foreach (var other in topology.Nodes.Where(n => n != node && !Knows(view, n)))
             {
-                await Task.Delay(s_pollInterval, cancellationToken);
+                await ExecuteAsync(node, cancellationToken, "CLUSTER", "MEET", other.Host, other.Port, topology.BusPortOf(other));
             }
+
+            await Task.Delay(s_pollInterval, cancellationToken);
+            view = await DescribeAsync(node, cancellationToken);
         }
     }
 
