@@ -25,8 +25,10 @@ internal sealed class OutboxMonitor<TContext>(Outbox<TContext> outbox, TimeProvi
 
         async Task AnnounceAsync()
         {
-            await outbox.RemoteWakeUps.Reader.ReadAsync(stoppingToken).ConfigureAwait(false);
-            await outbox.Channels.SendAsync(new OutboxWake(outbox.Name), stoppingToken).ConfigureAwait(false);
+            await foreach (var _ in outbox.RemoteWakeUps.Reader.ReadAllAsync(stoppingToken).ConfigureAwait(false))
+            {
+                await outbox.Channels.SendAsync(new OutboxWake(outbox.Name), stoppingToken).ConfigureAwait(false);
+            }
         }
 
         async Task SampleAsync()

@@ -41,7 +41,9 @@ internal static class Loop
     }
 
     /// <summary>Runs long work, such as a subscription, and starts it again whenever it ends.</summary>
-    /// <param name="pause">The pause after a failure.</param>
+    /// <param name="pause">
+    /// The pause after a failure. It is also the minimum time between two starts, so work that returns at once cannot keep a core busy.
+    /// </param>
     /// <param name="clock">The clock that measures the pause.</param>
     /// <param name="workAsync">The work.</param>
     /// <param name="onFailure">Called with each exception that the work throws.</param>
@@ -51,17 +53,24 @@ internal static class Loop
     {
         while (!until.IsCancellationRequested)
         {
+            var startedAt = clock.GetTimestamp();
+            var wait = pause;
             try
             {
                 await workAsync().ConfigureAwait(false);
+                wait -= clock.GetElapsedTime(startedAt);
             }
             catch (Exception e)
             {
                 if (!until.IsCancellationRequested)
                 {
                     onFailure(e);
-                    await Task.Delay(pause, clock, until).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }
+            }
+
+            if (wait > TimeSpan.Zero)
+            {
+                await Task.Delay(wait, clock, until).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }

@@ -132,12 +132,13 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
             stopping);
 
         // This loop waits for all witnesses, so a slow one would delay the renewals of the other loop.
-        var admitting = Loop.KeepRunningAsync(
+        var admitting = Loop.EveryAsync(
             _options.LeaseTtl / 4,
             _clock,
             () => AdmitWitnessesAsync(stopping),
             e => _logger.LogDebug(e, "Could not restore the record on the witnesses that have lost their data."),
-            stopping);
+            stopping,
+            startNow: true);
         return Task.WhenAll(managing, admitting);
     }
 
