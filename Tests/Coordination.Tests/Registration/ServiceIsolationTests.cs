@@ -76,7 +76,7 @@ public sealed class ServiceIsolationTests
     public async Task Forgetting_a_service_of_another_user_needs_a_permission()
     {
         await using var servers = await OwnServers.StartAsync();
-        await using var page = await StartAsync(servers, new RedisAccessRules("page").ForgetsServices());
+        await using var page = await StartAsync(servers, new RedisAccessRules("page").OperatorPage());
         await using var other = await StartAsync(servers, new RedisAccessRules("other"));
         await using var retired = await StartAsync(servers, new RedisAccessRules("retired"));
         var report = retired.Get<InstanceReporter>().Describe() with { Id = "old", Service = "Retired" };
@@ -85,6 +85,24 @@ public sealed class ServiceIsolationTests
 
         await RefusedAsync(ReportsOf(other).ForgetAsync("Retired", default));
         Assert.Equal(1, await ReportsOf(page).ForgetAsync("Retired", default));
+    }
+
+    [Fact]
+    public async Task Page_for_operators_controls_a_job_that_its_rules_do_not_name()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        await using var page = await StartAsync(servers, new RedisAccessRules("page").OperatorPage());
+        await using var other = await StartAsync(
+            servers, new RedisAccessRules("other").Jobs("report"), redis => redis.AddRecurringJob<Report>("report", "0 0 29 2 *"));
+        Assert.NotNull(await other.Get<IRecurringJobs>().GetAsync("report"));
+        var jobs = (RecurringJobs)page.Get<IRecurringJobs>();
+        jobs.OfOtherServices = [new JobDefinition("report", typeof(Report), Cron: null, new())];
+
+        Assert.True(await jobs.RunNowAsync("report"));
+
+        await Eventually.TrueAsync(
+            async () => (await jobs.ListByNameAsync("report"))!.Items is [{ History: [{ Outcome: RecurringJobOutcome.Succeeded }] }],
+            "the page shows the run");
     }
 
     [Theory]
@@ -119,6 +137,11 @@ public sealed class ServiceIsolationTests
         var host = await TestHost.StartAsync($"{servers.ConnectionString},user={rules.User},password=secret", configure);
         await host.Get<InstanceReporter>().ReportAsync(default);
         return host;
+    }
+
+    private sealed class Report : IRecurringJob
+    {
+        public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken) => Task.CompletedTask;
     }
 
     private sealed class Handler : IEventHandler<Credited>

@@ -66,6 +66,26 @@ public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopF
     }
 
     [Fact]
+    public async Task Page_can_read_each_job_that_a_service_reports()
+    {
+        string?[] names = [];
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                var instances = (await GetAsync("overview")).GetProperty("instances").EnumerateArray();
+                var jobs = instances.SelectMany(instance => instance.GetProperty("jobs").EnumerateArray());
+                names = [.. jobs.Select(job => job.GetProperty("name").GetString()).Distinct().Order()];
+                Assert.Equal("delete-old-orders reminders", string.Join(' ', names));
+            },
+            "the services have reported their own jobs, and no idle job for migrations");
+
+        foreach (var name in names)
+        {
+            Assert.Single((await GetAsync($"jobs?name={name}")).GetProperty("items").EnumerateArray());
+        }
+    }
+
+    [Fact]
     public async Task Items_return_to_stock_although_an_operator_has_cancelled_their_timer()
     {
         var sku = await _shop.NewProductAsync(stock: 1);

@@ -143,32 +143,25 @@ public sealed class RedisAccessRules
     /// </summary>
     public RedisAccessRules ListsKeys() => new(User, [.. _grants, ("+scan", "resetkeys")]);
 
-    /// <summary>Allows deleting the reports of other services, which the action Forget on the page for operators needs.</summary>
-    public RedisAccessRules ForgetsServices() => new(User, [.. _grants, ("+hdel", $"~{UserKeys.Reporters}:*")]);
+    /// <summary>
+    /// Allows hosting the page for operators: <see cref="ListsKeys"/>, reading and controlling the jobs of all services,
+    /// and forgetting services. The page shows only the streams, records and locks that other rules allow.
+    /// </summary>
+    /// <remarks>Jobs are not named, because each record type of each service has a job for its migrations.</remarks>
+    public RedisAccessRules OperatorPage()
+        => ListsKeys()
+            .With("+hdel", [UserKeys.Reporters], reporters => [$"~{reporters}:*"])
+            .WithRecordsOfJobs(["*"])
+            .Publishes(JobDefinition.StreamOf("*"));
 
     /// <summary>Allows running recurring jobs and leader services.</summary>
     /// <param name="names">The names of the jobs and services.</param>
     public RedisAccessRules Jobs(params string[] names)
     {
-        var rules = With($"{Strings} {SortedSets}", names, RecordsOf)
-            .Locks([.. names.SelectMany(LocksOf)])
-            .With("+get +setnx", ["state", "declaration"], type => [$"~recurring-job-{type}:partitions"])
-            .With(Leases, ["state", "declaration"], type => [$"%R~recurring-job-{type}:catalog:{{default}}"]);
+        var rules = WithRecordsOfJobs(names).Locks([.. names.SelectMany(LocksOf)]);
         return names.Aggregate(rules, (all, name) => all.Handles(JobDefinition.GroupOf(name), JobDefinition.StreamOf(name)));
 
-        static string[] RecordsOf(string name) =>
-        [
-            $"~recurring-job-*:{{default}}:{name}",
-            $"~recurring-job-*:{{default}}:{name}:*",
-            $"~index:recurring-job-*:{{default}}:{name}:*",
-        ];
-
-        static string[] LocksOf(string name) =>
-        [
-            $"job:{{default}}:{name}:",
-            $"lock:recurring-job-*:{{default}}:{name}:",
-            $"leader:{name}",
-        ];
+        static string[] LocksOf(string name) => [$"job:{{default}}:{name}:", $"leader:{name}"];
     }
 
     /// <summary>Allows running the relay of an outbox. Also allow <see cref="Publishes"/> for its events.</summary>
@@ -195,6 +188,21 @@ public sealed class RedisAccessRules
 
     // A name with a hash tag is itself the key of its stream.
     private static string[] KeysOf(string stream) => [$"~{stream}", $"~{stream}:*"];
+
+    private RedisAccessRules WithRecordsOfJobs(string[] names)
+    {
+        return With($"{Strings} {SortedSets}", names, RecordsOf)
+            .Locks([.. names.Select(name => $"lock:recurring-job-*:{{default}}:{name}:")])
+            .With("+get +setnx", ["state", "declaration"], type => [$"~recurring-job-{type}:partitions"])
+            .With(Leases, ["state", "declaration"], type => [$"%R~recurring-job-{type}:catalog:{{default}}"]);
+
+        static string[] RecordsOf(string name) =>
+        [
+            $"~recurring-job-*:{{default}}:{name}",
+            $"~recurring-job-*:{{default}}:{name}:*",
+            $"~index:recurring-job-*:{{default}}:{name}:*",
+        ];
+    }
 
     private RedisAccessRules WithMarks(string[] families)
         => With(Strings, families, family => [$"~handled:{{*}}:{family}:*"]);

@@ -41,6 +41,10 @@ internal sealed class RecordMigrations(
 
     public static string JobNameOf(string record) => $"migrate-{record.Replace(':', '.')}";
 
+    /// <summary>Returns true for the job of a record type that currently needs no migration.</summary>
+    public bool IsIdleJob(JobDefinition job)
+        => job.Class == typeof(RecordMigrations) && !_unfinished.Any(status => JobNameOf(status.RecordName) == job.Name);
+
     public RecordWriter DescribeInstance()
     {
         var changes = Types.Where(type => type.IsWriter).ToDictionary(

@@ -44,6 +44,7 @@ internal sealed class InstanceReporter(
         var streamReports = events.Streams.Select(stream => new StreamReport(stream.Name, stream.Layout.Partitions));
         var jobReports = jobs.Monitors
             .Select(monitor => monitor.Job)
+            .Where(job => !migrations.IsIdleJob(job))
             .Select(job => new JobReport(job.Name, job.Options.OverdueAfter, job.Options.FreesMemory));
         var writer = migrations.DescribeInstance();
         return new InstanceReport(
