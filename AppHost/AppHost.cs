@@ -3,7 +3,14 @@ using AspireRedis.AppHost;
 var builder = LocalRun.CreateBuilder(args);
 
 // A primary, two replicas and three Sentinels, unless appsettings.json selects another topology.
-var redis = builder.AddShopRedis();
+// WithShopSettings adds a Redis user for each service and, if the settings ask for them, TLS, volumes and a standby region.
+var redis = builder.ReadTopology() switch
+{
+    ShopTopology.Sentinel => builder.AddRedisSentinel("redis").WithReplicas(2).WithSentinels(3).WithShopSettings(),
+    ShopTopology.Cluster => builder.AddRedisCluster("redis").WithShopSettings(),
+    ShopTopology.Single => builder.AddRedis("redis").WithShopSettings(),
+    _ => builder.AddConnectionString("redis").ExcludeFromManifest(),
+};
 var keys = builder.AddShopKeys();
 
 var inventory = builder.AddDotnetProject("inventory-api", "../Inventory.Api/Inventory.Api.csproj")

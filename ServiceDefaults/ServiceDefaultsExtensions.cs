@@ -14,8 +14,8 @@ namespace AspireRedis.ServiceDefaults;
 public static class ServiceDefaultsExtensions
 {
     /// <summary>
-    /// Adds telemetry, HTTP clients with retries, access control, limits for requests, and problem details for all errors. Also reads
-    /// settings from the files in <c>/run/secrets</c>, such as <c>ConnectionStrings__redis</c>.
+    /// Adds telemetry, Aspire's Redis client, HTTP clients with retries, access control, limits for requests, and problem details for
+    /// all errors. Also reads settings from the files in <c>/run/secrets</c>, such as <c>ConnectionStrings__redis</c>.
     /// </summary>
     public static void AddServiceDefaults(this IHostApplicationBuilder builder)
     {
@@ -26,6 +26,7 @@ public static class ServiceDefaultsExtensions
         builder.AddAccessControl();
         builder.AddProblemDetailsDefaults();
         builder.AddRequestLimits();
+        builder.AddRedisClientDefaults();
         builder.AddRedisRegion();
         builder.Services.AddSingleton<Draining>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<Draining>());
@@ -187,10 +188,9 @@ public static class ServiceDefaultsExtensions
     /// </summary>
     private static async Task RefuseChangesInStandbyAsync(RegionMonitor region, HttpContext context, RequestDelegate next)
     {
-        if (!context.Request.IsRead() && await region.CurrentForWriteAsync(context.RequestAborted)
-            is { IsReached: true, IsActive: false, ActiveRegion: { } active } state && active != state.Region)
+        if (!context.Request.IsRead() && await region.CurrentForWriteAsync(context.RequestAborted) is { IsStandby: true } state)
         {
-            throw new RegionNotActiveException(state.Region, active, state.Epoch);
+            throw new RegionNotActiveException(state.Region, state.ActiveRegion, state.Epoch);
         }
         await next(context);
     }

@@ -1,3 +1,5 @@
+using System.Diagnostics;
+using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -8,6 +10,9 @@ namespace AspireRedis.AppHost;
 /// <summary>Acts as the shop's operator and as its customers, for the commands on the dashboard.</summary>
 internal sealed class ShopClient(Shop shop, ShopKeys keys)
 {
+    private const int MaxFloodRequests = 10_000;
+
+    private static readonly TimeSpan s_rebuildTimeout = TimeSpan.FromSeconds(30);
     private static readonly Product s_lamp = new("lamp", "Lamp", Price: 24.50m, Stock: 200);
     private static readonly Product s_sofa = new("sofa", "Sofa", Price: 899.00m, Stock: 3);
     private static readonly Product[] s_catalogue =
@@ -50,6 +55,49 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
         return $"{winners} of 50 buyers got one of the 3 sofas.";
     }
 
+    public async Task<string> RebuildSalesAsync(CancellationToken token)
+    {
+        var url = $"{Products}/{s_sofa.Sku}/sales";
+        var before = await s_http.GetFromJsonAsync<Sales>(url, token);
+        if (before!.UnitsSold == 0)
+        {
+            return "No sofa has been sold yet. Start a sale first.";
+        }
+
+        using var request = await CreateRequestAsync(HttpMethod.Post, $"{shop.UrlOf(ShopService.Inventory)}/sales/rebuild", token);
+        using var response = await s_http.SendAsync(request, token);
+        response.EnsureSuccessStatusCode();
+
+        var watch = Stopwatch.StartNew();
+        while (watch.Elapsed < s_rebuildTimeout)
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(200), token);
+            var after = await s_http.GetFromJsonAsync<Sales>(url, token);
+            if (after!.Generation > before.Generation && after.UnitsSold >= before.UnitsSold)
+            {
+                return $"Sofas sold: {before.UnitsSold} before the rebuild, and {after.UnitsSold} counted again from the events.";
+            }
+        }
+        return "The rebuild is still running. Watch the lag in the row redis-group-sales.";
+    }
+
+    public async Task<string> ExceedRateLimitAsync(CancellationToken token)
+    {
+        for (var sent = 0; sent < MaxFloodRequests; sent++)
+        {
+            using var request = new HttpRequestMessage(HttpMethod.Post, $"{shop.UrlOf(ShopService.Orders)}/orders");
+            request.Content = JsonContent.Create(new { });
+            // The flags 00 turn off tracing, so that these requests do not displace the traces of real orders.
+            request.Headers.Add("traceparent", $"00-{ActivityTraceId.CreateRandom()}-{ActivitySpanId.CreateRandom()}-00");
+            using var response = await s_http.SendAsync(request, token);
+            if (response.StatusCode == HttpStatusCode.TooManyRequests)
+            {
+                return $"The rate limit let {sent} requests pass. The next one got 429, with Retry-After: {response.Headers.RetryAfter}.";
+            }
+        }
+        return $"The rate limit let all {MaxFloodRequests} requests pass.";
+    }
+
     /// <summary>Orders five lamps a second.</summary>
     public async Task<string> SendTrafficAsync(int seconds, CancellationToken token)
     {
@@ -80,13 +128,20 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
 
     private async Task<JsonNode?> SendAsync(HttpMethod method, string url, object? body, CancellationToken token)
     {
-        using var request = new HttpRequestMessage(method, url);
+        using var request = await CreateRequestAsync(method, url, token);
         request.Content = JsonContent.Create(body);
-        request.Headers.Authorization = new("Bearer", await keys.Operator.Resource.GetValueAsync(token));
         using var response = await s_http.SendAsync(request, token);
         response.EnsureSuccessStatusCode();
         return await response.Content.ReadFromJsonAsync<JsonNode>(token);
     }
+
+    private async Task<HttpRequestMessage> CreateRequestAsync(HttpMethod method, string url, CancellationToken token)
+    {
+        var key = await keys.Operator.Resource.GetValueAsync(token);
+        return new HttpRequestMessage(method, url) { Headers = { Authorization = new("Bearer", key) } };
+    }
+
+    private sealed record Sales(long UnitsSold, long Generation);
 
     private sealed record Product(string Sku, string Name, decimal Price, int Stock);
 }

@@ -7,19 +7,19 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.AppHost;
 
 /// <summary>Adds the commands with which the dashboard shows lock contention, stream lag and pending entries.</summary>
-internal static class ShopCommands
+/// <remarks>With two regions, the services of both have the commands, and each command acts on the active region.</remarks>
+internal sealed class ShopCommands(IDistributedApplicationBuilder builder, ShopKeys keys)
 {
-    public static void AddDemoCommands(this IDistributedApplicationBuilder builder, ShopKeys keys)
+    private volatile bool _isMailSlow;
+
+    public void AddTo(Shop shop)
     {
-        var shop = new Shop(builder);
-        var client = new ShopClient(shop, keys);
         var inventory = shop.Services[ShopService.Inventory];
         var orders = shop.Services[ShopService.Orders];
         var worker = shop.Services[ShopService.Notifications];
-        var isSlow = false;
         worker.WithEnvironment(context =>
         {
-            context.EnvironmentVariables["Mail__PickupDelay"] = isSlow ? "00:00:20" : "00:00:00";
+            context.EnvironmentVariables["Mail__PickupDelay"] = _isMailSlow ? "00:00:20" : "00:00:00";
         });
 
         inventory.Add(
@@ -27,19 +27,31 @@ internal static class ShopCommands
             title: "Seed products",
             icon: "BoxMultiple",
             description: "Sets the name, price and stock of chair, table, lamp and sofa.",
-            context => client.SeedAsync(context.CancellationToken));
+            context => ClientFor(context).SeedAsync(context.CancellationToken));
+        inventory.Add(
+            name: "rebuild",
+            title: "Rebuild the sales figures",
+            icon: "History",
+            description: "Counts the sold items again from the first event, and compares the figures for the sofa.",
+            context => ClientFor(context).RebuildSalesAsync(context.CancellationToken));
+        orders.Add(
+            name: "flood",
+            title: "Exceed the rate limit",
+            icon: "TopSpeed",
+            description: "Sends empty orders until the rate limit refuses one.",
+            context => ClientFor(context).ExceedRateLimitAsync(context.CancellationToken));
         orders.Add(
             name: "sale",
             title: "Start a sale",
             icon: "Flash",
             description: "50 buyers queue for 3 sofas. Watch the row redis-locks.",
-            context => client.SellSofasAsync(context.CancellationToken));
+            context => ClientFor(context).SellSofasAsync(context.CancellationToken));
         orders.Add(
             name: "traffic",
             title: "Send steady traffic",
             icon: "Cart",
             description: "Places five orders a second, for two minutes. Meanwhile, crash the Redis primary.",
-            context => client.SendTrafficAsync(120, context.CancellationToken));
+            context => ClientFor(context).SendTrafficAsync(120, context.CancellationToken));
         worker.Add(
             name: "stop-consumer",
             title: "Stop under load",
@@ -52,28 +64,43 @@ internal static class ShopCommands
             icon: "AnimalTurtle",
             description: "Delays each email during 40 s of orders. Watch the pending entries in the row redis-group-mailers.",
             context => DisturbAsync(context, KnownResourceCommands.RestartCommand, KnownResourceCommands.RestartCommand));
+    }
 
-        async Task<string> DisturbAsync(ExecuteCommandContext context, string begin, string end)
+    private ShopClient ClientFor(ExecuteCommandContext context) => new(Shop.ActiveOf(builder, context.Services), keys);
+
+    private async Task<string> DisturbAsync(ExecuteCommandContext context, string begin, string end)
+    {
+        var commands = context.Services.GetRequiredService<ResourceCommandService>();
+        var worker = Shop.ActiveOf(builder, context.Services).Services[ShopService.Notifications].Resource;
+
+        // Otherwise, the worker would not start again while a Redis server is down, for example after "Crash primary".
+        foreach (var wait in worker.Annotations.OfType<WaitAnnotation>().ToList())
         {
-            var commands = context.Services.GetRequiredService<ResourceCommandService>();
+            worker.Annotations.Remove(wait);
+        }
 
-            // Otherwise, the worker would not start again while a Redis server is down, for example after "Crash primary".
-            foreach (var wait in worker.Resource.Annotations.OfType<WaitAnnotation>().ToList())
-            {
-                worker.Resource.Annotations.Remove(wait);
-            }
+        try
+        {
+            _isMailSlow = true;
+            await commands.ExecuteCommandAsync(worker, begin, context.CancellationToken);
+            return await ClientFor(context).SendTrafficAsync(40, context.CancellationToken);
+        }
+        finally
+        {
+            _isMailSlow = false;
+            await commands.ExecuteCommandAsync(worker, end, CancellationToken.None);
+        }
+    }
+}
 
-            try
-            {
-                isSlow = true;
-                await commands.ExecuteCommandAsync(worker.Resource, begin, context.CancellationToken);
-                return await client.SendTrafficAsync(40, context.CancellationToken);
-            }
-            finally
-            {
-                isSlow = false;
-                await commands.ExecuteCommandAsync(worker.Resource, end, CancellationToken.None);
-            }
+internal static class ShopCommandsExtensions
+{
+    public static void AddDemoCommands(this IDistributedApplicationBuilder builder, ShopKeys keys)
+    {
+        var commands = new ShopCommands(builder, keys);
+        foreach (var shop in Shop.AllOf(builder))
+        {
+            commands.AddTo(shop);
         }
     }
 
@@ -99,7 +126,7 @@ internal static class ShopCommands
         });
     }
 
-    private static void Add(
+    public static void Add(
         this IResourceBuilder<DotnetProjectResource> service,
         string name,
         string title,

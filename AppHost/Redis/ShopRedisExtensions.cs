@@ -39,61 +39,57 @@ internal static class ShopRedisExtensions
         return topology;
     }
 
-    /// <summary>
-    /// Adds the resource <c>redis</c>. With <c>Redis:KeepData</c>, data is kept when the AppHost restarts. With <c>Redis:Tls</c>, all
-    /// connections use TLS.
-    /// </summary>
-    /// <exception cref="InvalidOperationException"><c>Redis:Tls</c> is set, but this topology does not support it.</exception>
-    public static IResourceBuilder<IResourceWithConnectionString> AddShopRedis(this IDistributedApplicationBuilder builder)
+    /// <summary>Returns the topology that the AppHost adds. A published application adds no servers.</summary>
+    public static ShopTopology ReadTopology(this IDistributedApplicationBuilder builder)
     {
-        var topology = builder.Configuration.ReadTopology();
-        var keepsData = builder.Configuration.GetValue<bool>("Redis:KeepData");
-        if (builder.ExecutionContext.IsPublishMode)
+        var configured = builder.Configuration.ReadTopology();
+        return builder.ExecutionContext.IsPublishMode ? ShopTopology.Existing : configured;
+    }
+
+    /// <summary>Adds the shop's users, and applies the settings <c>Redis:Tls</c>, <c>Redis:KeepData</c> and <c>Redis:Regions</c>.</summary>
+    public static IResourceBuilder<IResourceWithConnectionString> WithShopSettings(this IResourceBuilder<RedisSentinelResource> sentinel)
+    {
+        var builder = sentinel.ApplicationBuilder;
+        sentinel.WithTlsOfShop();
+        if (builder.Configuration.HasRegions())
         {
-            // A published application connects to an existing deployment. Each service receives a connection string for its own Redis user.
-            return builder.AddConnectionString("redis").ExcludeFromManifest();
-        }
-        if (topology == ShopTopology.Single)
-        {
-            if (builder.Configuration.HasTls())
-            {
-                throw new InvalidOperationException(
-                    $"{TlsKey} works only with the topologies 'sentinel' and 'cluster'. With 'single', Aspire enables TLS if the developer "
-                    + "certificate is trusted.");
-            }
-            // By default, Aspire's Redis saves only snapshots, so a crash would lose the latest orders.
-            var single = builder.AddRedis("redis")
-                .WithArgs("--appendonly", "yes")
-                .WithRedisInsight()
-                .WithStatusRows()
-                .WithShopUsers();
-            return keepsData ? single.WithDataVolume() : single;
-        }
-        if (topology == ShopTopology.Cluster)
-        {
-            var cluster = builder.AddRedisCluster("redis")
-                .WithTlsOfShop()
-                .WithPassword()
-                .WithShopUsers();
-            return keepsData ? cluster.WithDataVolume() : cluster;
-        }
-        // With two regions, one replica in each is enough for local use, because every process runs twice.
-        var hasRegions = builder.Configuration.HasRegions();
-        var sentinel = builder.AddRedisSentinel("redis")
-            .WithReplicas(hasRegions ? 1 : 2)
-            .WithSentinels(3)
-            .WithTlsOfShop();
-        if (hasRegions)
-        {
-            // The servers of a region have their own users and passwords.
-            builder.AddStandbyServers(sentinel);
+            // One replica in each region is enough for local use, because every process runs twice. Regions have their own passwords.
+            builder.AddStandbyServers(sentinel.WithReplicas(1));
         }
         else
         {
             sentinel.WithPassword();
         }
         sentinel.WithShopUsers();
-        return keepsData ? sentinel.WithDataVolume() : sentinel;
+        return builder.Configuration.KeepsData() ? sentinel.WithDataVolume() : sentinel;
+    }
+
+    /// <summary>Adds the shop's users, and applies the settings <c>Redis:Tls</c> and <c>Redis:KeepData</c>.</summary>
+    public static IResourceBuilder<IResourceWithConnectionString> WithShopSettings(this IResourceBuilder<RedisClusterResource> cluster)
+    {
+        cluster.WithTlsOfShop()
+            .WithPassword()
+            .WithShopUsers();
+        return cluster.ApplicationBuilder.Configuration.KeepsData() ? cluster.WithDataVolume() : cluster;
+    }
+
+    /// <summary>Adds the shop's users, and applies the setting <c>Redis:KeepData</c>.</summary>
+    /// <exception cref="InvalidOperationException"><c>Redis:Tls</c> is set, which this topology does not support.</exception>
+    public static IResourceBuilder<IResourceWithConnectionString> WithShopSettings(this IResourceBuilder<RedisResource> single)
+    {
+        var configuration = single.ApplicationBuilder.Configuration;
+        if (configuration.HasTls())
+        {
+            throw new InvalidOperationException(
+                $"{TlsKey} works only with the topologies 'sentinel' and 'cluster'. With 'single', Aspire enables TLS if the developer "
+                + "certificate is trusted.");
+        }
+        // By default, Aspire's Redis saves only snapshots, so a crash would lose the latest orders.
+        single.WithArgs("--appendonly", "yes")
+            .WithRedisInsight()
+            .WithStatusRows()
+            .WithShopUsers();
+        return configuration.KeepsData() ? single.WithDataVolume() : single;
     }
 
     /// <summary>Gives a service the connection string of its own Redis user, and makes it wait for Redis.</summary>
@@ -137,6 +133,8 @@ internal static class ShopRedisExtensions
     public static IResourceBuilder<T> WithTlsOfShop<T>(this IResourceBuilder<T> redis)
         where T : RedisDeploymentResource
         => redis.ApplicationBuilder.Configuration.HasTls() ? redis.WithTls() : redis;
+
+    public static bool KeepsData(this IConfiguration configuration) => configuration.GetValue<bool>("Redis:KeepData");
 
     private static bool HasTls(this IConfiguration configuration) => configuration.GetValue<bool>(TlsKey);
 

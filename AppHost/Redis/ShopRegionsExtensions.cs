@@ -13,7 +13,8 @@ internal static class ShopRegionsExtensions
     /// <summary>The suffix for the names of the services in the initial standby region.</summary>
     public const string StandbySuffix = $"-{StandbyRegion}";
 
-    private const string StandbyRegion = "eu";
+    public const string StandbyRegion = "eu";
+
     private const string ActiveRegion = "us";
     private const string LatencyKey = "Redis:LinkLatency";
 
@@ -23,7 +24,7 @@ internal static class ShopRegionsExtensions
     /// <exception cref="InvalidOperationException"><c>Redis:KeepData</c> is set, or the link latency is out of range.</exception>
     public static void AddStandbyServers(this IDistributedApplicationBuilder builder, IResourceBuilder<RedisSentinelResource> sentinel)
     {
-        if (builder.Configuration.GetValue<bool>("Redis:KeepData"))
+        if (builder.Configuration.KeepsData())
         {
             throw new InvalidOperationException(
                 $"{Key} and Redis:KeepData cannot be combined, because the link between the regions gets new ports at each start.");

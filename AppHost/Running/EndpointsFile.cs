@@ -35,6 +35,7 @@ internal sealed class EndpointsFile(
             connectionString = settings["Regions:Regions:0:ConnectionString"];
         }
         AddRedis(ConfigurationOptions.Parse(connectionString!, ignoreUnknown: true));
+        _values["REDIS_ENDPOINTMAP"] = await FindEndpointMapAsync(stoppingToken);
         _values["DASHBOARD_URL"] = _builder.HasDashboard() ? FindDashboardUrl() : null;
         _values["OPERATOR_KEY"] = await keys.Operator.Resource.GetValueAsync(stoppingToken);
         _values["MAIL_DIR"] = Path.Combine(directory, "mail");
@@ -87,6 +88,13 @@ internal sealed class EndpointsFile(
         _values["REDIS_USER"] = connection.User ?? "default";
         _values["REDIS_PASSWORD"] = connection.Password;
         _values["REDIS_CA_FILE"] = (redis.Resource as RedisDeploymentResource)?.CaFile;
+    }
+
+    /// <summary>Returns the addresses at which this machine reaches the nodes if they run in containers; otherwise, null.</summary>
+    private async Task<string?> FindEndpointMapAsync(CancellationToken cancellationToken)
+    {
+        var map = redis.Resource.GetConnectionProperties().FirstOrDefault(property => property.Key == "EndpointMap").Value;
+        return map is null ? null : await map.GetValueAsync(cancellationToken);
     }
 
     /// <summary>Returns the dashboard's URL, with a login token if the dashboard requires one.</summary>

@@ -12,6 +12,7 @@ internal static class ShopProjectExtensions
         {
             Url = "/scalar",
             DisplayText = "API reference",
+            DisplayOrder = 1,
         });
         // With Aspire's default, always_on, Inventory.Api would also trace the requests for the live data of the page.
         api.WithEnvironment("OTEL_TRACES_SAMPLER", "parentbased_always_on");
@@ -19,7 +20,12 @@ internal static class ShopProjectExtensions
     }
 
     public static IResourceBuilder<DotnetProjectResource> WithShopPage(this IResourceBuilder<DotnetProjectResource> orders)
-        => orders.WithUrlForEndpoint("http", url => url.DisplayText = "Page");
+        => orders.WithUrlForEndpoint("http", (EndpointReference _) => new ResourceUrlAnnotation
+        {
+            Url = "/",
+            DisplayText = "Page",
+            DisplayOrder = 2,
+        });
 
     /// <summary>Adds a health check and the hash of the operator key to each project.</summary>
     public static void AddProjectDefaults(this IDistributedApplicationBuilder builder, ShopKeys keys)
@@ -32,6 +38,12 @@ internal static class ShopProjectExtensions
             // The services use plain HTTP here. Without this call, Aspire warns about an untrusted developer certificate at each start.
             project.WithoutHttpsCertificate();
             project.WithHttpHealthCheck("/health");
+            // Aspire would link the root of each service, where most services have no page.
+            project.WithUrlForEndpoint("http", url =>
+            {
+                url.Url = "/health";
+                url.DisplayText = "Health";
+            });
             project.WithEnvironment(async context =>
             {
                 var hash = publishedHash ?? await keys.HashOperatorKeyAsync(context.CancellationToken);

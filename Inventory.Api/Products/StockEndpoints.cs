@@ -12,6 +12,8 @@ internal static class StockEndpoints
     private const string AboutIds = "Choose a new id for each delivery and count. It is safe to repeat a request with the same id.";
     private const string IdRule = "An id may contain the same characters as a SKU.";
 
+    private const int RestockQuantity = 3;
+
     private static readonly TimeSpan s_countingTime = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_stockChangePeriod = TimeSpan.FromDays(30);
 
@@ -32,6 +34,12 @@ internal static class StockEndpoints
         stock.MapPost("/products/{sku}/stocktake", TakeStockAsync)
             .RequireAuthorization(Policies.Services)
             .WithSummary("Holds a product's lock for 5 seconds, as if its items were being counted. Orders for the product must wait.");
+        if (routes.ServiceProvider.GetRequiredService<IHostEnvironment>().IsDevelopment())
+        {
+            stock.MapPost("/products/{sku}/restock", RestockAsync)
+                .RequireAuthorization(Policies.Services)
+                .WithSummary("Adds 3 items if a product is sold out, so that the flash sale can be repeated. Only in Development.");
+        }
     }
 
     private static Task<Results<Ok<ProductView>, ValidationProblem, ProblemHttpResult>> ChangeStockAsync(
@@ -92,6 +100,22 @@ internal static class StockEndpoints
         await Task.Delay(s_countingTime, cancellationToken);
         var product = await store.GetAsync<Product>(sku, cancellationToken);
         return TypedResults.Ok(product!.ToView());
+    }
+
+    private static Task RestockAsync(
+        [RegularExpression(Sku.Pattern, ErrorMessage = Sku.Rule)] string sku,
+        IRedisStore store,
+        ShopPartitions partitions,
+        CancellationToken cancellationToken)
+    {
+        var options = new TransactionOptions { Locks = [partitions.StockLockOf(sku)] };
+        return store.TransactAsync(async tx =>
+        {
+            if (await tx.GetAsync<Product>(sku) is { IsWithdrawn: false, Available: 0 } product)
+            {
+                tx.Save(product with { OnHand = product.OnHand + RestockQuantity });
+            }
+        }, options, cancellationToken);
     }
 
     private static ProblemHttpResult IdAlreadyUsed(string id)

@@ -37,6 +37,8 @@ internal sealed class FlashSale(
 
     private async Task<Purchase[]> RunAsync(string sku, int buyers, CancellationToken cancellationToken)
     {
+        await inventory.RestockAsync(sku, cancellationToken);
+
         // An order holds the lock too briefly for a visible queue, so the buyers arrive while a stocktake holds it.
         var stocktake = inventory.TakeStockAsync(sku, cancellationToken);
         while (!stocktake.IsCompleted && !await IsLockedAsync(sku, cancellationToken))

@@ -60,6 +60,13 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
         using var response = await _http.PostAsync(url, content: null, cancellationToken);
     }
 
+    /// <summary>Adds a few items if a product is sold out. Ignores a refusal, because only Development has this endpoint.</summary>
+    public async Task RestockAsync(string sku, CancellationToken cancellationToken)
+    {
+        var url = new Uri($"/products/{sku}/restock", UriKind.Relative);
+        using var response = await _http.PostAsync(url, content: null, cancellationToken);
+    }
+
     /// <summary>Returns the first SKUs in the catalogue.</summary>
     public async Task<IReadOnlyList<string>> FindSkusAsync(int limit)
     {

@@ -73,6 +73,13 @@ internal sealed class SystemView(
     /// <summary>Reads the current state. If Redis does not respond in time, returns the previous state.</summary>
     private async Task<SystemSnapshot> ReadAsync()
     {
+        if (region?.Current is { IsStandby: true } standby)
+        {
+            // A standby has no primary to read from.
+            _latest = new SystemSnapshot(IsRedisReached: true, [], [], [], Sentinels: null, Failover: null, standby);
+            return _latest;
+        }
+
         try
         {
             var servers = deployment.DescribeShardsAsync();
@@ -90,7 +97,7 @@ internal sealed class SystemView(
         }
         catch (Exception)
         {
-            _latest = _latest with { IsRedisReached = false };
+            _latest = _latest with { IsRedisReached = false, Region = region?.Current };
         }
         return _latest;
     }

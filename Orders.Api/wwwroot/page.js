@@ -35,10 +35,15 @@ sale = new Sale(products, orders);
 
 const states = {};
 let isRedisReached = true;
+// The state of this region while another one is active; otherwise, null.
+let standby = null;
 let lost = 0;
+let leaveSystem = null;
+let leaveProducts = null;
 
 function show() {
-  const isLive = states.products === "live" && (states.system === "live" || states.system === "closed");
+  const hasProducts = states.products === "live" || standby !== null;
+  const isLive = hasProducts && (states.system === "live" || states.system === "closed");
   const isLost = states.products === "lost" || states.system === "lost";
   if (isLost) {
     lost ||= setTimeout(() => draw("lost"), lostMilliseconds);
@@ -54,27 +59,56 @@ function draw(state) {
   pill.dataset.state = state;
   setText(pill, state === "live" ? "Live" : "Connection lost, trying again");
   document.querySelector("main").classList.toggle("stale", state === "lost");
+  document.querySelector("main").hidden = standby !== null;
   const notice = byId("notice");
-  const text = state === "lost" ? "The connection is lost and is tried again. What is below may be old."
-    : isRedisReached ? "" : "Redis does not answer; a failover may be under way. Orders wait for the next primary.";
+  const text = noticeFor(state);
   notice.hidden = text === "";
+  notice.dataset.kind = standby !== null && state === "live" ? "info" : "";
   setText(notice, text);
 }
 
+function noticeFor(state) {
+  if (state === "lost") return "The connection is lost and is tried again. What is below may be old.";
+  if (standby !== null) {
+    return `Region ${standby.region} is the standby, and keeps a copy of the data. `
+      + `Region ${standby.activeRegion} is active: open its page to place orders.`;
+  }
+  return isRedisReached ? "" : "Redis does not answer; a failover may be under way. Orders wait for the next primary.";
+}
+
 const system = new System({
-  onReached: reached => {
-    isRedisReached = reached;
+  onSnapshot: snapshot => {
+    isRedisReached = snapshot.isRedisReached;
+    standby = snapshot.region?.isStandby ? snapshot.region : null;
+    if (standby === null) openShop();
+    else closeShop();
     show();
   },
 });
 
-let leave = null;
+/** Loads the products and the orders. This waits for the state of the system, because a standby region cannot serve them. */
+function openShop() {
+  if (leaveProducts !== null) return;
+  void products.load();
+  void orders.restore();
+  leaveProducts = products.follow(state => {
+    states.products = state;
+    show();
+  });
+}
+
+function closeShop() {
+  leaveProducts?.();
+  leaveProducts = null;
+  states.products = undefined;
+}
 
 function connect() {
-  leave ??= [
-    products.follow(state => { states.products = state; show(); }),
-    system.follow(state => { states.system = state; show(); }),
-  ];
+  leaveSystem ??= system.follow(state => {
+    states.system = state;
+    if (state !== "live" && standby === null) openShop();
+    show();
+  });
 }
 
 let hiding = 0;
@@ -82,8 +116,9 @@ document.addEventListener("visibilitychange", () => {
   clearTimeout(hiding);
   if (document.hidden) {
     hiding = setTimeout(() => {
-      leave?.forEach(end => end());
-      leave = null;
+      leaveSystem?.();
+      leaveSystem = null;
+      closeShop();
     }, hiddenMilliseconds);
   } else {
     connect();
@@ -91,6 +126,4 @@ document.addEventListener("visibilitychange", () => {
 });
 
 setText(byId("customer"), `You are ${customer.userId}.`);
-void products.load();
 connect();
-void orders.restore();

@@ -66,7 +66,8 @@ export class Sale {
     const result = byId("sale-result");
     const cells = Array.from({ length: count }, (_, i) => buyer(i + 1));
     byId("sale-buyers-list").replaceChildren(...cells.map(cell => cell.node));
-    setText(result, `${count} buyers queue for ${product.name} during a stocktake of 5 seconds; ${asCount(product.available)} in stock.`);
+    const stock = product.available > 0 ? `${asCount(product.available)} in stock` : "it was sold out, so 3 new items arrive first";
+    setText(result, `${count} buyers queue for ${product.name} during a stocktake of 5 seconds; ${stock}.`);
     cells.forEach(cell => cell.show("waits", "waits for the lock"));
     const began = performance.now();
     const purchases = await request(`/products/${encodeURIComponent(product.sku)}/flash-sale?buyers=${count}`, { method: "POST" })

@@ -8,17 +8,19 @@ const silenceMilliseconds = 25_000;
 // Shows the peak value for this time, because a flash sale ends before anyone can read the number of waiting buyers.
 const peakMilliseconds = 10_000;
 
+const groupProblems = { Delayed: "delayed", NotReading: "not reading", Paused: "paused", NoInstance: "no running instance" };
+
 /** Shows the state of the system: leases, consumer groups, servers and regions. */
 export class System {
-  #onReached;
+  #onSnapshot;
   #tokens = new Map();
   #peaks = new Map();
   #servers = new Map();
   #said = {};
 
-  /** onReached is called with true if Redis responds; otherwise, with false. */
-  constructor({ onReached }) {
-    this.#onReached = onReached;
+  /** onSnapshot is called with each new state of the system. */
+  constructor({ onSnapshot }) {
+    this.#onSnapshot = onSnapshot;
   }
 
   follow(onState) {
@@ -36,7 +38,9 @@ export class System {
 
   #draw(snapshot) {
     byId("inside").setAttribute("aria-busy", "false");
-    this.#onReached(snapshot.isRedisReached);
+    this.#onSnapshot(snapshot);
+    // A region can have another primary when it becomes active again.
+    if (snapshot.region?.isStandby) this.#servers.clear();
     this.#drawLeases(snapshot.leases);
     this.#drawGroups(snapshot.groups);
     if (snapshot.isRedisReached) this.#drawServers(this.#withLost(snapshot.servers), snapshot.sentinels);
@@ -61,7 +65,7 @@ export class System {
   }
 
   #drawLeases(leases) {
-    table("leases", leases, lease => lease.resource, "No product is sold under a lease.", (row, lease) => {
+    table("leases", leases, lease => lease.resource, "No product has a lock yet.", (row, lease) => {
       const isHeld = lease.holder !== null;
       row.dataset.state = isHeld || lease.waiting > 0 ? "busy" : "";
       cell(row, 0, lease.resource);
@@ -75,7 +79,7 @@ export class System {
 
   #drawGroups(groups) {
     table("groups", groups, group => `${group.stream} ${group.group}`, "There are no consumer groups yet.", (row, group) => {
-      cell(row, 0, group.group, group.stream);
+      cell(row, 0, group.group, [group.stream, groupProblems[group.state]].filter(Boolean).join(": "));
       cell(row, 1, group.lag === null ? "?" : asCount(group.lag));
       cell(row, 2, asCount(group.pending));
       cell(row, 3, asCount(group.consumers), group.deadLetters > 0 ? `${asCount(group.deadLetters)} dead letters` : "");
@@ -114,7 +118,7 @@ export class System {
     byId("region").hidden = region === null;
     if (region === null) return;
     const text = region.isActive ? `${region.region} is the active region (epoch ${region.epoch}): orders are accepted here.`
-      : `${region.region} is a standby and refuses orders. Active: ${region.activeRegion ?? "not known"} (epoch ${region.epoch}).`;
+      : `${region.region} refuses orders. Last active: ${region.activeRegion ?? "not known"} (epoch ${region.epoch}).`;
     if (setText(byId("region-text"), text) && this.#said.region !== undefined) announce("region", text);
     this.#said.region = text;
   }

@@ -6,7 +6,6 @@ using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests;
 

@@ -9,7 +9,6 @@ using AspireRedis.Hosting;
 using AspireRedis.Hosting.Containers;
 using Microsoft.Extensions.Configuration;
 using StackExchange.Redis;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests;
 

@@ -3,7 +3,6 @@ using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests;
 

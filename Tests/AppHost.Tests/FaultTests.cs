@@ -2,7 +2,6 @@ using System.Net;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Harness;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests;
 

@@ -4,7 +4,6 @@ using AspireRedis.Hosting;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests;
 

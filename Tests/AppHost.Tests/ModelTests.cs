@@ -11,7 +11,6 @@ using AspireRedis.Hosting;
 using AspireRedis.Hosting.Containers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests;
 

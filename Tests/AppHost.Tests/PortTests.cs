@@ -4,7 +4,6 @@ using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.Topology;
-using Xunit;
 using PortAllocator = AspireRedis.Topology.PortAllocator;
 
 namespace AspireRedis.AppHost.Tests;

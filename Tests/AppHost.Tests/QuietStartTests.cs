@@ -1,5 +1,3 @@
-using Xunit;
-
 namespace AspireRedis.AppHost.Tests;
 
 /// <summary>Checks that the services log no errors during a normal start, because errors would confuse new users.</summary>

@@ -7,7 +7,6 @@ using AspireRedis.Hosting;
 using AspireRedis.Hosting.Health;
 using AspireRedis.Hosting.Resources;
 using Microsoft.Extensions.DependencyInjection;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests;
 

@@ -4,7 +4,6 @@ using System.Text.Json;
 using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Testing;
 using AspireRedis.Harness;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests;
 

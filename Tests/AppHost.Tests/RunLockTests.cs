@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using AspireRedis.Harness;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests;
 

@@ -4,7 +4,6 @@ using Aspire.Hosting.Testing;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests;
 
@@ -70,7 +69,7 @@ public sealed class StatusRowTests
         var redis = await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
         using var service = CreateService(await app.GetConnectionStringAsync("redis", bound.Token));
         await service.StartAsync(bound.Token);
-        await app.ShowsAsync(Packers, $@"^{redis.ResourceId} \| Healthy \| lag 0, pending 0, dead letters 0");
+        await app.ShowsAsync(Packers, $@"^{redis.ResourceId} \| Healthy \| lag 0, pending 0 \|");
 
         await AssertWaitersAsync(app, service.Services.GetRequiredService<ILeaseProvider>());
 
@@ -80,8 +79,8 @@ public sealed class StatusRowTests
         await publisher.PublishAsync(new Parcel("2"));
         await app.ShowsAsync(Packers, @"Unhealthy Paused \| lag 2, pending 0");
         await RunAsync(app, Packers, "resume");
-        await app.ShowsAsync(Packers, @"Dead letters \| lag 0 \(peak 2\), .*dead letters 2");
-        await app.ShowsAsync("redis-group-counters", @"Healthy \| .*dead letters 0");
+        await app.ShowsAsync(Packers, @"Dead letters \| dead letters 2, lag 0 \(peak 2\)");
+        await app.ShowsAsync("redis-group-counters", @"Healthy \| lag 0");
         await service.Services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Start("1", new Shipment("Oslo")));
         await app.ShowsAsync("redis-processes", @"Stuck \| running 0, waiting 0, undoing 0, stuck 1");
 
@@ -89,7 +88,7 @@ public sealed class StatusRowTests
         await RunAsync(app, "redis-processes", "retry");
         await app.ShowsAsync("redis-processes", @"Healthy \| running 0, waiting 0, undoing 0, stuck 0");
         await RunAsync(app, Packers, "requeue");
-        await app.ShowsAsync(Packers, @"Healthy \| lag 0.*pending 0.*dead letters 0");
+        await app.ShowsAsync(Packers, @"Healthy \| lag 0.*pending 0");
 
         await service.StopAsync();
         await app.ShowsAsync(Packers, "No running instance");
@@ -107,11 +106,11 @@ public sealed class StatusRowTests
             await using var lease = await leases.AcquireAsync(name, options);
         }).ToList();
 
-        await app.ShowsAsync("redis-locks", @"Many waiters \| waiters 12, most for busy");
+        await app.ShowsAsync("redis-locks", @"Many waiters \| waiters 12 for busy");
         await busy.DisposeAsync();
         await quiet.DisposeAsync();
         await Task.WhenAll(waiters);
-        await app.ShowsAsync("redis-locks", @"Healthy \| waiters 0 \(peak 12\), most for busy");
+        await app.ShowsAsync("redis-locks", @"Healthy \| waiters 0 \(peak 12\) for busy");
     }
 
     private static IHost CreateService(string? connectionString)

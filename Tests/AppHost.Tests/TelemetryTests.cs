@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
 using AspireRedis.Harness;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests;
 

@@ -3,7 +3,6 @@ using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Testing;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests;
 

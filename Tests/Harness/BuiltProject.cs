@@ -13,11 +13,12 @@ public static class BuiltProject
 
     /// <summary>Returns the path of a project's DLL, built in the same configuration as this assembly.</summary>
     /// <param name="project">
-    /// The project folder relative to the repository root, such as <c>Orders.Api</c>. The last path segment is also the name of the DLL.
+    /// The project folder relative to the repository root, such as <c>Orders.Api</c>.
     /// </param>
-    public static string Path(string project)
+    /// <param name="assembly">The name of the DLL without its extension; null for the name of the folder.</param>
+    public static string Path(string project, string? assembly = null)
     {
-        var name = System.IO.Path.GetFileName(project);
+        var name = assembly ?? System.IO.Path.GetFileName(project);
         var dll = System.IO.Path.Combine(Repository.Root, project, "bin", Configuration, Framework, name + ".dll");
         return File.Exists(dll)
             ? dll

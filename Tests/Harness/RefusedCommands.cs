@@ -19,6 +19,10 @@ public static class RefusedCommands
         "readonly", "readwrite",
     ];
 
+    /// <summary>Returns true for a command, key or channel that StackExchange.Redis tries, but does not depend on.</summary>
+    /// <remarks>In a cluster, it also writes to a key with a random binary name to detect whether a node is a replica.</remarks>
+    public static bool IsDispensable(string name) => s_dispensable.Contains(name) || name.Any(c => !char.IsAscii(c) || char.IsControl(c));
+
     /// <summary>Returns a description of each rejected command. Omits commands that StackExchange.Redis does not depend on.</summary>
     public static async Task<IReadOnlyList<string>> OfAsync(IEnumerable<RedisProcess> servers)
     {
@@ -30,10 +34,7 @@ public static class RefusedCommands
                 foreach (var entry in (object?[])(await server.ExecuteAsync(default, "ACL", "LOG", "128"))!)
                 {
                     var fields = ((object?[])entry!).Chunk(2).ToDictionary(f => (string)f[0]!, f => f[1]?.ToString());
-                    if (ShopService.All.Any(service => service.User == fields["username"]) && !s_dispensable.Contains(fields["object"]!)
-                        // In a cluster, StackExchange.Redis writes to a key with a random binary name to detect whether a node is a
-                        // replica.
-                        && !fields["object"]!.Any(c => !char.IsAscii(c) || char.IsControl(c))
+                    if (ShopService.All.Any(service => service.User == fields["username"]) && !IsDispensable(fields["object"]!)
                         // StackExchange.Redis also subscribes to an internal channel. On a Sentinel, the services need only pattern
                         // subscriptions.
                         && !(server.Node.Role == RedisRole.Sentinel && fields["object"] == "subscribe"))

@@ -1,8 +1,4 @@
-using System.Globalization;
 using AspireRedis.Harness;
-using AspireRedis.Hosting;
-using AspireRedis.LocalServers;
-using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests;
 
@@ -73,37 +69,13 @@ public sealed class SampleTests(RedisFixture redis) : IClassFixture<RedisFixture
     }
 
     [Fact]
-    public async Task Redlock_sample_runs_with_one_and_with_two_dead_nodes()
+    public async Task Sample_without_Redis_prints_one_line_with_the_address()
     {
-        await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, LockNodes = 3 });
-        var nodes = servers.Redis.Topology.LockNodes;
-        var addresses = string.Join(',', servers.Redis.Topology.LockNodeConnectionStrings.Select(c => c.Split(',')[0]));
-        servers.Redis[nodes[0]].Kill();
-        // Redlock ignores a lock node for some time after it starts, because the node may have lost leases.
-        foreach (var node in nodes.Skip(1))
-        {
-            await UntilUpForAsync(servers.Redis.Topology.ConnectionStringOf(node), seconds: 5);
-        }
+        var address = $"127.0.0.1:{Topology.PortAllocator.Next()}";
 
-        // Retries, because on a busy machine, the sample may not reach the nodes in time.
-        IReadOnlyList<string> acquired = [];
-        await Eventually.HoldsAsync(async () => acquired = await RunAsync("Redlock", addresses), "the sample acquires the lease", s_bound);
-        servers.Redis[nodes[1]].Kill();
-        var refused = await RunAsync("Redlock", [addresses], null, exitCode: 1);
+        var output = await RunAsync("History", [address], environment: null, exitCode: 1);
 
-        Assert.StartsWith("Acquired sample:nightly-report, fencing token ", Assert.Single(acquired), StringComparison.Ordinal);
-        Assert.Contains("sample:nightly-report", refused[0], StringComparison.Ordinal);
-    }
-
-    private static async Task UntilUpForAsync(string connectionString, int seconds)
-    {
-        using var connection = await ConnectionMultiplexer.ConnectAsync($"{connectionString},allowAdmin=true");
-        var server = connection.GetServers().Single();
-        await Eventually.TrueAsync(async () =>
-        {
-            var uptime = (await server.InfoAsync("server")).SelectMany(g => g).First(p => p.Key == "uptime_in_seconds").Value;
-            return int.Parse(uptime, CultureInfo.InvariantCulture) >= seconds;
-        }, $"{server.EndPoint} has been running for {seconds} s");
+        Assert.StartsWith($"Redis does not answer at {address}.", Assert.Single(output), StringComparison.Ordinal);
     }
 
     private static Task<IReadOnlyList<string>> RunAsync(string sample, string connectionString)

@@ -51,13 +51,8 @@ public sealed class TemplateTests(PackedPackages packages)
     [Fact]
     public async Task New_application_passes_its_test_keeps_its_data_and_has_status_rows()
     {
-        // The fixture has added the package source. The separate store leaves the user's own templates alone.
-        string[] store = ["--debug:custom-hive", Path.Combine(packages.Projects, "installed-templates")];
-        var package = Path.Combine(packages.Feed, $"AspireRedis.Templates.{packages.Version}.nupkg");
-
-        await DotNet.RunAsync(packages.Projects, ["new", "install", package, .. store]);
-        await DotNet.RunAsync(packages.Projects, ["new", "aspireredis", "-o", "my-cinema", .. store]);
-        var tests = Directory.GetDirectories(Path.Combine(packages.Projects, "my-cinema"), "*.Tests").Single();
+        var folder = await packages.CreateFromTemplateAsync("my-cinema");
+        var tests = Directory.GetDirectories(folder, "*.Tests").Single();
         await File.WriteAllTextAsync(Path.Combine(tests, "RestartTests.cs"), RestartTest);
         var output = await DotNet.RunAsync(packages.Projects, "test", "my-cinema");
 

@@ -1,10 +1,10 @@
+using System.Text.RegularExpressions;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Playwright;
 using StackExchange.Redis;
-using Xunit;
 using static AspireRedis.Pages.Tests.Support.PageHost;
 using static Microsoft.Playwright.Assertions;
 
@@ -153,6 +153,32 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Job_that_cannot_be_read_hides_no_other_job()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        await using var other = await StartAsync(servers.ConnectionString, configure: services => services
+            .AddRedisCoordinationCore().AddRecurringJob<Payroll>("payroll", "0 0 29 2 *"));
+        var rules = new RedisAccessRules("page")
+            .Records("purchase")
+            .Histories("wallet")
+            .Handles("mailers", Mails)
+            .Handles("payments", Orders)
+            .Handles("sales", Orders)
+            .Publishes("events:card-charged")
+            .Jobs("reports/leap-day");
+        await servers.Server.ExecuteAsync(default, ["ACL", "SETUSER", "page", "on", ">secret", .. $"{rules}".Split(' ')]);
+        await using var host = await StartAsync($"{servers.ConnectionString},user=page,password=secret");
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+
+        await Expect(tab.Page.Locator(".findings li")).ToHaveTextAsync(
+            [new Regex("^The job payroll cannot be read: The Redis user page lacks a permission")]);
+        await tab.Link("Jobs").ClickAsync();
+
+        await Expect(tab.Page.Locator("table")).ToContainTextAsync("reports/leap-day");
+        await Expect(tab.Page.Locator("#view .banner")).ToContainTextAsync("The job payroll cannot be read");
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
     public async Task Read_only_user_sees_no_action_buttons_and_HTML_in_events_is_escaped()
     {
         const string Hostile = "<img src=x onerror=alert(1)>";
@@ -293,5 +319,10 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
                 $"{view} is too wide");
             await tab.AssertAccessibleAsync();
         }
+    }
+
+    private sealed class Payroll : IRecurringJob
+    {
+        public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken) => Task.CompletedTask;
     }
 }

@@ -3,7 +3,6 @@ using System.Text.Json;
 using System.Text.RegularExpressions;
 using AspireRedis.Harness;
 using Microsoft.Playwright;
-using Xunit;
 using static Microsoft.Playwright.Assertions;
 
 namespace AspireRedis.Pages.Tests;
@@ -42,7 +41,7 @@ public sealed class DashboardTests(StartedAppHost host, Chromium chromium) : ICl
             await ShowsAsync("redis-group-mailers", @"pending \d\d+");
             await shop.GetByRole(AriaRole.Button, new() { Name = "Start the sale" }).ClickAsync();
             // Buyers of lamps may wait at the same time.
-            await ShowsAsync("redis-locks", @"waiters [5-9]\d\b.*most for inventory_lock:\S+/sofa");
+            await ShowsAsync("redis-locks", @"waiters [5-9]\d\b.* for \S+/sofa");
             await SavePictureAsync(dashboard, "dashboard/first-page.png", top: "All resources", height: 680);
             await Expect(shop.Locator("#sale-result")).ToContainTextAsync("3 of 50 buyers got Sofa");
         });

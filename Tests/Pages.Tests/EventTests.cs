@@ -2,7 +2,6 @@ using System.Net;
 using System.Text.Json;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
-using Xunit;
 using static AspireRedis.Pages.Tests.Support.PageHost;
 
 namespace AspireRedis.Pages.Tests;

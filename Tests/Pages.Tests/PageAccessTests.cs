@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Builder;
-using Xunit;
 using static AspireRedis.Pages.Tests.Support.PageHost;
 
 namespace AspireRedis.Pages.Tests;

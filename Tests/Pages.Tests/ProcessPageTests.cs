@@ -3,7 +3,6 @@ using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Xunit;
 
 namespace AspireRedis.Pages.Tests;
 

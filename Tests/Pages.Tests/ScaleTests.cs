@@ -4,7 +4,6 @@ using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Playwright;
 using StackExchange.Redis;
-using Xunit;
 using Xunit.Abstractions;
 using static AspireRedis.Pages.Tests.Support.PageHost;
 using static Microsoft.Playwright.Assertions;

@@ -4,7 +4,6 @@ using System.Text.Json;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using Microsoft.Playwright;
-using Xunit;
 using static Microsoft.Playwright.Assertions;
 
 namespace AspireRedis.Pages.Tests;

@@ -5,7 +5,6 @@ using System.Text.RegularExpressions;
 using AspireRedis.Harness;
 using Deque.AxeCore.Playwright;
 using Microsoft.Playwright;
-using Xunit;
 using static Microsoft.Playwright.Assertions;
 
 namespace AspireRedis.Pages.Tests;
@@ -171,7 +170,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
         await Expect(page.Locator("#notice")).ToBeVisibleAsync();
         await Expect(page.Locator("#servers tbody th")).ToContainTextAsync(Hostile);
         await Expect(page.Locator("#failover")).ToContainTextAsync("It held this instance up for 3.21 s.");
-        await Expect(page.Locator("#region-text")).ToHaveTextAsync("eu is a standby and refuses orders. Active: us (epoch 3).");
+        await Expect(page.Locator("#region-text")).ToHaveTextAsync("eu refuses orders. Last active: us (epoch 3).");
 
         await page.UnrouteAllAsync();
         await Expect(page.Locator("#connection")).ToHaveTextAsync("Live");

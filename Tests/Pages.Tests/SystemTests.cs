@@ -3,7 +3,6 @@ using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using StackExchange.Redis;
-using Xunit;
 using static AspireRedis.Pages.Tests.Support.PageHost;
 
 namespace AspireRedis.Pages.Tests;

@@ -4,7 +4,7 @@ using Microsoft.Extensions.DependencyInjection;
 // Event sourcing: a wallet is computed from its events, and each earlier version can be read.
 // Run: dotnet run --project samples/History [connection string]
 
-await using var redis = await RedisDeployment.ConnectAsync(args.FirstOrDefault() ?? "localhost:6379");
+await using var redis = await RedisDeployment.ConnectAsync(await SampleServer.FindAsync(args));
 
 var services = new ServiceCollection();
 services.AddSingleton(redis);

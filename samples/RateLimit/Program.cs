@@ -4,9 +4,7 @@ using System.Threading.RateLimiting;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
 
-var connectionString = args.FirstOrDefault()
-    ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis")
-    ?? "localhost:6379";
+var connectionString = await SampleServer.FindAsync(args);
 await using var redis = await RedisDeployment.ConnectAsync(connectionString);
 
 var services = new ServiceCollection();

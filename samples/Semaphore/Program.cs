@@ -4,9 +4,7 @@ using Microsoft.Extensions.DependencyInjection;
 // A semaphore: at most two holders at a time across all processes.
 // Run: dotnet run --project samples/Semaphore [connection string]
 
-var connectionString = args.FirstOrDefault()
-    ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis")
-    ?? "localhost:6379";
+var connectionString = await SampleServer.FindAsync(args);
 await using var redis = await RedisDeployment.ConnectAsync(connectionString);
 
 var services = new ServiceCollection();

@@ -9,9 +9,7 @@ using Streams;
 
 var builder = Host.CreateApplicationBuilder();
 builder.Logging.SetMinimumLevel(LogLevel.Error);
-builder.Configuration["ConnectionStrings:redis"] = args.FirstOrDefault()
-    ?? builder.Configuration["ConnectionStrings:redis"]
-    ?? "localhost:6379";
+builder.Configuration["ConnectionStrings:redis"] = await SampleServer.FindAsync(args);
 
 var redis = builder.AddRedisCoordination();
 redis.AddHandler<Parcel, ParcelHandler>("carriers", group =>

@@ -1,5 +1,3 @@
-using Xunit;
-
 namespace AspireRedis.AppHost.Tests.Support;
 
 /// <summary>Runs the tests that start containers on their own, because containers stall the disk and add network interfaces.</summary>

@@ -2,7 +2,6 @@ using System.ComponentModel;
 using System.Diagnostics;
 using AspireRedis.Harness;
 using AspireRedis.Hosting.Containers;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests.Support;
 

@@ -10,7 +10,6 @@ using Aspire.Hosting.Dotnet;
 using Aspire.Hosting.Testing;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests.Support;
 

@@ -1,7 +1,6 @@
 using System.Text.RegularExpressions;
 using Aspire.Hosting;
 using AspireRedis.Harness;
-using Xunit;
 
 namespace AspireRedis.AppHost.Tests.Support;
 

@@ -10,6 +10,22 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromSeconds(60), WaitTimeout = TimeSpan.FromSeconds(60) };
 
     [Fact]
+    public async Task Transactions_that_share_a_place_in_the_queue_each_count_as_a_waiter()
+    {
+        await using var host = await TestHost.StartAsync(redis.ConnectionString);
+        var options = new TransactionOptions { Locks = ["sofa"] };
+        var held = await host.Leases.AcquireAsync("sofa", s_long);
+
+        var buyers = Enumerable.Range(0, 20).Select(_ => host.Store.TransactAsync(tx => tx.GetAsync<Sofa>("1"), options)).ToList();
+
+        await Eventually.HoldsAsync(
+            async () => Assert.Equal(20, (await host.Get<ILeaseInspector>().DescribeAsync("sofa")).Waiting), "all buyers wait");
+        await held.DisposeAsync();
+        await Task.WhenAll(buyers);
+        Assert.Equal(0, (await host.Get<ILeaseInspector>().DescribeAsync("sofa")).Waiting);
+    }
+
+    [Fact]
     public async Task Inspector_reports_the_holder_and_waiter_count_until_the_lease_is_free()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -54,7 +70,7 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
         await using var held = await client.Leases.AcquireAsync("{found}:held", s_long);
         await (await client.Leases.AcquireAsync("{found}:released", s_long)).DisposeAsync();
 
-        var page = await new LeaseFinder(client.Deployment).FindAsync(null, CancellationToken.None);
+        var page = await new LeaseFinder(client.Deployment, (_, _) => Task.FromResult(0L)).FindAsync(null, CancellationToken.None);
 
         Assert.Equal(["{found}:held"], page.Items.Select(lease => lease.Status.Resource).Where(name => name.StartsWith("{found}")));
     }
@@ -88,4 +104,6 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
         Assert.Equal(RedisErrorKind.WrongType, thrown.Kind);
         await Assert.ThrowsAsync<ArgumentException>(() => inspector.DescribeAsync("stock:{a}:queue"));
     }
+
+    private sealed record Sofa(int Left);
 }

@@ -8,6 +8,26 @@ namespace AspireRedis.Packages.Tests.Snippets;
 /// <summary>Contains the code from README.md and docs/tutorial/get-started.md that is not in a sample.</summary>
 internal static class GetStartedSnippets
 {
+    public static async Task<bool> SellAsync(IRedisStore store, string orderId, string sku)
+    {
+        #region sell
+        var isSold = await store.TransactAsync(async tx =>
+        {
+            var stock = await tx.GetAsync<Stock>(sku);
+            if (stock is not { Available: > 0 })
+            {
+                return false;
+            }
+
+            tx.Set(sku, stock with { Available = stock.Available - 1 });
+            tx.Publish(new OrderPlaced(orderId, sku));
+            tx.Schedule(new PaymentOverdue(orderId), TimeSpan.FromMinutes(15), key: orderId);
+            return true;
+        });
+        #endregion
+        return isSold;
+    }
+
     public static async Task LockAsync(ISupplier supplier, IDatabase database)
     {
         #region lock
@@ -56,6 +76,12 @@ internal static class GetStartedSnippets
         builder.AddRedisClient("cache");           // Aspire.StackExchange.Redis
         #endregion
     }
+
+    private sealed record Stock(int Available);
+
+    private sealed record OrderPlaced(string OrderId, string Sku);
+
+    private sealed record PaymentOverdue(string OrderId);
 
     /// <summary>Stands for the reader's own code.</summary>
     public interface ISupplier

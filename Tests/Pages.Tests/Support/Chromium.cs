@@ -1,6 +1,5 @@
 using AspireRedis.Harness;
 using Microsoft.Playwright;
-using Xunit;
 
 namespace AspireRedis.Pages.Tests.Support;
 
@@ -54,6 +53,8 @@ public sealed class Chromium : IAsyncLifetime
             // Turns off animations, so that screenshots show the final state.
             ReducedMotion = ReducedMotion.Reduce,
             Locale = "en-GB",
+            // The proxy in deploy/compose has a certificate of its own for localhost.
+            IgnoreHTTPSErrors = true,
             ViewportSize = new ViewportSize { Width = width, Height = height },
         });
         context.SetDefaultTimeout(TimeoutMilliseconds);

@@ -3,7 +3,6 @@ using System.Text.RegularExpressions;
 using AspireRedis.Harness;
 using Deque.AxeCore.Playwright;
 using Microsoft.Playwright;
-using Xunit;
 
 namespace AspireRedis.Pages.Tests.Support;
 

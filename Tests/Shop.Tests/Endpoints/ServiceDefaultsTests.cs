@@ -36,6 +36,24 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
     public async Task DisposeAsync() => await _app.DisposeAsync();
 
     [Fact]
+    public async Task Library_and_multiplexer_connect_with_the_options_of_the_Aspire_client()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = Environments.Development });
+        builder.Configuration["ConnectionStrings:redis"] = servers.ConnectionString;
+        builder.Configuration["Aspire:StackExchange:Redis:ConfigurationOptions:ClientName"] = "from-aspire";
+        builder.AddServiceDefaults();
+        builder.AddRedisCoordination();
+        await using var app = builder.Build();
+        var deployment = app.Services.GetRequiredService<Coordination.RedisDeployment>();
+
+        await deployment.RunAsync("greeting", database => database.StringSetAsync("greeting", "hello"), repeatable: true);
+
+        Assert.Equal("from-aspire", deployment.Connection.ClientName);
+        Assert.Equal("hello", await app.Services.GetRequiredService<IConnectionMultiplexer>().GetDatabase().StringGetAsync("greeting"));
+    }
+
+    [Fact]
     public async Task Endpoint_without_a_policy_is_for_operators_only()
     {
         Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/no-policy", null));

@@ -25,7 +25,7 @@ internal static class ClusterHealthCheck
             {
                 problems.Add($"Shard {shard.Number}: no response.");
             }
-            else if (!shard.Status.Replicas.Any(replica => replica.IsInSync))
+            else if (shard.LacksReplica)
             {
                 problems.Add($"Shard {shard.Number}: no replica.");
             }

@@ -32,9 +32,10 @@ internal static class RedisHealthCheck
         }
 
         var replicas = master.Replicas?.Count ?? 0;
+        var replicasText = replicas == 1 ? "1 replica" : $"{replicas} replicas";
         if (primary.Follower is not { Primary: not null } follower)
         {
-            return HealthCheckResult.Healthy($"{node} is the primary, with {replicas} replicas.");
+            return HealthCheckResult.Healthy($"{node} is the primary, with {replicasText}.");
         }
 
         if (replicas == 0)
@@ -50,6 +51,6 @@ internal static class RedisHealthCheck
         }
 
         return HealthCheckResult.Healthy(
-            $"{node} is the primary, with {replicas} replicas and {follower.ReachableSentinels} Sentinels.");
+            $"{node} is the primary, with {replicasText} and {follower.ReachableSentinels} Sentinels.");
     }
 }

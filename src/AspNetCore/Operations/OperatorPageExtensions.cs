@@ -41,8 +41,9 @@ public static class OperatorPageExtensions
         var services = routes.ServiceProvider;
         var options = CreateOptions(services, configure);
         var page = routes.MapGroup(path).ExcludeFromDescription();
-        var audit = services.GetRequiredService<ILoggerFactory>().CreateLogger("AspireRedis.Audit");
-        MapEndpoints(new PageRoutes(page, options, audit));
+        var loggers = services.GetRequiredService<ILoggerFactory>();
+        var permissionLog = new PermissionLog(loggers.CreateLogger<PermissionLog>());
+        MapEndpoints(new PageRoutes(page, options, loggers.CreateLogger("AspireRedis.Audit"), permissionLog));
         return page;
     }
 
@@ -79,6 +80,7 @@ public static class OperatorPageExtensions
         routes.MapFiles("/assets/{file}");
 
         routes.MapQuery("overview", PageQueries.GetOverviewAsync);
+        routes.MapQuery("findings", OtherFindings.GetAsync);
         routes.MapQuery("events", PageQueries.GetEventsAsync);
         routes.MapQuery("dead-letters", PageQueries.GetDeadLettersAsync);
         routes.MapQuery("records", PageQueries.GetRecordsAsync);

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Operations;
 
@@ -13,7 +14,6 @@ namespace AspireRedis.AspNetCore.Operations;
 internal static class PageQueries
 {
     private const int MaxEvents = 50;
-    private const int MaxKeys = 10;
     private const int MaxExamined = 5_000;
     private const int MaxExaminedLength = 8_000_000;
     private const int MaxFields = 500;
@@ -21,10 +21,16 @@ internal static class PageQueries
 
     public static async Task<object> GetOverviewAsync(PageScope scope)
     {
-        var queries = scope.Events.Streams
-            .OrderBy(stream => stream.Name, StringComparer.Ordinal)
-            .Select(stream => DescribeStreamAsync(scope, stream.Name));
-        var streams = await Task.WhenAll(queries).ConfigureAwait(false);
+        // A standby has no primary to read from, so its page shows only the name of the active region.
+        StreamOverview[] streams = [];
+        List<Finding> findings = [];
+        if (scope.Standby is null)
+        {
+            var names = scope.Events.Streams.Select(stream => stream.Name).Order(StringComparer.Ordinal);
+            streams = await Task.WhenAll(names.Select(name => StreamOverview.ReadAsync(scope, name))).ConfigureAwait(false);
+            findings.AddRange(ServiceFindings.Of(scope));
+            findings.AddRange(await StreamFindings.FindAsync(scope, streams).ConfigureAwait(false));
+        }
 
         return new
         {
@@ -34,7 +40,9 @@ internal static class PageQueries
             scope.Options.TraceUrl,
             scope.Instances,
             InstancesError = scope.Failure,
+            scope.Standby,
             Streams = streams,
+            Findings = findings,
         };
     }
 
@@ -97,13 +105,20 @@ internal static class PageQueries
         string name = scope.Query["name"]!;
         string? cursor = scope.Query["cursor"];
 
-        var jobs = await scope.Jobs.ListByNameAsync(name, cursor, scope.Aborted).ConfigureAwait(false);
-        return jobs ?? throw PageProblem.NotFound($"No service has reported a recurring job '{name}'.");
+        try
+        {
+            var jobs = await scope.Jobs.ListByNameAsync(name, cursor, scope.Aborted).ConfigureAwait(false);
+            return jobs ?? throw PageProblem.NotFound($"No service has reported a recurring job '{name}'.");
+        }
+        catch (Exception e) when (PageProblem.IsAboutRedis(e) || e is InvalidDataException)
+        {
+            throw new PageProblem(StatusCodes.Status503ServiceUnavailable, scope.Explain(e, $"the job {name}"));
+        }
     }
 
     public static async Task<object> GetLocksAsync(PageScope scope)
     {
-        var finder = new LeaseFinder(scope.Redis.Deployment);
+        var finder = new LeaseFinder(scope.Redis.Deployment, scope.Redis.Instances.CountWaitersAsync);
         return await finder.FindAsync(scope.Query["cursor"], scope.Aborted).ConfigureAwait(false);
     }
 
@@ -155,41 +170,6 @@ internal static class PageQueries
         throw new ArgumentException("The 'state' must be dead, pending, scheduled, waiting or done.");
     }
 
-    private static async Task<object> DescribeStreamAsync(PageScope scope, string name)
-    {
-        try
-        {
-            var consumers = scope.Groups;
-            var (groupNames, length, dead) = await scope.Browser
-                .DescribeAsync(name, scope.Aborted)
-                .ConfigureAwait(false);
-            var scheduled = await consumers.CountScheduledAsync(name, scope.Aborted).ConfigureAwait(false);
-
-            // Another program may have created a group with a name that this library does not accept.
-            var queries = groupNames
-                .Where(group => !string.IsNullOrWhiteSpace(group))
-                .Select(group => consumers.DescribeAsync(name, group, scope.Aborted));
-            var statuses = await Task.WhenAll(queries).ConfigureAwait(false);
-            var groups = statuses.OfType<ConsumerGroupStatus>().ToList();
-
-            List<object> backlogs = [];
-            foreach (var status in groups)
-            {
-                var keys = await consumers
-                    .ListBacklogsAsync(name, status.Group, MaxKeys, scope.Aborted)
-                    .ConfigureAwait(false);
-                backlogs.AddRange(keys.Select(key => new { status.Group, key.Key, key.Count, key.IsPaused }));
-            }
-
-            return new { name, length, dead, scheduled, groups, backlogs };
-        }
-        catch (Exception e) when (PageProblem.IsAboutRedis(e))
-        {
-            // A failed shard or a missing permission must not hide the other streams.
-            return new { name, Error = e.Message };
-        }
-    }
-
     private static string? Shorten(string? text)
     {
         if (text is null || text.Length <= MaxValueLength)
@@ -219,7 +199,7 @@ internal static class PageQueries
         }
         catch (Exception e) when (e is InvalidDataException or JsonException || PageProblem.IsAboutRedis(e))
         {
-            return new { name, Error = e.Message };
+            return new { name, Error = scope.Explain(e, $"the records of the type {name}") };
         }
     }
 

@@ -12,7 +12,7 @@ namespace AspireRedis.AspNetCore.Operations;
 /// <summary>
 /// Maps the endpoints of the page. Each checks its access, logs its action, and turns errors into problem details.
 /// </summary>
-internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions options, ILogger audit)
+internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions options, ILogger audit, PermissionLog permissionLog)
 {
     // With Trusted Types, the browser refuses to turn any text into markup, even if the page has a bug.
     private const string ContentSecurityPolicy =
@@ -168,7 +168,7 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
         var root = context.RequestServices.Deployment(options.ConnectionName);
         var redis = context.RequestServices.GetRequiredKeyedService<RedisBackend>(options.ConnectionName);
         var reporter = context.RequestServices.GetRequiredKeyedService<InstanceReporter>(options.ConnectionName);
-        var scope = new PageScope(root, redis, reporter, options, context);
+        var scope = new PageScope(root, redis, reporter, options, permissionLog, context);
         await scope.ReadReportsAsync().ConfigureAwait(false);
         return scope;
     }

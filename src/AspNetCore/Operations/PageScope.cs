@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
 using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Operations;
@@ -11,6 +12,7 @@ internal sealed class PageScope(
     RedisBackend redis,
     InstanceReporter reporter,
     OperatorPageOptions options,
+    PermissionLog permissionLog,
     HttpContext context)
 {
     public RedisStore Store => root.Store;
@@ -34,6 +36,9 @@ internal sealed class PageScope(
     /// Gets the reason why <see cref="Instances"/> may be incomplete or out of date; null if there is none.
     /// </summary>
     public string? Failure { get; private set; } = reporter.Failure;
+
+    /// <summary>Gets the names of the regions if the other one is active; otherwise, null.</summary>
+    public StandbyRole? Standby { get; } = redis.Deployment.Guard?.Standby;
 
     public EventTypes Events { get; private set; } = root.Types.Events;
 
@@ -60,6 +65,11 @@ internal sealed class PageScope(
     /// <summary>Adds the reports of the other instances to the scope.</summary>
     public async Task ReadReportsAsync()
     {
+        if (Standby is not null)
+        {
+            return;
+        }
+
         var own = Instances[0];
         try
         {
@@ -96,6 +106,21 @@ internal sealed class PageScope(
         }
 
         return name;
+    }
+
+    /// <summary>Returns the reason why a part of the page cannot be read. Logs it if it is a missing permission.</summary>
+    /// <param name="failure">The exception.</param>
+    /// <param name="part">The part, such as "the job reminders".</param>
+    public string Explain(Exception failure, string part)
+    {
+        if (!PermissionDenied.Is(failure))
+        {
+            return failure.Message;
+        }
+
+        var user = redis.Deployment.UserKeys.User;
+        permissionLog.Add(user, part);
+        return $"The Redis user {user} lacks a permission for {part}. {failure.Message}";
     }
 
     private static JobDefinition GetJobDefinition(JobReport job)

@@ -145,12 +145,13 @@ public sealed class RedisAccessRules
 
     /// <summary>
     /// Allows hosting the page for operators: <see cref="ListsKeys"/>, reading and controlling the jobs of all services,
-    /// and forgetting services. The page shows only the streams, records and locks that other rules allow.
+    /// inspecting the library's own locks, and forgetting services. Streams, records and other locks need their own rules.
     /// </summary>
     /// <remarks>Jobs are not named, because each record type of each service has a job for its migrations.</remarks>
     public RedisAccessRules OperatorPage()
         => ListsKeys()
             .With("+hdel", [UserKeys.Reporters], reporters => [$"~{reporters}:*"])
+            .InspectsLocks("lock:", "job:", "leader:")
             .WithRecordsOfJobs(["*"])
             .Publishes(JobDefinition.StreamOf("*"));
 

@@ -31,7 +31,7 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
         Region = new RegionRole(deployment);
         Storage = new RedisStorage(deployment, Writer, Durability);
         JobClock = new RedisJobClock(deployment);
-        LeaseInspector = new LeaseInspector(deployment);
+        LeaseInspector = new LeaseInspector(deployment, Instances.CountWaitersAsync);
         Inspector = new DeploymentInspector(deployment);
         Channels = new RedisChannels(deployment, types.Channels, clock, loggers.CreateLogger<RedisChannels>());
         Commands = new RedisCommands(deployment, Writer, Durability, _leases);

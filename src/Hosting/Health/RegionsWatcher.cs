@@ -88,6 +88,8 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
         var canSwitch = status.LeaseHolder is not null && standby.IsInSync;
 
         var shown = new DeploymentStatus(status.LeaseHolder is null ? "No active region" : null);
+        var summary = $"active: {status.ActiveRegion ?? "none"}, standby: {standby.Name}, {sync}";
+        shown.Properties.Add(new(CustomResourceKnownProperties.Source, summary));
         shown.Show(RegionProperty.Active, "Active region", status.ActiveRegion ?? "none");
         shown.Show(RegionProperty.Holder, "May accept writes", status.LeaseHolder ?? "none");
         shown.Show("redis.region.epoch", "Epoch", status.Epoch);

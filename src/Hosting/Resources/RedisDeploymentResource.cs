@@ -10,6 +10,8 @@ namespace AspireRedis.Hosting;
 /// <summary>A group of Redis nodes that clients use together. Each node is also a separate resource.</summary>
 public abstract class RedisDeploymentResource : Resource, IResourceWithConnectionString, IResourceWithWaitSupport
 {
+    private static readonly RedisUser s_appHostUser = new("aspire-apphost", DeploymentUsers.ApplicationRules);
+
     private readonly TaskCompletionSource<NodeLayout> _layout =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -37,6 +39,10 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// <inheritdoc/>
     public ReferenceExpression ConnectionStringExpression
         => Published?.ConnectionStringExpression ?? ConnectionStringFor(null);
+
+    /// <summary>Gets the connection string for the rows on the dashboard, which need no administrator's permissions.</summary>
+    internal ReferenceExpression ConnectionStringOfAppHost
+        => ConnectionStringFor(PasswordParameter is null ? null : s_appHostUser.Name);
 
     /// <summary>Gets or sets the connection string that replaces the nodes in publish mode; null in run mode.</summary>
     internal IResourceWithConnectionString? Published { get; set; }
@@ -167,7 +173,7 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
         => options with
         {
             Password = PasswordParameter is null ? null : await PasswordParameter.GetValueAsync(cancellationToken),
-            ServiceUsers = Users,
+            ServiceUsers = PasswordParameter is null ? Users : [.. Users, s_appHostUser],
             Tls = Tls,
             Bind = Runtime.HasOwnAddresses ? "* -::*" : null,
         };

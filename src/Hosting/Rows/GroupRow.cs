@@ -9,10 +9,6 @@ namespace AspireRedis.Hosting.Rows;
 /// <summary>Shows the sums for all streams of a consumer group. Its commands also apply to all of them.</summary>
 internal sealed class GroupRow : StatusRow
 {
-    private const int MaxLag = 1_000;
-
-    private static readonly TimeSpan s_maxDelay = TimeSpan.FromSeconds(10);
-
     private readonly RecentPeak _lag = new(PeakPeriod);
     private readonly RecentPeak _pending = new(PeakPeriod);
     private volatile ConsumerGroupStatus[] _streams = [];
@@ -57,30 +53,34 @@ internal sealed class GroupRow : StatusRow
         var dead = batches.Sum(batch => batch.Count);
         var more = batches.Any(batch => batch.Next is not null) ? "+" : "";
         var isLagKnown = streams.All(status => status.Lag is not null);
-        var lag = isLagKnown ? WithPeak(streams.Sum(status => status.Lag ?? 0), _lag) : "unknown";
-        var pending = WithPeak(streams.Sum(status => status.Pending), _pending);
+        var lag = isLagKnown ? Record(streams.Sum(status => status.Lag ?? 0), _lag) : "unknown";
+        var pending = Record(streams.Sum(status => status.Pending), _pending);
 
         IsHidden = streams.Length == 0;
-        Figures = $"lag {lag}, pending {pending}, dead letters {dead}{more}";
-        Problem = dead > 0 ? "Dead letters" : FindProblem(streams);
+        Figures = $"lag {lag}, pending {pending}";
+        Problem = ProblemOf(streams.Select(status => status.State).DefaultIfEmpty().Max());
+        if (dead > 0)
+        {
+            // This figure comes first, because the dashboard cuts off a long text.
+            Figures = $"dead letters {dead}{more}, {Figures}";
+            Problem = "Dead letters";
+        }
     }
 
-    private static string? FindProblem(ConsumerGroupStatus[] streams)
+    private static string Record(long value, RecentPeak peak)
     {
-        if (streams.Any(status => status.Consumers == 0))
-        {
-            return "No running instance";
-        }
-
-        if (streams.Any(status => status.IsPaused))
-        {
-            return "Paused";
-        }
-
-        var isDelayed = streams.Any(
-            status => status.Lag > MaxLag || status.OldestPendingAge > s_maxDelay || status.SilentFor > s_maxDelay);
-        return isDelayed ? "Delayed" : null;
+        peak.Record(value);
+        return WithPeak(value, peak.Value);
     }
+
+    private static string? ProblemOf(ConsumerGroupState state) => state switch
+    {
+        ConsumerGroupState.NoInstance => "No running instance",
+        ConsumerGroupState.Paused => "Paused",
+        ConsumerGroupState.NotReading => "Not reading",
+        ConsumerGroupState.Delayed => "Delayed",
+        _ => null,
+    };
 
     private static DeadLetterFilter FilterFor(ConsumerGroupStatus status) => new() { Groups = [status.Group] };
 

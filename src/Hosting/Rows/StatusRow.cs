@@ -1,5 +1,4 @@
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Hosting.Rows;
@@ -59,12 +58,8 @@ internal abstract class StatusRow(string name, string type, string icon, string 
         });
     }
 
-    /// <summary>Records a value, and returns it as text. Adds the recent peak if that is higher.</summary>
-    protected static string WithPeak(long value, RecentPeak peak, string? name = null)
-    {
-        peak.Record(value, name);
-        return peak.Value > value ? $"{value} (peak {peak.Value})" : $"{value}";
-    }
+    /// <summary>Returns a value as text. Adds the recent peak if that is higher.</summary>
+    protected static string WithPeak(long value, long peak) => peak > value ? $"{value} (peak {peak})" : $"{value}";
 
     private sealed record Content(string Figures, string? Problem, string? PageUrl, bool IsHidden);
 }

@@ -55,7 +55,8 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
     private static async Task<ServiceProvider> ConnectAsync(IResourceWithConnectionString source, CancellationToken stopping)
     {
         var configuration = new ConfigurationBuilder().AddInMemoryCollection().Build();
-        configuration["ConnectionStrings:redis"] = await source.GetConnectionStringAsync(stopping);
+        var connectionString = (source as RedisDeploymentResource)?.ConnectionStringOfAppHost ?? source.ConnectionStringExpression;
+        configuration["ConnectionStrings:redis"] = await connectionString.GetValueAsync(stopping);
         var services = new ServiceCollection().AddSingleton<IConfiguration>(configuration);
         if (source is RedisSentinelResource { Regions: { } regions } deployment)
         {

@@ -28,6 +28,9 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
 {
     private static readonly TimeSpan s_maxClockLag = TimeSpan.FromSeconds(1);
 
+    // While both regions start, the witnesses connect one by one, and both agents try to store the first record.
+    private static readonly TimeSpan s_startPeriod = TimeSpan.FromSeconds(15);
+
     private readonly RegionOptions _options;
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
@@ -46,6 +49,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     // The time at which the primary of the active region last responded.
     private long _lastSeen;
 
+    private long _startedAt;
     private string? _lastProblem;
 
     // True if a server has rejected a command in the last check.
@@ -124,6 +128,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
 
     private Task RunAsync(CancellationToken stopping)
     {
+        _startedAt = _clock.GetTimestamp();
         var managing = Loop.KeepRunningAsync(
             _options.Interval,
             _clock,
@@ -570,6 +575,12 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         if (problem is not null)
         {
             _progress.Record(problem);
+        }
+
+        if (problem is not null && _clock.GetElapsedTime(_startedAt) < s_startPeriod)
+        {
+            _logger.LogDebug("The agent for region {Region} is starting: {Problem}", _options.Name, problem);
+            return;
         }
 
         // Ignores digits, because the numbers in a message can change while the problem stays the same.

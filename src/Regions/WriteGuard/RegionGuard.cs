@@ -48,6 +48,10 @@ internal sealed class RegionGuard : IWriteGuard
 
     public bool IsStandby => _monitor.Current is { IsReached: true, IsActive: false };
 
+    public StandbyRole? Standby => _monitor.Current is { IsStandby: true } state ? new(Region, state.ActiveRegion!) : null;
+
+    public bool IsSettled => _monitor.IsSettled;
+
     // The permit check comes first. Scripts that grant a lease also have two directives, which are replaced with further checks.
     public string AddCheck(string script)
     {
@@ -72,9 +76,9 @@ internal sealed class RegionGuard : IWriteGuard
             : await _monitor.RefreshAsync(cancellationToken).ConfigureAwait(false);
 
         // If no server responds, a failover may be in progress. The command can continue, because the server checks the permit again.
-        if (state is { IsReached: true, IsActive: false, ActiveRegion: { } active } && active != Region)
+        if (state.IsStandby)
         {
-            throw new RegionNotActiveException(Region, active, state.Epoch);
+            throw new RegionNotActiveException(Region, state.ActiveRegion, state.Epoch);
         }
 
         return state.Epoch;

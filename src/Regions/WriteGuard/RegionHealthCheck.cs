@@ -24,8 +24,7 @@ internal sealed class RegionHealthCheck(RegionMonitor monitor) : IHealthCheck
         {
             null or { IsReached: false, IsActive: false } => Failed($"No server in region {monitor.Region} responds."),
             { IsActive: true } => HealthCheckResult.Healthy($"Region {monitor.Region} is active.", data),
-            { IsReached: true, ActiveRegion: { } active } when active != monitor.Region =>
-                HealthCheckResult.Healthy($"Region {monitor.Region} is a standby; {active} is active.", data),
+            { IsStandby: true } => HealthCheckResult.Healthy($"Region {monitor.Region} is a standby; {state.ActiveRegion} is active.", data),
             { ActiveRegion: null } => Failed("No region has been active yet."),
             _ => Failed($"Region {monitor.Region} was last active, but its write permit has expired."),
         });

@@ -24,6 +24,9 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     // A standby must reject writes quickly, even if one of its servers does not respond.
     private static readonly TimeSpan s_refreshTimeout = TimeSpan.FromMilliseconds(100);
 
+    // A Sentinel finds the other Sentinels within 2 s, and the replicas within 10 s.
+    private static readonly TimeSpan s_settlePeriod = TimeSpan.FromSeconds(15);
+
     private readonly RegionOptions _options;
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
@@ -33,6 +36,7 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     private readonly ChangeSignal _changed = new();
     private RegionState? _current;
     private Task? _query;
+    private long _activatedAt;
 
     /// <summary>
     /// Initializes a new instance of the <see cref="RegionMonitor"/> class. The monitor queries no server until it is started or the first
@@ -66,6 +70,10 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     internal RegionGuard Guard { get; }
 
     IWriteGuard IWriteGuardProvider.Guard => Guard;
+
+    /// <inheritdoc cref="IWriteGuard.IsSettled"/>
+    /// <remarks>The last active region stays settled while it does not respond, because its outage deserves warnings.</remarks>
+    internal bool IsSettled => Current?.ActiveRegion == Region && _clock.GetElapsedTime(_activatedAt) > s_settlePeriod;
 
     internal RegionDefinition? Other => _options.Regions.FirstOrDefault(r => r.Name != _options.Name);
 
@@ -249,6 +257,11 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     private void Publish(RegionState state)
     {
         var former = Current;
+        if (state.ActiveRegion == Region && former?.ActiveRegion != Region)
+        {
+            _activatedAt = _clock.GetTimestamp();
+        }
+
         var isSwitched = state.IsActive != (former?.IsActive ?? false);
         if (isSwitched && state.IsActive)
         {

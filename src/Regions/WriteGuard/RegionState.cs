@@ -11,6 +11,9 @@ namespace AspireRedis.Regions;
 /// <param name="IsReached">Whether a server in the region responded.</param>
 public sealed record RegionState(string Region, bool IsActive, string? ActiveRegion, long Epoch, bool IsReached)
 {
+    /// <summary>Gets a value indicating whether the servers report that another region is the active one.</summary>
+    public bool IsStandby => IsReached && !IsActive && ActiveRegion is not null && ActiveRegion != Region;
+
     /// <summary>Gets the earliest time at which the write permit can expire, as a <see cref="Stopwatch"/> timestamp.</summary>
     internal long ActiveUntil { get; init; }
 

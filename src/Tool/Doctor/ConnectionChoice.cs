@@ -1,6 +1,8 @@
 using System.Security.Authentication;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
+using AspireRedis.Regions;
+using AspireRedis.Tool.Region;
 using StackExchange.Redis;
 
 namespace AspireRedis.Tool.Doctor;
@@ -16,6 +18,12 @@ internal sealed record ConnectionChoice(ConfigurationOptions Options, EndpointMa
     /// <summary>The environment variable with the path of the file in which <c>./run</c> lists its endpoints.</summary>
     public const string RunVariable = "RUN_ENDPOINTS";
 
+    /// <summary>Gets the standby of the deployment, whose servers are not examined; null if none is known.</summary>
+    public RegionDefinition? Standby { get; private init; }
+
+    /// <summary>Gets the file with the regions of <c>./run --regions</c>; null for any other deployment.</summary>
+    private string? RegionsFile { get; init; }
+
     /// <param name="connection">
     /// The connection string, or the name of one in the environment. If null, the connection string comes from the file, the environment or
     /// <c>./run</c>.
@@ -28,6 +36,7 @@ internal sealed record ConnectionChoice(ConfigurationOptions Options, EndpointMa
     public static ConnectionChoice Make(string? connection, string? file, Func<string, string?> environment)
     {
         EndpointMap? map = null;
+        string? regionsFile = null;
         try
         {
             var options = RedisConnectionString.Parse(Choose());
@@ -36,7 +45,7 @@ internal sealed record ConnectionChoice(ConfigurationOptions Options, EndpointMa
                 throw new ArgumentException("The connection string has no endpoint.");
             }
 
-            return new ConnectionChoice(options, map);
+            return new ConnectionChoice(options, map) { RegionsFile = File.Exists(regionsFile) ? regionsFile : null };
         }
         catch (ArgumentException e) when (e.InnerException is AuthenticationException)
         {
@@ -67,7 +76,14 @@ internal sealed record ConnectionChoice(ConfigurationOptions Options, EndpointMa
                 return Read(file).Trim();
             }
 
-            return fromEnvironment ?? OfRun(environment(RunVariable) ?? Path.Combine(".run", "endpoints.env"));
+            if (fromEnvironment is not null)
+            {
+                return fromEnvironment;
+            }
+
+            var endpoints = environment(RunVariable) ?? Path.Combine(".run", "endpoints.env");
+            regionsFile = Path.Combine(Path.GetDirectoryName(endpoints) ?? "", "regions.json");
+            return OfRun(endpoints, ref map);
         }
 
         string? Find(string name) => RedisConnectionString.Find(
@@ -76,7 +92,26 @@ internal sealed record ConnectionChoice(ConfigurationOptions Options, EndpointMa
             out map);
     }
 
-    private static string OfRun(string path)
+    /// <summary>Returns the active region if this is the deployment of <c>./run --regions</c>; otherwise, this deployment.</summary>
+    public async Task<ConnectionChoice> ChooseActiveRegionAsync(CancellationToken cancellationToken)
+    {
+        if (RegionsFile is null)
+        {
+            return this;
+        }
+
+        var options = RegionCommands.ReadOptions(RegionsFile);
+        await using var regions = new RegionOperator(options);
+        var status = await regions.StatusAsync(cancellationToken);
+        var standby = options.Regions.First(region => region.Name == status.Standby.Name);
+        var active = options.Regions.First(region => region != standby);
+        return new ConnectionChoice(RedisConnectionString.Parse(active.ConnectionString), EndpointMap.Parse(active.EndpointMap))
+        {
+            Standby = standby,
+        };
+    }
+
+    private static string OfRun(string path, ref EndpointMap? map)
     {
         if (!File.Exists(path))
         {
@@ -90,6 +125,11 @@ internal sealed record ConnectionChoice(ConfigurationOptions Options, EndpointMa
             {
                 values[name] = value.Trim('\'', '\r');
             }
+        }
+
+        if (Part("", "REDIS_ENDPOINTMAP") is { Length: > 0 } addresses)
+        {
+            map = EndpointMap.Parse(addresses);
         }
 
         var nodes = Part("", "CLUSTER_NODES");

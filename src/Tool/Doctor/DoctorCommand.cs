@@ -53,6 +53,7 @@ internal static class DoctorCommand
                 parse.GetValue(connection),
                 parse.GetValue(file),
                 Environment.GetEnvironmentVariable);
+            choice = await choice.ChooseActiveRegionAsync(cancellationToken);
             return parse.GetValue(trial)
                 ? await TryFeaturesAsync(choice, parse, cancellationToken)
                 : await ExamineAsync(choice, parse, cancellationToken);

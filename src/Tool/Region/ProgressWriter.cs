@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Tool.Region;
 
-/// <summary>Writes an operation's log messages, and writes its progress at most once a second.</summary>
+/// <summary>Writes an operation's warnings, and writes its progress at most once a second.</summary>
 internal sealed class ProgressWriter(TextWriter to, string unit) : IProgress<RegionProgress>, ILogger<RegionOperator>
 {
     private long _last = Stopwatch.GetTimestamp();
@@ -21,7 +21,8 @@ internal sealed class ProgressWriter(TextWriter to, string unit) : IProgress<Reg
     public IDisposable? BeginScope<TState>(TState state)
         where TState : notnull => null;
 
-    public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Information;
+    // The other messages repeat the result, which the command prints itself.
+    public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Warning;
 
     public void Log<TState>(
         LogLevel logLevel,

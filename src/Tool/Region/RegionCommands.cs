@@ -320,6 +320,11 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
         var path = parse.GetValue(_config)
             ?? Environment.GetEnvironmentVariable("REGION_CONFIG")
             ?? Path.Combine(".run", "regions.json");
+        return ReadOptions(path);
+    }
+
+    public static RegionOptions ReadOptions(string path)
+    {
         if (!File.Exists(path))
         {
             throw new ArgumentException(

@@ -27,6 +27,9 @@ internal sealed class DeploymentUsers(string secret)
     /// <summary>The user for the Sentinels.</summary>
     public const string Sentinel = "sentinel";
 
+    /// <summary>The permissions of <see cref="Application"/> on servers.</summary>
+    public const string ApplicationRules = "~* &* +@all -@dangerous +info +role";
+
     private const int MinRegionSecretLength = 16;
 
     // HELLO and AUTH are not in the list, because they need no permission.
@@ -76,7 +79,7 @@ internal sealed class DeploymentUsers(string secret)
         // them, Redis 7.0.15 silently skipped every transaction, and every script with more than one write.
         "user default off ~* &* +@all",
         Line(Control, "~* &* +@all"),
-        Line(Application, "~* &* +@all -@dangerous +info +role"),
+        Line(Application, ApplicationRules),
     ];
 
     /// <summary>Returns the <c>user</c> lines for <c>sentinel.conf</c> that only a region has.</summary>

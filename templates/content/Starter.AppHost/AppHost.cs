@@ -13,6 +13,7 @@ builder.AddDotnetProject("api", "../Starter.Api/Starter.Api.csproj")
     .WithReference(redis)
     .WaitFor(redis)
     .WithHttpHealthCheck("/health")
+    .WithUrlForEndpoint("http", url => url.Url = "/health")
     .WithOperatorPage();
 
 builder.Build().Run();

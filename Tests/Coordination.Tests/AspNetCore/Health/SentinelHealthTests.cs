@@ -17,18 +17,18 @@ public sealed class SentinelHealthTests
         using var host = builder.Build();
         await host.StartAsync();
         var health = host.Services.GetRequiredService<HealthCheckService>();
-        await ReportsAsync(HealthStatus.Healthy, "1 replicas and 3 Sentinels");
+        await ReportsAsync(HealthStatus.Healthy, "1 replica and 3 Sentinels");
 
         own.Redis[own.Redis.Topology.Replicas[0]].Kill();
         await ReportsAsync(HealthStatus.Degraded, "has no replica");
         await own.Redis[own.Redis.Topology.Replicas[0]].StartAsync();
-        await ReportsAsync(HealthStatus.Healthy, "1 replicas");
+        await ReportsAsync(HealthStatus.Healthy, "1 replica");
 
         var replica = own.Redis[own.Redis.Topology.Replicas[0]];
         await replica.ExecuteAsync(default, "CONFIG", "SET", "replica-priority", "0");
         await ReportsAsync(HealthStatus.Degraded, "a failover is impossible");
         await replica.RestartAsync();
-        await ReportsAsync(HealthStatus.Healthy, "1 replicas");
+        await ReportsAsync(HealthStatus.Healthy, "1 replica");
 
         foreach (var sentinel in own.Redis.Topology.Sentinels.Take(2))
         {

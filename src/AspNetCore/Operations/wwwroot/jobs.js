@@ -3,42 +3,40 @@ import { confirmed } from "./dialogs.js";
 import { badge, button, h, render, table } from "./dom.js";
 import { duration, exactTime, seconds, time } from "./format.js";
 
-const lateMilliseconds = 60_000;
 const outcomes = {
   Running: ["info", "Running"], Succeeded: ["good", "Succeeded"], Failed: ["warn", "Failed"], Interrupted: ["warn", "Interrupted"],
   GivenUp: ["bad", "Given up"], Cancelled: ["neutral", "Cancelled"], Skipped: ["warn", "Skipped"],
 };
 
-/** Reads the first pages of jobs for each job name. */
-export async function readJobs(state, pages, signal) {
-  const found = { items: [], hasMore: false };
-  for (const name of new Set(state.instances.flatMap(instance => instance.jobs.map(job => job.name)))) {
-    let cursor;
-    for (let page = 0; page < pages && cursor !== null; page++) {
-      const { items, next } = await get("jobs", { name, cursor }, signal);
-      found.items.push(...items);
-      cursor = next;
+/** Reads the first pages of the jobs with one name. If they cannot be read, returns the reason. */
+async function readJobs(name, pages, signal) {
+  const items = [];
+  let cursor;
+  try {
+    for (let number = 0; number < pages && cursor !== null; number++) {
+      const page = await get("jobs", { name, cursor }, signal);
+      items.push(...page.items);
+      cursor = page.next;
     }
-    found.hasMore ||= cursor !== null;
+    return { items, hasMore: cursor !== null };
+  } catch (error) {
+    return { items, failure: `The job ${name} cannot be read: ${error.message}` };
   }
-  return found;
-}
-
-export function jobProblem(job) {
-  const outcome = job.history[0]?.outcome;
-  if (job.isPaused) return "is paused";
-  if (outcome === "GivenUp" || outcome === "Failed") return "has failed";
-  return outcome !== "Running" && job.nextRun && Date.now() - new Date(job.nextRun) > lateMilliseconds ? "is overdue" : null;
 }
 
 export function jobs(root, parameters, signal) {
   let pages = 1;
   return async state => {
-    const { items, hasMore } = await readJobs(state, pages, signal);
+    const names = new Set(state.instances.flatMap(instance => instance.jobs.map(job => job.name)));
+    const results = await Promise.all([...names].map(name => readJobs(name, pages, signal)));
     if (signal.aborted) return;
+    const items = results.flatMap(result => result.items);
+    const hasMore = results.some(result => result.hasMore);
+    const failures = results.filter(result => result.failure);
     render(root, h("h1", "Recurring jobs"),
+      h("div", failures.map(({ failure }) => h("p.banner.bad", failure))),
       table(["Job", "Next run", "Last runs", ...state.mayAct ? ["Action"] : []], items.map(job => rowOf(job, state.mayAct)),
-        "No service has recurring jobs."),
+        failures.length === 0 && "No service has recurring jobs."),
       hasMore && h("p", button("Show more", () => {
         pages++;
         dispatchEvent(new Event("changed"));

@@ -45,7 +45,8 @@ async function refresh() {
     recordSample(state);
     document.title = `Operations · ${state.application}`;
     document.getElementById("application").textContent = state.application;
-    await refreshView(state);
+    showStandby(state.standby);
+    if (!state.standby) await refreshView(state);
   } catch (error) {
     failure = `${error.message}${latest ? " The data below may be out of date." : ""}`;
   }
@@ -56,6 +57,18 @@ async function refresh() {
     latest?.user && h("span", latest.user), hasToken() && button("Sign out", signOut));
   // A forgotten tab must not keep Redis busy.
   if (!document.hidden) timer = setTimeout(refresh, refreshMilliseconds);
+}
+
+/** A standby has no primary to read from, so one notice replaces all views. */
+function showStandby(standby) {
+  const notice = document.getElementById("standby");
+  notice.hidden = !standby;
+  document.getElementById("view").hidden = Boolean(standby);
+  render(notice, standby && [
+    h("h1", "Standby region"),
+    h("p.banner.info", `Region ${standby.region} is the standby, and keeps a copy of the data. `
+      + `Region ${standby.activeRegion} is active: open its page to see events, jobs and locks.`),
+  ]);
 }
 
 document.getElementById("search").onsubmit = event => {

@@ -10,23 +10,16 @@ const tones = { Stuck: "bad", Running: "info", Undoing: "warn", Waiting: "info",
 const namesIn = state => [...new Set(state.instances.flatMap(instance => instance.processes.map(type => type.name)))].sort();
 const totalOf = (page, status) => page.counts.find(count => count.status === status).count;
 
-/** Returns a finding for the overview for each type that has stuck processes. */
-export async function processFindings(state, signal) {
-  const findings = [];
-  for (const name of namesIn(state)) {
-    const selection = { name, status: "Stuck" };
-    const stuck = totalOf(await get("processes", selection, signal), "Stuck");
-    if (stuck > 0) findings.push(["bad", `Stuck processes of the type ${name}: ${number(stuck)}`, linkTo("processes", selection)]);
-  }
-  return findings;
-}
-
-/** Returns a link to each process with an id. */
-export async function processLinks(state, id, signal) {
+/** Returns a link to each process with an id. A type that cannot be read adds a text to the failures. */
+export async function processLinks(state, id, failures, signal) {
   const links = [];
   for (const name of namesIn(state)) {
-    const { process } = await get("processes", { name, id }, signal);
-    if (process) links.push(h("p", h("a", { href: linkTo("processes", { name, id }) }, `Process ${name}`), " ", positionOf(process)));
+    try {
+      const { process } = await get("processes", { name, id }, signal);
+      if (process) links.push(h("p", h("a", { href: linkTo("processes", { name, id }) }, `Process ${name}`), " ", positionOf(process)));
+    } catch (error) {
+      failures.add(`The process ${name} cannot be read: ${error.message}`);
+    }
   }
   return links;
 }
@@ -35,9 +28,28 @@ export function processes(root, selection, signal) {
   return async state => {
     selection.name ??= namesIn(state)[0];
     if (!selection.name) return render(root, h("h1", "Processes"), h("p.card.empty", "No service has processes."));
-    const content = await (selection.id ? details : list)(selection, state, signal);
+    const read = selection.id ? details : list;
+    const content = await read(selection, state, signal).catch(error => failureOf(selection.name, state, error));
     if (!signal.aborted) render(root, content);
   };
+}
+
+function tab(text, target, isCurrent, size) {
+  const attributes = { href: linkTo("processes", target), "aria-current": isCurrent && "true" };
+  return h("a", attributes, text, size !== undefined && h("span.muted", number(size)));
+}
+
+const tabs = (label, links) => links.length > 0 && h("nav.tabs", { "aria-label": label }, links);
+
+const typeTabs = (name, state) => tabs("Type", namesIn(state).map(other => tab(other, { name: other }, other === name)));
+
+/** Keeps the links to the other types, which may be readable. */
+function failureOf(name, state, error) {
+  return [
+    h("h1", "Processes"),
+    h("div.selectors", typeTabs(name, state)),
+    h("p.banner.bad", `The process ${name} cannot be read: ${error.message}`),
+  ];
 }
 
 async function list(selection, state, signal) {
@@ -47,16 +59,13 @@ async function list(selection, state, signal) {
     selection.status = Object.keys(tones).find(status => totalOf(all, status) > 0) ?? "Running";
   }
   const page = await get("processes", selection, signal);
-  const tab = (text, target, isCurrent, size) => h("a", { href: linkTo("processes", target), "aria-current": isCurrent && "true" },
-    text, size !== undefined && h("span.muted", number(size)));
-  const tabs = (label, links) => links.length > 0 && h("nav.tabs", { "aria-label": label }, links);
   const statuses = page.counts.filter(count => !count.step);
   const steps = page.counts.filter(count => count.step && (count.count > 0 || count.step === step));
   const rowOf = process => [process.id, h("a", { href: linkTo("processes", { name, id: process.id }) }, process.id),
     positionOf(process), time(process.changedAt)];
   return [h("h1", "Processes"),
     h("div.selectors",
-      tabs("Type", namesIn(state).map(other => tab(other, { name: other }, other === name))),
+      typeTabs(name, state),
       tabs("Status", statuses.map(({ status, count }) => tab(status, { name, status }, status === selection.status, count))),
       tabs("Step", steps.map(at => tab(at.step, { name, status: at.status, step: at.step }, at.step === step, at.count)))),
     table(["Id", "Position", "Last change"], page.items.map(rowOf), "No process has this status."),

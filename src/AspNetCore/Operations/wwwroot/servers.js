@@ -24,11 +24,11 @@ function memoryOf({ used, max } = {}) {
   return max > 0 ? [`${megabytes(used)} of ${megabytes(max)}`, h("small", `${Math.round(100 * used / max)}% used`)] : megabytes(used);
 }
 
-function rowsOf({ number, slots, status }, memory) {
+function rowsOf({ number, slots, status, lacksReplica }, memory) {
   const shard = slots && h("small", `Shard ${number}, slots ${slots}`);
   return !status ? [[number, [h("b", "Unknown"), shard], "Primary", badge("bad", "No answer"), "", ""]] : [
     [status.primary, [h("b", status.primary), shard], "Primary",
-      status.replicas.length > 0 ? badge("good", "Up") : badge("warn", "No replica"),
+      lacksReplica ? badge("warn", "No replica") : badge("good", "Up"),
       memoryOf(memory.find(reading => reading.node === status.primary)), ""],
     ...status.replicas.map(replica => [replica.address, [replica.address, slots && h("small", `Shard ${number}`)], "Replica",
       replica.isInSync ? badge("good", "In sync") : badge("warn", "Copying data"), "", count(replica.lagBytes, "byte")]),

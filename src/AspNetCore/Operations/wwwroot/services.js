@@ -4,36 +4,11 @@ import { badge, button, h, render, table } from "./dom.js";
 import { time } from "./format.js";
 import { migrationsOf } from "./migrations.js";
 
-const viewsOfChecks = new Map([["redis", "#servers"], ["redis-server", "#servers"], ["jobs", "#jobs"]]);
-
 /** Returns the instances that run a consumer group, including the last one of a service that has stopped. */
 export const instancesOf = (state, { stream, group }) =>
   state.instances.filter(instance => instance.groups.some(own => own.stream === stream && own.group === group));
 
 const workOf = (groups, jobs) => [...new Set([...groups.map(own => own.group), ...jobs.map(job => job.name)])].join(", ");
-
-/** Returns the problems that the services have reported, and the services that have stopped. */
-export function* serviceFindings(state) {
-  if (state.instancesError) yield ["bad", `The state of other instances is unknown: ${state.instancesError}`, "#services"];
-  for (const { service, groups, jobs } of state.instances.filter(instance => !instance.isRunning)) {
-    const work = workOf(groups, jobs);
-    yield ["bad", `The service ${service} is not running, so it answers no requests${work && `. Its groups and jobs are idle: ${work}`}`,
-      "#services"];
-  }
-  const checks = state.instances.filter(instance => instance.isRunning)
-    .flatMap(({ service, failedChecks }) => failedChecks.map(check => ({ ...check, service, text: newsIn(check) })))
-    .filter(check => check.text);
-  // All instances report the same Redis problem with slightly different numbers, so ignore digits when grouping.
-  for (const same of Map.groupBy(checks, check => check.name + check.text.replace(/\d+/g, "")).values()) {
-    const [{ name, text, isUnhealthy }] = same;
-    const services = [...new Set(same.map(check => check.service))].sort().join(", ");
-    yield [isUnhealthy ? "bad" : "warn", `${text} (health check ${name} of ${services})`, viewsOfChecks.get(name) ?? "#services"];
-  }
-}
-
-/** Leaves out the dead letters and paused groups, for which the overview already shows its own warnings. */
-const newsIn = ({ name, description }) => name !== "consumers" || !description ? description || "A check fails."
-  : description.split(/(?<=\.) /).filter(sentence => !/(dead letters|is paused)\.$/.test(sentence)).join(" ");
 
 export const services = root => state => render(root, h("h1", "Services"),
   h("p.muted", "Each instance reports to Redis every five seconds. It counts as stopped after 20 seconds of silence. "

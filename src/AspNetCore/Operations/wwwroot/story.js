@@ -56,9 +56,7 @@ export function story(root, { id = "" }, leaving) {
       failures.add(`The records cannot be read: ${error.message}`);
       return { items: [] };
     })).items;
-    processes ??= await processLinks(overview, id, leaving).catch(error => {
-      failures.add(`The processes cannot be read: ${error.message}`);
-    });
+    processes ??= await processLinks(overview, id, failures, leaving);
     const end = Date.now() + searchMilliseconds;
     const limit = rows.size + maxRows;
     await Promise.all(Array.from({ length: parallelRequests }, async () => {

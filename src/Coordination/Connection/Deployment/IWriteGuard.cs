@@ -12,6 +12,9 @@ public interface IWriteGuardProvider
     internal IWriteGuard Guard { get; }
 }
 
+/// <summary>Describes a region that is the standby of another one.</summary>
+internal sealed record StandbyRole(string Region, string ActiveRegion);
+
 /// <summary>
 /// Allows writes only while this region is active. The server checks this in each script. The client also checks it
 /// before it sends a write and after it receives the reply. Implementations are safe for concurrent use.
@@ -36,6 +39,15 @@ internal interface IWriteGuard
 
     /// <summary>Gets a value indicating whether the region is known to be a standby, which accepts no writes.</summary>
     bool IsStandby { get; }
+
+    /// <summary>Gets the names of the regions if the other one is active; otherwise, null.</summary>
+    StandbyRole? Standby { get; }
+
+    /// <summary>
+    /// Gets a value indicating whether the region is active, and its Sentinels have had time to find each other. In any other
+    /// region, a missing primary, replica or quorum is no reason for a warning.
+    /// </summary>
+    bool IsSettled { get; }
 
     /// <summary>Returns true if a server belongs to the other region.</summary>
     bool IsInOtherRegion(EndPoint server);

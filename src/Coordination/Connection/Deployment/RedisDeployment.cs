@@ -105,7 +105,10 @@ public sealed class RedisDeployment : IAsyncDisposable
     public bool IsCluster => Topology.Current is ClusterTopology;
 
     /// <summary>Gets a value indicating whether the deployment is in a region that is known to be a standby.</summary>
-    internal bool IsStandby => Topology.Any.Guard is { IsStandby: true };
+    internal bool IsStandby => Guard is { IsStandby: true };
+
+    /// <summary>Gets the guard that allows writes only in the active region; null if there are no regions.</summary>
+    internal IWriteGuard? Guard => Topology.Any.Guard;
 
     /// <summary>Gets the topology that the options have selected. It owns the connections.</summary>
     internal DeploymentTopology Topology { get; }
@@ -194,7 +197,10 @@ public sealed class RedisDeployment : IAsyncDisposable
 
         if (!string.IsNullOrEmpty(own.ServiceName))
         {
-            var follower = new SentinelFollower(own, loggers.CreateLogger<SentinelFollower>(), TimeProvider.System);
+            var follower = new SentinelFollower(own, loggers.CreateLogger<SentinelFollower>(), TimeProvider.System)
+            {
+                MayBeStandby = () => guard is { IsSettled: false },
+            };
             guard?.Switched += follower.OnRegionSwitched;
             return new(new OwnConnectionTopology(own, guard, follower));
         }
@@ -297,7 +303,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// </summary>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     public Task WaitUntilActiveAsync(CancellationToken cancellationToken = default)
-        => Topology.Any.Guard?.WaitUntilActiveAsync(cancellationToken) ?? Task.CompletedTask;
+        => Guard?.WaitUntilActiveAsync(cancellationToken) ?? Task.CompletedTask;
 
     /// <summary>
     /// Closes the connections that this deployment opened. A connection that you passed to the constructor stays open.

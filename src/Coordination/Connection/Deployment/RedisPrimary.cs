@@ -96,6 +96,16 @@ internal sealed class RedisPrimary(
         }
     }
 
+    /// <summary>Gets the address of the primary for messages. While it is unknown, gets the configured addresses.</summary>
+    public string Address
+    {
+        get
+        {
+            IEnumerable<EndPoint> nodes = Route?.Primary is { } primary ? [primary] : Follower?.Seeds ?? Options.EndPoints;
+            return string.Join(", ", nodes.Select(EndPointCollection.ToString));
+        }
+    }
+
     /// <summary>Gets the object that finds out why the shared connection cannot be opened.</summary>
     public ConnectionDiagnosis Diagnosis => field ??= new(options, Clock);
 
@@ -174,13 +184,15 @@ internal sealed class RedisPrimary(
         {
             var address = KnownEndPoint;
             var info = await database.ExecuteAsync("INFO", [section], CommandFlags.DemandMaster).ConfigureAwait(false);
-            return (address, (string)info!);
+
+            // If the command has waited for a failover, either primary may have answered it.
+            return Equals(address, KnownEndPoint) ? (address, (string)info!) : await ReadAsync(database).ConfigureAwait(false);
         }
     }
 
     public RedisConnectionException NoPrimary()
     {
-        var message = Source.Refusal is { } refusal ? $"No primary is known: {refusal}" : "No primary is connected.";
+        var message = Source.Refusal is { } refusal ? $"No primary is known: {refusal}" : $"No primary is connected at {Address}.";
         return RedisFailure.NotConnected(message);
     }
 

@@ -16,6 +16,12 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
     // On a busy machine, the client stops waiting before its first connection is ready. This is the additional time to wait.
     private static readonly TimeSpan s_firstConnectionGrace = TimeSpan.FromSeconds(2);
 
+    // The connections of a region close when it changes its role, and this instance may learn the reason a little later.
+    private static readonly TimeSpan s_regionGrace = TimeSpan.FromSeconds(5);
+
+    private volatile bool _hasStopped;
+    private volatile string? _node;
+
     public async Task StartAsync(CancellationToken cancellationToken)
     {
         if (deployment.Topology is not OwnConnectionTopology { Connecting: var connecting } own)
@@ -53,30 +59,43 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
 
         await Watch(connection).WaitAsync(s_firstConnectionGrace, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!connection.IsConnected && !deployment.IsCluster)
-        {
-            var nodes = connection.GetEndPoints(configuredOnly: true).Select(EndPointCollection.ToString);
-            var reason = own.Any.Diagnosis.Error?.Message ?? "If this continues, check the connection string.";
-            logger.LogWarning(
-                "Could not connect to Redis at {Nodes}. The client keeps trying. {Reason}",
-                string.Join(", ", nodes),
-                reason);
-        }
+        _ = WarnIfDisconnectedAsync(connection);
     }
 
-    public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+    public Task StopAsync(CancellationToken cancellationToken)
+    {
+        _hasStopped = true;
+        return Task.CompletedTask;
+    }
+
+    private async Task WarnIfDisconnectedAsync(ConnectionMultiplexer connection)
+    {
+        if (deployment.Guard is not null && !connection.IsConnected)
+        {
+            // All clients reconnect when their region becomes active, which it may be doing right now.
+            await Task.Delay(s_regionGrace, deployment.Clock).ConfigureAwait(false);
+        }
+
+        if (connection.IsConnected || deployment.IsCluster || deployment.Guard?.Standby is not null || _hasStopped)
+        {
+            return;
+        }
+
+        var primary = deployment.Topology.Any;
+        var reason = primary.Diagnosis.Error?.Message ?? "If this continues, check the connection string.";
+        logger.LogWarning("Could not connect to Redis at {Nodes}. The client keeps trying. {Reason}", primary.Address, reason);
+    }
 
     /// <summary>Logs when the connection is lost or restored. The returned task completes when the connection is open.</summary>
     private Task Watch(ConnectionMultiplexer connection)
     {
         var connected = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        connection.ConnectionFailed += (_, e) => LogFailure(e);
+        _node = deployment.Topology.Any.Address;
+        connection.ConnectionFailed += (_, failure) => _ = LogFailureAsync(failure);
         connection.ConnectionRestored += (_, e) =>
         {
-            logger.LogInformation(
-                "The {ConnectionType} connection to {Node} is restored.",
-                e.ConnectionType,
-                EndPointCollection.ToString(e.EndPoint));
+            _node = deployment.Topology.Any.Address;
+            logger.LogInformation("The {ConnectionType} connection to {Node} is restored.", e.ConnectionType, NodeOf(e));
             connected.TrySetResult();
         };
         if (connection.IsConnected)
@@ -87,9 +106,13 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
         return connected.Task;
     }
 
-    private void LogFailure(ConnectionFailedEventArgs failure)
+    // If a route leads to the primary, the client's endpoint is only a name. The route may already lead to the next primary.
+    private string? NodeOf(ConnectionFailedEventArgs change)
+        => deployment.Topology.Any.Route is null ? EndPointCollection.ToString(change.EndPoint) : _node;
+
+    private async Task LogFailureAsync(ConnectionFailedEventArgs failure)
     {
-        var node = EndPointCollection.ToString(failure.EndPoint);
+        var node = NodeOf(failure);
         if (deployment.Primaries is [{ Route.IsSwitchingOver: true }])
         {
             // The library closed the connection itself.
@@ -100,7 +123,15 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
             return;
         }
 
-        logger.LogWarning(
+        var isSettled = deployment.Guard?.IsSettled ?? true;
+        if (isSettled && deployment.Guard is not null)
+        {
+            await Task.Delay(s_regionGrace, deployment.Clock).ConfigureAwait(false);
+            isSettled = deployment.Guard.IsSettled;
+        }
+
+        logger.Log(
+            isSettled ? LogLevel.Warning : LogLevel.Debug,
             "The {ConnectionType} connection to {Node} failed: {FailureType}",
             failure.ConnectionType,
             node,

@@ -50,7 +50,18 @@ public sealed record DeploymentStatus(
 /// The slots of the shard in Redis notation, such as <c>0-5460,5462</c>; null without a cluster.
 /// </param>
 /// <param name="Status">The state of the shard's servers; null if its primary does not answer.</param>
-public sealed record ShardStatus(int Number, string? Slots, DeploymentStatus? Status);
+public sealed record ShardStatus(int Number, string? Slots, DeploymentStatus? Status)
+{
+    /// <summary>Gets a value indicating whether the shard should be able to fail over, but has no replica in sync.</summary>
+    public bool LacksReplica
+    {
+        get
+        {
+            var failsOver = Slots is not null || Status?.Sentinels is not null;
+            return failsOver && Status?.Replicas.Any(replica => replica.IsInSync) == false;
+        }
+    }
+}
 
 /// <summary>The state of a replica, as reported by its primary. Immutable.</summary>
 /// <param name="Address">The address that the replica announced to its primary, as <c>host:port</c>.</param>

@@ -36,6 +36,8 @@ internal sealed class ServerMonitor(
     /// <summary>Gets or sets the time between two readings. Tests shorten it before the host starts.</summary>
     public TimeSpan Interval { get; set; } = TimeSpan.FromSeconds(5);
 
+    private bool IsSettled => deployment.Guard?.IsSettled ?? true;
+
     protected override Task ExecuteAsync(CancellationToken stoppingToken)
         // The connection already logs that Redis is unavailable.
         => Loop.EveryAsync(
@@ -69,7 +71,7 @@ internal sealed class ServerMonitor(
                 ServerMetrics.BackupAge.Record(clock.GetUtcNow().ToUnixTimeSeconds() - backup, tags);
             }
 
-            if (primary.Follower is { Primary: not null } follower)
+            if (primary.Follower is { Primary: not null } follower && IsSettled)
             {
                 CheckQuorum(follower);
             }
@@ -141,11 +143,11 @@ internal sealed class ServerMonitor(
         if (before?.Replication.InSync.Count is { } former && former != replicas)
         {
             logger.Log(
-                replicas < former ? LogLevel.Warning : LogLevel.Information,
-                "The primary {Primary} now has {Replicas} replicas in sync. It had {Before} before.",
-                reading.Node,
+                replicas < former && IsSettled ? LogLevel.Warning : LogLevel.Information,
+                "The number of replicas in sync has changed from {Before} to {Replicas}. The primary is {Primary}.",
+                former,
                 replicas,
-                former);
+                reading.Node);
         }
 
         if (reading.UnsupportedReason is { } reason && reason != before?.UnsupportedReason)

@@ -61,7 +61,6 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
     private readonly ConfigurationOptions _options;
     private readonly string _service;
     private volatile string? _refusal;
-    private volatile bool _isStandby;
     private long _epoch = -1;
     private long _startedAt;
 
@@ -83,6 +82,12 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
 
     /// <summary>Gets the address of the current primary; null until the Sentinels report one.</summary>
     public EndPoint? Primary => Route.Primary;
+
+    /// <summary>Gets the Sentinels in the connection string.</summary>
+    public EndPointCollection Seeds => _options.EndPoints;
+
+    /// <summary>Gets the function that returns true unless the deployment's region is known to be active.</summary>
+    public Func<bool> MayBeStandby { get; init; } = static () => false;
 
     /// <summary>Gets the number of Sentinels that answered within the last three seconds.</summary>
     public int ReachableSentinels => RecentViews().Count();
@@ -144,7 +149,6 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
             }
         }
 
-        _isStandby = !isActive;
         if (!isActive)
         {
             Route.CloseDedicated();
@@ -399,15 +403,17 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
         }
 
         _refusal = text;
+        if (MayBeStandby() && refusal.HasCode("ERR No such master"))
+        {
+            // The Sentinels of a standby region monitor no primary.
+            return;
+        }
+
         var isNew = !_refusedBy.TryGetValue(node, out var before) || before != text;
         _refusedBy[node] = text;
         if (isNew)
         {
-            // This error is expected in a standby region, because its Sentinels monitor no primary.
-            _logger.Log(
-                _isStandby ? LogLevel.Debug : LogLevel.Error,
-                "Could not determine the primary: {Refusal}.",
-                text);
+            _logger.LogError("Could not determine the primary: {Refusal}.", text);
         }
     }
 

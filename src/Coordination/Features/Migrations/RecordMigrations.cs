@@ -50,7 +50,7 @@ internal sealed class RecordMigrations(
         var changes = Types.Where(type => type.IsWriter).ToDictionary(
             type => type.Name,
             type => type.Changes.Select(change => change.Text).Append(type.PropertyChecksum).ToArray());
-        return new RecordWriter(_service, $"{Environment.MachineName}-{Environment.ProcessId}", changes);
+        return new RecordWriter(_service, RecordWriter.ThisProcess, changes);
     }
 
     public Task<IReadOnlyList<MigrationStatus>> ListAsync(CancellationToken cancellationToken = default)

@@ -9,5 +9,7 @@ namespace AspireRedis.Coordination;
 /// </param>
 internal sealed record RecordWriter(string Service, string Process, Dictionary<string, string[]> Changes)
 {
+    public static string ThisProcess { get; } = $"{Environment.MachineName}-{Environment.ProcessId}";
+
     public bool Lacks(RecordType type, IEnumerable<string> changes) => changes.Except(Changes.GetValueOrDefault(type.Name, [])).Any();
 }

@@ -96,7 +96,7 @@ internal sealed class InstanceReporter(
         // A health check that ran before the connection is open would report an outage.
         await deployment.WaitUntilStartedAsync(stoppingToken).AsTask()
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        var contention = _isDevelopment ? ReportContentionAsync(stoppingToken) : Task.CompletedTask;
+        var contention = ReportContentionAsync(stoppingToken);
         await Loop.EveryAsync(
             s_interval,
             clock,
@@ -111,7 +111,7 @@ internal sealed class InstanceReporter(
         await StoreAsync(lastReport, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    /// <summary>Reports more often while callers wait for locks, so that the Aspire dashboard shows them at once.</summary>
+    /// <summary>Reports more often while callers wait for locks, so that the dashboard and the pages show them at once.</summary>
     private Task ReportContentionAsync(CancellationToken stoppingToken) => Loop.EveryAsync(
         s_contentionInterval,
         clock,

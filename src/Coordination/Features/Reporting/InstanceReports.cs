@@ -41,18 +41,29 @@ internal sealed class InstanceReports(RedisDeployment deployment)
     /// <remarks>If the reports are unavailable, the last ones count, because the group may be on a shard that works.</remarks>
     public async Task<int> CountConsumersAsync(ConsumerGroupRegistration group, CancellationToken cancellationToken)
     {
-        lock (_lock)
-        {
-            // Pages and health checks ask for many groups at once.
-            if (_refresh.IsCompleted && Stopwatch.GetElapsedTime(_refreshedAt) > s_refreshInterval)
-            {
-                _refreshedAt = Stopwatch.GetTimestamp();
-                _refresh = ReadAllAsync(CancellationToken.None).Observed();
-            }
-        }
+        var reports = await ReadRecentAsync(cancellationToken).ConfigureAwait(false);
+        return reports.Count(report => report.IsRunning && report.Groups.Contains(group));
+    }
 
-        await _refresh.WaitAsync(s_refreshInterval, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return _latest.Count(report => report.IsRunning && report.Groups.Contains(group));
+    /// <inheritdoc cref="WaiterCounter"/>
+    public async Task<long> CountWaitersAsync(string resource, CancellationToken cancellationToken)
+    {
+        var reports = await ReadRecentAsync(cancellationToken).ConfigureAwait(false);
+        var ofOthers = ContentionIn(reports.Where(report => report.Process != RecordWriter.ThisProcess));
+        var id = WaiterCount.IdOf(resource);
+        return ofOthers.Concat(WaiterCount.ReadAll()).Sum(contention => contention.Queues.GetValueOrDefault(id));
+    }
+
+    /// <summary>Returns the waiters that running instances have reported.</summary>
+    public static IEnumerable<LockContention> ContentionIn(IEnumerable<InstanceReport> reports)
+    {
+        // If the only instance has crashed, its report still seems to be the newest one.
+        var oldest = DateTimeOffset.UtcNow - MaxAge;
+        return reports
+            .Where(report => report.IsRunning && report.At > oldest)
+            .OrderByDescending(report => report.At)
+            .DistinctBy(report => report.Process)
+            .SelectMany(report => report.Locks ?? []);
     }
 
     public async Task<List<InstanceReport>> ReadAllAsync(CancellationToken cancellationToken)
@@ -83,6 +94,22 @@ internal sealed class InstanceReports(RedisDeployment deployment)
         }
 
         return deleted;
+    }
+
+    private async Task<List<InstanceReport>> ReadRecentAsync(CancellationToken cancellationToken)
+    {
+        lock (_lock)
+        {
+            // Pages and health checks ask for many groups and leases at once.
+            if (_refresh.IsCompleted && Stopwatch.GetElapsedTime(_refreshedAt) > s_refreshInterval)
+            {
+                _refreshedAt = Stopwatch.GetTimestamp();
+                _refresh = ReadAllAsync(CancellationToken.None).Observed();
+            }
+        }
+
+        await _refresh.WaitAsync(s_refreshInterval, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return _latest;
     }
 
     private static async Task<List<InstanceReport>> ReadAsync(IDatabase database)

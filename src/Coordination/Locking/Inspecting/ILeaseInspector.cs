@@ -34,7 +34,10 @@ public interface ILeaseInspector
 /// <param name="ExpiresIn">
 /// The time until the lease expires if it is not renewed; null if the lease is free or never expires.
 /// </param>
-/// <param name="Waiting">The number of callers in all instances that are waiting for the lease.</param>
+/// <param name="Waiting">
+/// The number of callers in all instances that are waiting for the lease. Other instances report their waiting transactions
+/// once a second, so the number can be two seconds old.
+/// </param>
 /// <param name="LastFencingToken">
 /// The highest fencing token so far; 0 if the lease has not been used for a day. It increases whenever a caller
 /// acquires the lease or starts to wait for it. If two results contain the same value, no caller has done either in the

@@ -11,13 +11,13 @@ internal sealed record BusyLease(LeaseStatus Status, string[] Queue);
 /// <summary>
 /// Finds the exclusive leases that are in use. A register of leases would slow down each acquisition, so it scans keys.
 /// </summary>
-internal sealed class LeaseFinder(RedisDeployment deployment)
+internal sealed class LeaseFinder(RedisDeployment deployment, WaiterCounter countWaitersAsync)
 {
     private const int KeysPerScan = 500;
     private const int ScansPerCall = 20;
     private const int MaxWaiters = 10;
 
-    private readonly LeaseInspector _inspector = new(deployment);
+    private readonly LeaseInspector _inspector = new(deployment, countWaitersAsync);
 
     /// <summary>Examines about 10,000 keys of one shard. Skips the leases that the Redis user may not read.</summary>
     /// <exception cref="ArgumentException">The cursor is invalid.</exception>

@@ -2,8 +2,11 @@ using System.Globalization;
 
 namespace AspireRedis.Coordination;
 
+/// <summary>Returns the number of waiters for a lease that the instances have reported.</summary>
+internal delegate Task<long> WaiterCounter(string resource, CancellationToken cancellationToken);
+
 /// <inheritdoc cref="ILeaseInspector"/>
-internal sealed class LeaseInspector(RedisDeployment deployment) : ILeaseInspector
+internal sealed class LeaseInspector(RedisDeployment deployment, WaiterCounter? countWaitersAsync = null) : ILeaseInspector
 {
     private static readonly RedisScript s_describeScript
         = RedisScript.Load<LeaseInspector>("describe-lease", repeatable: true).ForAnyRegion();
@@ -28,6 +31,12 @@ internal sealed class LeaseInspector(RedisDeployment deployment) : ILeaseInspect
         if (value.Length == 0)
         {
             return new LeaseStatus(resource, null, null, null, waiting, lastToken);
+        }
+
+        if (countWaitersAsync is not null)
+        {
+            // The transactions of an instance share one place in the queue, so only that instance knows their number.
+            waiting = Math.Max(waiting, await countWaitersAsync(resource, cancellationToken).ConfigureAwait(false));
         }
 
         // A client that does not use this library stores a value without a fencing token.

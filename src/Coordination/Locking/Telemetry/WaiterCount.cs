@@ -1,11 +1,18 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
+using System.Security.Cryptography;
+using System.Text;
 using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The recent peak of the number of waiters, and the name and length of the longest queue.</summary>
-internal sealed record LockContention(long Waiters, string? Lock, long LongestQueue);
+/// <summary>The waiters for one kind of lease in one process.</summary>
+/// <param name="Waiters">The current number of waiters.</param>
+/// <param name="Peak">The highest recent number of waiters.</param>
+/// <param name="Lock">The name of the lease that has recently had the longest queue.</param>
+/// <param name="LongestQueue">The length of that queue.</param>
+/// <param name="Queues">The current lengths of the longest queues, by <see cref="WaiterCount.IdOf"/>.</param>
+internal sealed record LockContention(long Waiters, long Peak, string? Lock, long LongestQueue, Dictionary<string, long> Queues);
 
 /// <summary>
 /// Counts the callers that wait for one kind of lease. The metric reports the recent peak, because most queues come and
@@ -13,6 +20,8 @@ internal sealed record LockContention(long Waiters, string? Lock, long LongestQu
 /// </summary>
 internal sealed class WaiterCount
 {
+    private const int MaxReportedQueues = 20;
+
     private static readonly TimeSpan s_peakPeriod = TimeSpan.FromSeconds(5);
     private static readonly ConcurrentDictionary<string, WaiterCount> s_kinds = new();
 
@@ -32,7 +41,14 @@ internal sealed class WaiterCount
 
     /// <summary>Returns the contention for each kind of lease that has recently had waiters in this instance.</summary>
     public static IEnumerable<LockContention> ReadAll()
-        => s_kinds.Values.Select(count => count.Read()).Where(contention => contention.Waiters > 0);
+        => s_kinds.Values.Select(count => count.Read()).Where(contention => contention.Peak > 0);
+
+    /// <summary>Returns the id of a lease in reports. Its name can contain personal data, and all services can read the reports.</summary>
+    public static string IdOf(string resource)
+    {
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(HashTag.OrDefault(resource)));
+        return Convert.ToHexStringLower(hash, 0, 8);
+    }
 
     /// <summary>Changes the number of waiters for a lease.</summary>
     public void Add(string resource, int change)
@@ -62,7 +78,11 @@ internal sealed class WaiterCount
                 _longest.Record(length, resource);
             }
 
-            return new LockContention(_total.Value, _longest.Name, _longest.Value);
+            var queues = _queues
+                .OrderByDescending(queue => queue.Value)
+                .Take(MaxReportedQueues)
+                .AggregateBy(queue => IdOf(queue.Key), 0L, (length, queue) => length + queue.Value);
+            return new LockContention(_current, _total.Value, _longest.Name, _longest.Value, queues.ToDictionary());
         }
     }
 
@@ -71,7 +91,7 @@ internal sealed class WaiterCount
         foreach (var (kind, count) in s_kinds)
         {
             yield return new Measurement<long>(
-                count.Read().Waiters,
+                count.Read().Peak,
                 new KeyValuePair<string, object?>("redis.lock.kind", kind));
         }
     }

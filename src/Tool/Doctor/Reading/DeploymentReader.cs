@@ -107,8 +107,9 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
         Func<NodeSession, CancellationToken, Task<IEnumerable<EndPoint>>> readAsync,
         CancellationToken cancellationToken)
     {
+        // The Sentinels of an active region also list the standby's main replica, which has other passwords.
         var known = first.ToHashSet();
-        var pending = new Queue<EndPoint>(first);
+        var pending = new Queue<EndPoint>(first.Where(node => choice.Standby?.HasServer(node) != true));
         while (pending.TryDequeue(out var address))
         {
             try
@@ -133,8 +134,8 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
             }
             catch (RedisServerException e)
             {
-                // The node is running but rejects the credentials, for example because it belongs to another region.
-                _notExamined.Add($"{EndPointCollection.ToString(address)} rejects the user: {e.Message}");
+                // The node is running, but it may reject the credentials, or be a Sentinel that does not know the service.
+                _notExamined.Add($"{EndPointCollection.ToString(address)} answers: {e.Message}");
             }
         }
     }

@@ -1,0 +1,132 @@
+using System.Net.Http.Json;
+using System.Text.Json;
+using System.Text.RegularExpressions;
+using AspireRedis.Harness;
+using Microsoft.Playwright;
+using Xunit.Abstractions;
+using static Microsoft.Playwright.Assertions;
+
+namespace AspireRedis.Pages.Tests.Tour;
+
+/// <summary>Walks through the shop as a new user does. Nothing disturbs the shop, so nothing may look like a problem.</summary>
+[Collection(OneAtATime)]
+[Trait("Speed", "Long")]
+public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : IClassFixture<Chromium>
+{
+    /// <summary>The collection of all tours. Each needs the whole machine.</summary>
+    public const string OneAtATime = "Tour";
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public Task Shop_with_Sentinels_has_no_blemish() => TourAsync(maxIdleRate: 800);
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public Task Shop_with_a_cluster_has_no_blemish() => TourAsync(maxIdleRate: 5_000, "--Redis:Topology=cluster");
+
+    [ContainerFact]
+    public Task Shop_in_containers_has_no_blemish() => TourAsync(maxIdleRate: 800, "--Redis:Mode=container");
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Shop_with_regions_has_no_blemish_before_and_after_a_switch()
+    {
+        await using var shop = new RunningShop("--Redis:Regions=true");
+        await shop.WaitUntilStartedAsync();
+        await AssertIdleAsync(shop, maxRate: 2_000);
+        await using var visitor = await CreateVisitorAsync();
+        var us = shop["ORDERS_URL"];
+        var eu = shop["ORDERS_URL_STANDBY"];
+        await WalkAsync(visitor, shop, us);
+        var shopOfUs = await visitor.OpenShopAsync(us);
+        var shopOfEu = await visitor.OpenShopAsync(eu);
+        var operationsOfEu = await visitor.OpenAsync($"{eu}/operations/");
+        await visitor.ExpectStandbyNoticeAsync(shopOfEu, activeRegion: "us");
+        await visitor.ExpectStandbyNoticeAsync(operationsOfEu, activeRegion: "us");
+        await operationsOfEu.CloseAsync();
+        await AssertNoProblemAsync(visitor, shop);
+
+        var (exitCode, result) = await shop.RunToolAsync("region", "switch");
+
+        Assert.True(exitCode == 0, result);
+        Assert.StartsWith("eu is the active region", Assert.Single(result.Trim().Split('\n')), StringComparison.Ordinal);
+        await visitor.ExpectStandbyNoticeAsync(shopOfUs, activeRegion: "eu");
+        await Expect(shopOfEu.Locator("#region-text")).ToContainTextAsync("eu is the active region");
+        await shopOfUs.CloseAsync();
+        await shopOfEu.CloseAsync();
+        var dashboard = await visitor.OpenAsync(shop["DASHBOARD_URL"]);
+        await Visitor.ExpectRowAsync(dashboard, "redis-regions", "active: eu, standby: us, in sync");
+        await RunSaleFromDashboardAsync(dashboard, "orders-api");
+        await dashboard.CloseAsync();
+        await WalkAsync(visitor, shop, eu);
+        await visitor.ExpectStandbyNoticeAsync(await visitor.OpenAsync($"{us}/operations/"), activeRegion: "eu");
+        await AssertNoProblemAsync(visitor, shop);
+    }
+
+    private static async Task WalkAsync(Visitor visitor, RunningShop shop, string orders)
+    {
+        var page = await visitor.OpenShopAsync(orders);
+        await Visitor.SellSofasAsync(page);
+
+        // The buyers of one instance share a place in the queue in Redis. All three pages must still count each of them.
+        var sale = Visitor.SellSofasAsync(page);
+        await Task.WhenAll(
+            sale,
+            ExpectWaitersOnLocksTabAsync(orders),
+            Expect(page.Locator("#leases tr", new() { HasText = "sofa" }).Locator("td").Last).ToContainTextAsync(new Regex(@"\d\d")));
+        var dashboard = await visitor.OpenAsync(shop["DASHBOARD_URL"]);
+        await Visitor.ExpectRowAsync(dashboard, "redis-locks", @"waiters (\d+ \(peak )?\d\d\)? for \S*sofa");
+        await page.CloseAsync();
+
+        await visitor.VisitOperationsAsync(orders);
+        var links = await visitor.FollowLinksAsync(dashboard);
+        Assert.Contains($"{orders}/operations/#locks", links);
+        Assert.Contains($"{shop["INVENTORY_URL"]}/scalar", links);
+        Assert.Contains($"{shop["NOTIFICATIONS_URL"]}/health", links);
+        await dashboard.CloseAsync();
+    }
+
+    private static async Task ExpectWaitersOnLocksTabAsync(string orders)
+    {
+        using var http = new HttpClient();
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                var locks = await http.GetFromJsonAsync<JsonElement>($"{orders}/operations/api/locks");
+                return locks.GetProperty("items").EnumerateArray().Any(item => item.GetProperty("status").GetProperty("waiting").GetInt32() >= 10);
+            },
+            "the page for operators counts the waiting buyers");
+    }
+
+    private static async Task RunSaleFromDashboardAsync(IPage dashboard, string service)
+    {
+        await dashboard.GetByText(service, new() { Exact = true }).First.ClickAsync(new() { Button = MouseButton.Right });
+        await dashboard.GetByText("Start a sale").Filter(new() { Visible = true }).ClickAsync();
+        var outcome = dashboard.GetByText(new Regex("Start a sale.* (succeeded|failed)")).First;
+        await Expect(outcome).ToBeVisibleAsync();
+        Assert.Contains("succeeded", await outcome.InnerTextAsync(), StringComparison.Ordinal);
+    }
+
+    private static async Task AssertNoProblemAsync(Visitor visitor, RunningShop shop)
+    {
+        List<string> problems = [.. visitor.Problems, .. await shop.FindProblemsAsync()];
+        Assert.True(problems.Count == 0, string.Join('\n', problems));
+    }
+
+    private async Task TourAsync(int maxIdleRate, params string[] settings)
+    {
+        await using var shop = new RunningShop(settings);
+        await shop.WaitUntilStartedAsync();
+        await AssertIdleAsync(shop, maxIdleRate);
+        await using var visitor = await CreateVisitorAsync();
+        await WalkAsync(visitor, shop, shop["ORDERS_URL"]);
+        await AssertNoProblemAsync(visitor, shop);
+    }
+
+    private async Task AssertIdleAsync(RunningShop shop, int maxRate)
+    {
+        var rate = await shop.MeasureCommandRateAsync();
+        output.WriteLine($"The idle shop sends {rate:0} commands per second.");
+        Assert.InRange(rate, 1, maxRate);
+    }
+
+    // The dashboard draws only the rows that fit into the window.
+    private async Task<Visitor> CreateVisitorAsync() => new(await chromium.NewContextAsync(width: 1440, height: 2400));
+}

@@ -1,0 +1,53 @@
+using AspireRedis.Coordination;
+
+namespace AspireRedis.AspNetCore.Operations;
+
+/// <summary>The figures of a stream and its groups, or the reason why they cannot be read.</summary>
+internal sealed record StreamOverview(string Name)
+{
+    private const int MaxKeys = 10;
+
+    public string? Error { get; private init; }
+
+    public long Length { get; private init; }
+
+    public long Dead { get; private init; }
+
+    public long Scheduled { get; private init; }
+
+    public IReadOnlyList<ConsumerGroupStatus> Groups { get; private init; } = [];
+
+    /// <summary>Gets the largest and the paused fairness keys of each group.</summary>
+    public IReadOnlyList<object> Backlogs { get; private init; } = [];
+
+    public static async Task<StreamOverview> ReadAsync(PageScope scope, string name)
+    {
+        try
+        {
+            var consumers = scope.Groups;
+            var (groupNames, length, dead) = await scope.Browser.DescribeAsync(name, scope.Aborted).ConfigureAwait(false);
+            var scheduled = await consumers.CountScheduledAsync(name, scope.Aborted).ConfigureAwait(false);
+
+            // Another program may have created a group with a name that this library does not accept.
+            var queries = groupNames
+                .Where(group => !string.IsNullOrWhiteSpace(group))
+                .Select(group => consumers.DescribeAsync(name, group, scope.Aborted));
+            var statuses = await Task.WhenAll(queries).ConfigureAwait(false);
+            var groups = statuses.OfType<ConsumerGroupStatus>().ToList();
+
+            List<object> backlogs = [];
+            foreach (var status in groups)
+            {
+                var keys = await consumers.ListBacklogsAsync(name, status.Group, MaxKeys, scope.Aborted).ConfigureAwait(false);
+                backlogs.AddRange(keys.Select(key => new { status.Group, key.Key, key.Count, key.IsPaused }));
+            }
+
+            return new StreamOverview(name) { Length = length, Dead = dead, Scheduled = scheduled, Groups = groups, Backlogs = backlogs };
+        }
+        catch (Exception e) when (PageProblem.IsAboutRedis(e))
+        {
+            // A failed shard or a missing permission must not hide the other streams.
+            return new StreamOverview(name) { Error = scope.Explain(e, $"the stream {name}") };
+        }
+    }
+}
