@@ -51,7 +51,7 @@ internal static class LockRow
     {
         try
         {
-            var answer = contender.IsAllocated ? await s_http.GetFromJsonAsync<Answer>(contender.Url) : null;
+            var answer = await s_http.GetFromJsonAsync<Answer>(await contender.GetValueAsync());
             return answer is null ? null : answer with { Name = contender.Resource.Name };
         }
         catch (Exception e) when (e is HttpRequestException or TaskCanceledException)

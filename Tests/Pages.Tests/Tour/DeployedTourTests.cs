@@ -51,7 +51,7 @@ public sealed class DeployedTourTests(Chromium chromium) : IClassFixture<Chromiu
         await DotNet.RunAsync(project, "build");
         var settings = RunningShop.DashboardSettings();
         var dashboardUrl = settings["ASPNETCORE_URLS"]!;
-        var program = Directory.GetFiles(Path.Combine(project, "bin"), "*.AppHost.dll", SearchOption.AllDirectories).Single();
+        var program = Directory.GetFiles(Path.Combine(project, "bin"), $"{Path.GetFileName(project)}.dll", SearchOption.AllDirectories).Single();
         string[] arguments = [program, "--Redis:Mode=executable", "--KeepData=false", "--DcpPublisher:WaitForResourceCleanup=true"];
         await using var appHost = ServiceProcess.Start("dotnet", arguments, settings, workingDirectory: project);
         try

@@ -98,6 +98,7 @@ public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : ICl
     private static async Task RunSaleFromDashboardAsync(IPage dashboard, string service)
     {
         await dashboard.GetByText(service, new() { Exact = true }).First.ClickAsync(new() { Button = MouseButton.Right });
+        await dashboard.GetByRole(AriaRole.Menuitem, new() { NameRegex = new Regex("^Commands") }).ClickAsync();
         await dashboard.GetByText("Start a sale").Filter(new() { Visible = true }).ClickAsync();
         var outcome = dashboard.GetByText(new Regex("Start a sale.* (succeeded|failed)")).First;
         await Expect(outcome).ToBeVisibleAsync();

@@ -107,11 +107,11 @@ internal sealed class RunningShop : IAsyncDisposable
             var reason = $"{entry.GetProperty("reason")}";
             var subject = $"{entry.GetProperty("object")}";
 
-            // docs/guides/regions.md explains why the Sentinels of the active region cannot sign in to the standby.
-            var isSentinelOfOtherRegion = user == "sentinel" && reason == "auth";
-            if (!isSentinelOfOtherRegion && !RefusedCommands.IsDispensable(subject))
+            // docs/guides/regions.md explains why these logins from the other region fail.
+            var isFromOtherRegion = reason == "auth" && user is "sentinel" or "ctl" or "region-standby";
+            if (!isFromOtherRegion && !RefusedCommands.IsDispensable(subject))
             {
-                yield return $"ACL LOG: {user}, {reason} {subject}";
+                yield return $"ACL LOG: {user}, {reason} {subject}, from {entry.GetProperty("client-info")}";
             }
         }
     }

@@ -199,7 +199,7 @@ public sealed class RedisDeployment : IAsyncDisposable
         {
             var follower = new SentinelFollower(own, loggers.CreateLogger<SentinelFollower>(), TimeProvider.System)
             {
-                MayBeStandby = () => guard is { IsSettled: false },
+                IsRegionSettled = guard is null ? null : () => guard.IsSettled,
             };
             guard?.Switched += follower.OnRegionSwitched;
             return new(new OwnConnectionTopology(own, guard, follower));

@@ -86,8 +86,8 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
     /// <summary>Gets the Sentinels in the connection string.</summary>
     public EndPointCollection Seeds => _options.EndPoints;
 
-    /// <summary>Gets the function that returns true unless the deployment's region is known to be active.</summary>
-    public Func<bool> MayBeStandby { get; init; } = static () => false;
+    /// <summary>Gets the function that returns true if the region has been active for a while; null without regions.</summary>
+    public Func<bool>? IsRegionSettled { get; init; }
 
     /// <summary>Gets the number of Sentinels that answered within the last three seconds.</summary>
     public int ReachableSentinels => RecentViews().Count();
@@ -403,9 +403,10 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
         }
 
         _refusal = text;
-        if (MayBeStandby() && refusal.HasCode("ERR No such master"))
+        var mayBeSwitching = IsRegionSettled is not null && (Route.Primary is not null || !IsRegionSettled());
+        if (mayBeSwitching && refusal.HasCode("ERR No such master"))
         {
-            // The Sentinels of a standby region monitor no primary.
+            // The Sentinels of a region forget their primary when a switch begins, and have none in the standby.
             return;
         }
 
