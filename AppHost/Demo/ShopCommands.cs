@@ -29,7 +29,7 @@ internal sealed class ShopCommands(IDistributedApplicationBuilder builder, ShopK
             description: "Sets the name, price and stock of chair, table, lamp and sofa.",
             context => ClientFor(context).SeedAsync(context.CancellationToken));
         inventory.Add(
-            name: "rebuild",
+            name: "rebuild-sales",
             title: "Rebuild the sales figures",
             icon: "History",
             description: "Counts the sold items again from the first event, and compares the figures for the sofa.",

@@ -10,7 +10,7 @@ internal static class StartMessage
         var dashboard = endpoints["DASHBOARD_URL"] ?? "off";
         var standby = !endpoints.TryGetValue("ORDERS_URL_STANDBY", out var standbyOrders) ? "" : $"""
 
-              The standby region replicates the data. It rejects orders until you promote it:
+              The standby region replicates the data. It rejects orders until you run `eng/region switch`:
 
                 Shop page      {endpoints["PAGE_URL_STANDBY"]}
                 Orders API     {standbyOrders}/scalar

@@ -33,7 +33,7 @@ internal sealed class OrderOptions
     [Range(1, int.MaxValue)]
     public int MaxConcurrency { get; set; } = 64;
 
-    /// <summary>Gets or sets the number of further orders that may wait in an instance. Default 2,000.</summary>
+    /// <summary>Gets or sets the number of further orders that may wait in an instance, for up to 2 s. Default 2,000.</summary>
     [Range(0, int.MaxValue)]
     public int MaxQueueLength { get; set; } = 2000;
 }

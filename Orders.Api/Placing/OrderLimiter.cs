@@ -1,3 +1,4 @@
+using System.Text.Json;
 using System.Threading.RateLimiting;
 using Microsoft.AspNetCore.RateLimiting;
 using Microsoft.AspNetCore.WebUtilities;
@@ -6,16 +7,21 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Orders.Placing;
 
-/// <summary>Limits the number of orders that this instance places at once. Further orders wait in a queue.</summary>
+/// <summary>Limits the number of orders that this instance places at once. Further orders wait briefly, and then get 503.</summary>
 /// <remarks>
-/// After an outage, all waiting customers retry together. Without a limit, their requests would slow each other down until
-/// all of them time out, and the next retries would keep the service overloaded.
+/// Without a limit, too many requests would slow each other down until all of them time out, and their retries would keep the
+/// service overloaded. An order that waits for a locked product or an unreachable shard needs no processor, so it counts among
+/// the <see cref="SlowOrders"/> instead.
 /// </remarks>
 internal sealed class OrderLimiter(IOptions<OrderOptions> options, TimeProvider clock) : IMiddleware, IHealthCheck, IDisposable
 {
-    private static readonly TimeSpan s_maxPermitTime = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_maxBusyTime = TimeSpan.FromSeconds(5);
+    private const int MaxLines = 20;
 
+    private static readonly TimeSpan s_slowAfter = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_maxWait = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_degradedPeriod = TimeSpan.FromSeconds(5);
+
+    private readonly SlowOrders _slow = new(options.Value.MaxConcurrency);
     private readonly ConcurrencyLimiter _limiter = new(new()
     {
         PermitLimit = options.Value.MaxConcurrency,
@@ -25,16 +31,14 @@ internal sealed class OrderLimiter(IOptions<OrderOptions> options, TimeProvider 
         QueueProcessingOrder = QueueProcessingOrder.NewestFirst,
     });
 
-    private long _queueWasEmptyAt;
+    private long _refusedAt;
 
-    private long QueueLength => _limiter.GetStatistics()!.CurrentQueuedCount;
-
-    /// <summary>Reports degraded if orders have been queuing continuously for at least five seconds.</summary>
+    /// <summary>Reports degraded for five seconds after an order was refused.</summary>
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
-        var waiting = QueueLength;
-        var isOverloaded = waiting > 0 && clock.GetElapsedTime(_queueWasEmptyAt) >= s_maxBusyTime;
-        return Task.FromResult(isOverloaded ? HealthCheckResult.Degraded($"Orders in the queue: {waiting}.") : HealthCheckResult.Healthy());
+        var isOverloaded = _refusedAt != 0 && clock.GetElapsedTime(_refusedAt) < s_degradedPeriod;
+        var result = isOverloaded ? HealthCheckResult.Degraded("Orders are refused, because too many are waiting.") : HealthCheckResult.Healthy();
+        return Task.FromResult(result);
     }
 
     public async Task InvokeAsync(HttpContext context, RequestDelegate next)
@@ -47,29 +51,89 @@ internal sealed class OrderLimiter(IOptions<OrderOptions> options, TimeProvider 
         }
 
         // Read the body first, so that a client that sends slowly cannot hold a permit.
-        context.Request.EnableBuffering(bufferThreshold: int.MaxValue);
-        await context.Request.Body.DrainAsync(context.RequestAborted);
-        context.Request.Body.Position = 0;
-
-        if (QueueLength == 0)
+        var skus = await ReadSkusAsync(context);
+        if (_slow.Contains(skus))
         {
-            _queueWasEmptyAt = clock.GetTimestamp();
-        }
-
-        using var permit = await _limiter.AcquireAsync(cancellationToken: context.RequestAborted);
-        if (!permit.IsAcquired)
-        {
-            await TypedResults.Problem("Too many orders are waiting. Try again.", statusCode: StatusCodes.Status503ServiceUnavailable)
-                .ExecuteAsync(context);
+            await (_slow.TryAdd(skus) ? FinishAsSlowAsync(PlaceAsync(), skus) : RefuseAsync(context));
             return;
         }
 
-        // A slow order is probably waiting for a locked product or an unreachable shard. Release its permit, so that others can run.
-        var order = next(context);
-        await order.WaitAsync(s_maxPermitTime, clock).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        using var permit = await TryAcquireAsync(context.RequestAborted);
+        if (permit is not { IsAcquired: true })
+        {
+            await RefuseAsync(context);
+            return;
+        }
+
+        var order = PlaceAsync();
+        await order.WaitAsync(s_slowAfter, clock).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (order.IsCompleted || !_slow.TryAdd(skus))
+        {
+            await order;
+            return;
+        }
+
         permit.Dispose();
-        await order;
+        await FinishAsSlowAsync(order, skus);
+
+        async Task PlaceAsync() => await next(context);
     }
 
     public void Dispose() => _limiter.Dispose();
+
+    private static async Task<string[]> ReadSkusAsync(HttpContext context)
+    {
+        context.Request.EnableBuffering(bufferThreshold: int.MaxValue);
+        var body = context.Request.Body;
+        await body.DrainAsync(context.RequestAborted);
+        try
+        {
+            body.Position = 0;
+            var order = await JsonSerializer.DeserializeAsync<PlaceOrderRequest>(body, JsonSerializerOptions.Web);
+            var lines = order?.Lines ?? [];
+            return [.. lines.Take(MaxLines).Select(line => line?.Sku).OfType<string>().Distinct()];
+        }
+        catch (JsonException)
+        {
+            // The endpoint reports the invalid JSON to the client.
+            return [];
+        }
+        finally
+        {
+            body.Position = 0;
+        }
+    }
+
+    private async Task<RateLimitLease?> TryAcquireAsync(CancellationToken aborted)
+    {
+        using var timeout = new CancellationTokenSource(s_maxWait, clock);
+        using var waiting = CancellationTokenSource.CreateLinkedTokenSource(aborted, timeout.Token);
+        try
+        {
+            return await _limiter.AcquireAsync(cancellationToken: waiting.Token);
+        }
+        catch (OperationCanceledException) when (!aborted.IsCancellationRequested)
+        {
+            return null;
+        }
+    }
+
+    private async Task FinishAsSlowAsync(Task order, string[] skus)
+    {
+        try
+        {
+            await order;
+        }
+        finally
+        {
+            _slow.Remove(skus);
+        }
+    }
+
+    private Task RefuseAsync(HttpContext context)
+    {
+        _refusedAt = clock.GetTimestamp();
+        return TypedResults.Problem("Too many orders are waiting. Try again.", statusCode: StatusCodes.Status503ServiceUnavailable)
+            .ExecuteAsync(context);
+    }
 }

@@ -18,7 +18,8 @@ export class Problem extends Error {
 
   /** Whether the same request may succeed later. */
   get mayPass() {
-    return this.status === 429 || this.status === 0 || (this.status === 503 && this.activeRegion === null);
+    const isStillRunning = this.type.endsWith("idempotency-key-in-use");
+    return isStillRunning || [0, 429, 502, 504].includes(this.status) || (this.status === 503 && this.activeRegion === null);
   }
 }
 
@@ -40,21 +41,27 @@ export async function request(path, options = {}) {
   throw new Problem(response.status, body ?? {}, Number.isFinite(seconds) ? seconds : null);
 }
 
+// The idempotency keys of the orders whose outcome is unknown, by their JSON.
+const unresolved = new Map();
+
 /**
  * Places an order. Retries if the service is busy or the response is lost. The idempotency key prevents a second order.
  * onWait is called before each retry, with the reason and the delay in seconds.
  */
 export async function placeOrder(order, onWait) {
-  const key = randomHex(16);
+  // If the customer tries again after the last retry, that must not become a second order either.
+  const body = JSON.stringify(order);
+  const key = unresolved.get(body) ?? randomHex(16);
+  unresolved.delete(body);
   for (let attempt = 1; ; attempt++) {
     try {
-      return await request("/orders", {
-        method: "POST",
-        headers: { "Content-Type": "application/json", "Idempotency-Key": key },
-        body: JSON.stringify(order),
-      });
+      return await request("/orders", { method: "POST", headers: { "Content-Type": "application/json", "Idempotency-Key": key }, body });
     } catch (problem) {
-      if (!(problem instanceof Problem) || !problem.mayPass || attempt === attempts) throw problem;
+      if (!(problem instanceof Problem) || !problem.mayPass) throw problem;
+      if (attempt === attempts) {
+        unresolved.set(body, key);
+        throw problem;
+      }
       const seconds = Math.min(problem.retryAfter ?? attempt, 60);
       onWait?.(problem, seconds);
       await new Promise(resolve => setTimeout(resolve, seconds * 1000));

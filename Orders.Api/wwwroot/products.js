@@ -161,9 +161,7 @@ export class Products {
       });
       this.#answer(known, "Order placed. Follow it below.", "good");
     } catch (problem) {
-      this.#answer(known, problem.isOutOfStock ? "Somebody else was faster: sold out."
-        : problem.status === 429 ? "Still too many orders. Please try again later." : problem.message,
-      problem.status === 409 || problem.status === 429 ? "warn" : "bad");
+      this.#answer(known, explain(problem), problem.status === 409 || problem.mayPass ? "warn" : "bad");
     } finally {
       clearInterval(countdown);
       known.busy = false;
@@ -188,6 +186,13 @@ export class Products {
     known.refs.answer.dataset.kind = kind;
     if (text && isSaid) announce(known.product.sku, `${known.product.name}: ${text}`);
   }
+}
+
+function explain(problem) {
+  if (problem.isOutOfStock) return "Somebody else was faster: sold out.";
+  if (problem.status === 429) return "Still too many orders. Please try again later.";
+  if (problem.mayPass) return "We cannot confirm your order yet. Please try again on this page; you will not get it twice.";
+  return problem.message;
 }
 
 /** Orders one item of a product at the price that the page shows. */

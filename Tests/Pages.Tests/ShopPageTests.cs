@@ -195,6 +195,32 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Customer_who_tries_again_after_an_unknown_outcome_repeats_the_same_order()
+    {
+        await host.PutAsync("page-again", 5);
+        List<string> keys = [];
+        await using var opened = await OpenAsync(prepareAsync: page => page.RouteAsync("**/orders", AnswerAsync));
+        var product = Product(opened.Page, "page-again");
+        var answer = product.Locator("[data-ref=answer]");
+
+        await product.GetByRole(AriaRole.Button).ClickAsync();
+        await Expect(answer).ToContainTextAsync("We cannot confirm your order yet.");
+        await product.GetByRole(AriaRole.Button).ClickAsync();
+        await Expect(answer).ToHaveTextAsync("Order placed. Follow it below.");
+        await product.GetByRole(AriaRole.Button).ClickAsync();
+
+        await Eventually.TrueAsync(() => keys.Count == 6, "the customer has ordered another one");
+        Assert.Equal([5, 1], keys.CountBy(key => key).Select(count => count.Value));
+
+        Task AnswerAsync(IRoute route)
+        {
+            keys.Add(route.Request.Headers["idempotency-key"]);
+            var headers = new Dictionary<string, string> { ["Retry-After"] = "0" };
+            return keys.Count > 4 ? route.ContinueAsync() : route.FulfillAsync(new() { Status = 503, Headers = headers, Body = "{}" });
+        }
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
     public async Task Order_view_shows_pending_cancelled_and_refunded_payments()
     {
         await host.PutAsync("page-desk", 1);

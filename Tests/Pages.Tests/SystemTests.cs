@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text.Json.Nodes;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
@@ -33,6 +34,33 @@ public sealed class SystemTests
 
         Task UntilOutcomesAsync(params string[] outcomes) => Eventually.HoldsAsync(async () => Assert.Equal(outcomes,
             (await host.ListAsync($"jobs?name={Job}")).Select(job => job.GetProperty("history")[0].Text("outcome"))), "the jobs change");
+    }
+
+    [Theory]
+    [InlineData(3, true, true)]
+    [InlineData(3, false, false)]
+    [InlineData(3600, true, false)]
+    public async Task Service_that_keeps_crashing_in_its_first_seconds_is_a_finding(int uptime, bool hasCrashed, bool isFinding)
+    {
+        await using var host = await StartAsync();
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(host.ConnectionString);
+        var database = connection.GetDatabase();
+        const string Reports = "redis:{instances}:default";
+        await Eventually.TrueAsync(() => database.KeyExistsAsync(Reports), "the host has reported");
+        var report = JsonNode.Parse($"{(await database.HashValuesAsync(Reports))[0]}".Split(' ', 2)[1])!;
+        foreach (var secondsAgo in (int[])[40, 45, 0])
+        {
+            report["Id"] = $"{Guid.NewGuid():N}Billing";
+            report["Service"] = "Billing";
+            report["IsRunning"] = hasCrashed || secondsAgo == 0;
+            report["Uptime"] = $"{TimeSpan.FromSeconds(uptime)}";
+            var at = DateTimeOffset.UtcNow.AddSeconds(-secondsAgo).ToUnixTimeMilliseconds();
+            await database.HashSetAsync(Reports, $"{report["Id"]}", $"{at} {report.ToJsonString()}");
+        }
+
+        var findings = $"{await host.QueryAsync("overview")}";
+
+        Assert.Equal(isFinding, findings.Contains("2 instances of Billing have recently crashed", StringComparison.Ordinal));
     }
 
     [Fact]

@@ -29,9 +29,9 @@ public sealed partial class ExceptionFamilyTests : TestHosts
         ["lost lease"] = new LeaseLostException("a"),
         ["unsupported"] = new DurabilityNotSupportedException(Durability.Fsync, "no"),
         ["wrapped"] = new InvalidOperationException("The application's own message.", new RedisUnavailableException(new IOException())),
-        ["full for a script"] = s_full,
+        ["another full Redis"] = s_full,
         ["forbidden for a script"] = s_forbidden,
-        ["own connection"] = new RedisTimeoutException(CommandFlags.None, "sent", CommandStatus.Sent),
+        ["another multiplexer"] = new RedisTimeoutException(CommandFlags.None, "sent", CommandStatus.Sent),
         ["another system"] = new HttpRequestException("reset", new IOException()),
     };
 
@@ -56,11 +56,11 @@ public sealed partial class ExceptionFamilyTests : TestHosts
     [Theory]
     [InlineData("unavailable", true)]
     [InlineData("not durable", true)]
-    [InlineData("no quorum", true)]
+    [InlineData("no quorum", false)]
     [InlineData("full", true)]
     [InlineData("wrapped", true)]
-    [InlineData("full for a script", true)]
-    [InlineData("own connection", true)]
+    [InlineData("another full Redis", false)]
+    [InlineData("another multiplexer", false)]
     [InlineData("forbidden", false)]
     [InlineData("forbidden for a script", false)]
     [InlineData("busy lock", false)]

@@ -58,6 +58,7 @@ public sealed class RedisTopologyTests
         appendfsync always
         repl-diskless-sync-delay 0
         replica-lazy-flush yes
+        lazyfree-lazy-expire yes
         repl-backlog-size 64mb
         maxmemory 1gb
         replica-announce-ip 127.0.0.1
@@ -82,6 +83,7 @@ public sealed class RedisTopologyTests
         appendfsync always
         repl-diskless-sync-delay 0
         replica-lazy-flush yes
+        lazyfree-lazy-expire yes
         repl-backlog-size 64mb
         maxmemory 1gb
         replica-announce-ip 127.0.0.1

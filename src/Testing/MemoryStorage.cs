@@ -119,6 +119,8 @@ internal sealed class MemoryStorage(
         return new(options.Durability ?? Durability.Memory);
     }
 
+    public bool IsOwnOutage(Exception failure) => RedisFailure.IsOutageOf(failure, isOwnOrigin: _ => false);
+
     public string? KeyOf(ILease lease)
     {
         var inner = lease is ScopedLease scoped ? scoped.Lease : lease;

@@ -131,7 +131,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
                 Open.Remove(open);
                 if (open.Mark is { } mark)
                 {
-                    state.Expire(mark.Key, options.DeduplicationPeriod);
+                    state.Expire(mark.Address, options.DeduplicationPeriod);
                 }
 
                 break;
@@ -189,7 +189,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         var id = stream.NextDeadLetterId();
         var letter = new DeadLetter(id, stream.Name, name, entry.Id, reason.Text, reason.Deliveries, state.Now, fields)
         {
-            StackTrace = reason.StackTrace,
+            StackTrace = reason.Cause is null ? "" : FailureText.Of(reason.Cause).Text,
         };
         stream.DeadLetters.Add(new StoredDeadLetter(letter, entry));
     }

@@ -31,6 +31,8 @@ internal sealed class Customers(
     /// <summary>The time after which a customer stops retrying. The order may then exist or not, and the checker accepts both.</summary>
     private static readonly TimeSpan s_waitBound = TimeSpan.FromSeconds(45);
 
+    private static readonly TimeSpan s_impatientWaitBound = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan s_retryAfter = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_attempt = TimeSpan.FromSeconds(12);
     private static readonly TimeSpan s_step = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(250);
@@ -50,18 +52,32 @@ internal sealed class Customers(
         set => _asksForRegion = value;
     }
 
+    /// <summary>Gets or sets the number of new customers per second.</summary>
+    public int Rate { get; set; } = rate;
+
+    /// <summary>Gets a value indicating whether customers retry often and for long. Otherwise, they retry each second for 3 s.</summary>
+    public bool IsPatient { get; init; } = true;
+
     /// <summary>Creates customers until cancelled, and then waits until the last customer has finished.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         var buying = new List<Task>();
-        using var timer = new PeriodicTimer(TimeSpan.FromSeconds(1.0 / rate));
+        using var timer = new PeriodicTimer(s_step);
+        var watch = Stopwatch.StartNew();
+        var due = 0.0;
+        var number = 0;
         try
         {
-            for (var number = 0; await timer.WaitForNextTickAsync(stopping); number++)
+            while (await timer.WaitForNextTickAsync(stopping))
             {
-                var (lines, payable) = assortment.Choose(_random);
-                // Some customers repeat their request after a successful response, to test idempotency.
-                buying.Add(BuyAsync(number, lines, payable, repeat: _random.Next(20) == 0));
+                due += Rate * watch.Elapsed.TotalSeconds;
+                watch.Restart();
+                for (; number + 1 <= due; number++)
+                {
+                    var (lines, payable) = assortment.Choose(_random);
+                    // Some customers repeat their request after a successful response, to test idempotency.
+                    buying.Add(BuyAsync(number, lines, payable, repeat: _random.Next(20) == 0));
+                }
                 buying.RemoveAll(b => b.IsCompletedSuccessfully);
             }
         }
@@ -94,7 +110,8 @@ internal sealed class Customers(
         var acknowledged = new List<string>();
         var refused = false;
         var redirects = 0;
-        var deadline = TimeProvider.System.GetUtcNow() + s_waitBound;
+        var deadline = TimeProvider.System.GetUtcNow() + (IsPatient ? s_waitBound : s_impatientWaitBound);
+        var pause = IsPatient ? s_pause : s_retryAfter;
         var began = Stopwatch.GetTimestamp();
         for (var attempt = number; TimeProvider.System.GetUtcNow() < deadline && !refused; attempt++)
         {
@@ -119,7 +136,7 @@ internal sealed class Customers(
             // retry constantly.
             redirects = redirected ? redirects + 1 : 0;
             await Task.Delay(
-                redirected ? TimeSpan.FromTicks(Math.Min(s_pause.Ticks, s_step.Ticks << Math.Min(redirects - 1, 8))) : s_pause);
+                redirected ? TimeSpan.FromTicks(Math.Min(s_pause.Ticks, s_step.Ticks << Math.Min(redirects - 1, 8))) : pause);
         }
         history.End(new Purchase(userId, email, lines, payable, acknowledged, refused));
     }

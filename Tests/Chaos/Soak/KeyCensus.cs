@@ -33,7 +33,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("notified mailbox", false, $"notified-mailbox:{Tag}:[0-9a-f]+"),
         new("abandoned lines of a caller", false, $"abandoned-lines:{Tag}:.+"),
         new("product", false, $"(product|product-sales|stock-change):{Tag}:.+"),
-        new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:(by-[a-z]+|paid|unpaid|is-offered/.+)|[^{{]+:partitions"),
+        new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:(by-[a-z]+|paid|unpaid|is-offered/.+)|[^{{]+:(partitions|retention)"),
         new("recurring job", false, $"(job|(index:)?recurring-job-[a-z]+):{Tag}:(delete-old-orders|reminders).*"),
         new("queue of a recurring job", false, "(recurring-job-queue:|group:recurring-job-)(delete-old-orders|reminders):.+"),
         new("instances of a consumer group", false, $"{Stream}:(instances|handler|state):.+"),

@@ -1,12 +1,14 @@
 namespace AspireRedis.Chaos.Soak;
 
 /// <summary>The command-line options for a soak test.</summary>
-internal sealed record SoakOptions(int Minutes, int Rate, int Seed, string? Json, string? Plot)
+internal sealed record SoakOptions(int Minutes, int Rate, int Seed, string? Json, string? Plot, bool IsBadDay = false)
 {
     public const string Usage =
         """
         usage: eng/soak [--minutes N] [--rate N] [--seed S] [--json FILE] [--plot FILE]
+               eng/soak --bad-day [--seed S]
 
+          --bad-day    Plays a mail outage, a rolling update and an overload instead, which takes about ten minutes.
           --minutes N  The duration, from 1 to 1440 minutes, with one fault in each. Default: 60.
           --rate N     The number of new customers per second, from 1 to 1000. Default: 50.
           --seed S     Repeats the faults of an earlier run.
@@ -28,8 +30,8 @@ internal sealed record SoakOptions(int Minutes, int Rate, int Seed, string? Json
     /// <exception cref="ArgumentException">An argument is unknown or out of range. The message contains its name.</exception>
     public static SoakOptions Parse(IReadOnlyList<string> arguments)
     {
-        var given = new Arguments(arguments, "--minutes --rate --seed --json --plot");
+        var given = new Arguments(arguments, "--minutes --rate --seed --json --plot", flag: "--bad-day");
         return new(given.Number("--minutes", 1, 1440) ?? 60, given.Number("--rate", 1, 1000) ?? 50, given.Seed(),
-            given.File("--json"), given.File("--plot"));
+            given.File("--json"), given.File("--plot"), IsBadDay: given.Text("--bad-day") is not null);
     }
 }

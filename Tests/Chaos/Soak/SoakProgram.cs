@@ -1,3 +1,4 @@
+using AspireRedis.Chaos.BadDay;
 using AspireRedis.Chaos.Faults;
 using AspireRedis.Chaos.Report;
 using AspireRedis.Chaos.Shop;
@@ -14,6 +15,11 @@ internal static class SoakProgram
     private static Task<int> RunAsync(SoakOptions options)
         => KeptDirectory.RunAsync("aspire-redis-soak-", async (directory, stopping) =>
         {
+            if (options.IsBadDay)
+            {
+                Console.WriteLine($"A bad day, seed {options.Seed}; data and logs in {directory}");
+                return await BadDayRun.RunAsync(directory, options.Seed, stopping);
+            }
             Console.WriteLine($"{options.Minutes} minutes, {options.Rate} customers per second, seed {options.Seed}; data and logs in {directory}");
             await using var watch = new ResourceWatch(Console.Out);
             var chaos = await ChaosRun.RunAsync(

@@ -159,13 +159,14 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Operator_can_retry_an_event_immediately_and_still_see_its_last_error()
+    public async Task Operator_sees_the_error_of_an_event_and_can_retry_it_immediately()
     {
         await using var host = await StartAsync();
         await host.FailOnceAsync(new("order-1", "Hello"));
         await host.FailOnceAsync(new("order-2", "Hello"));
-        var id = Assert.Single(await host.EventsAsync("pending", "order-1")).Text("id");
-        var request = new { stream = Mails, group = "mailers", id };
+        var pending = Assert.Single(await host.EventsAsync("pending", "order-1"));
+        Assert.Contains("Connection refused", pending.Text("error"), StringComparison.Ordinal);
+        var request = new { stream = Mails, group = "mailers", id = pending.Text("id") };
         using var http = host.ClientOf("ann");
 
         // The consumer stores the error just before it begins to wait, so it can miss the first request.
@@ -176,8 +177,7 @@ public sealed class OperatorPageTests
         }, "the event is no longer pending");
 
         Assert.Equal("order-1", Assert.Single(host.Mailer.Sent).Mail.OrderId);
-        var done = Assert.Single(await host.ListAsync($"events?stream={Mails}&group=mailers&state=done&id=order-1"));
-        Assert.Contains("Connection refused", done.Text("error"), StringComparison.Ordinal);
+        Assert.Single(await host.ListAsync($"events?stream={Mails}&group=mailers&state=done&id=order-1"));
     }
 
     [Fact]

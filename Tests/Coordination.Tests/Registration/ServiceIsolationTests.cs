@@ -53,6 +53,7 @@ public sealed class ServiceIsolationTests
         var mark = Assert.Single((RedisKey[])(await admin.Database.ExecuteAsync("KEYS", "handled:*"))!);
 
         await RefusedAsync(other.Database.StringSetAsync(mark, "forged"));
+        await RefusedAsync(other.Database.SetAddAsync(mark, "forged"));
         await RefusedAsync(other.Database.ExecuteAsync("DEL", mark));
         await RefusedAsync(other.Database.ExecuteAsync("PEXPIRE", mark, 1));
     }

@@ -14,6 +14,8 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
     private static readonly TimeSpan s_stopBound = TimeSpan.FromSeconds(60);
 
     private readonly CancellationTokenSource _stopping = new();
+    private readonly CancellationTokenSource _outOfTime = new();
+    private readonly TimeSpan _drainTimeout;
     private readonly Func<Delivered<T>, CancellationToken, Task>? _handle;
     private readonly ConcurrentQueue<Delivered<T>> _received = new();
     private readonly TestSignal _receivedSignal = new("Received");
@@ -26,6 +28,7 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
     {
         options.Validate();
         _handle = handle;
+        _drainTimeout = options.DrainTimeout;
         var scopes = new ServiceCollection().AddSingleton(this).BuildServiceProvider().GetRequiredService<IServiceScopeFactory>();
         var routes = new EventRoutes([new EventHandlerRoute<T, RunningGroup<T>>(topic.Type, scopes)], options);
         var group = new GroupContext(topic.Type.Stream, routes, options, client.MarksOf(topic), client.Clock, NullLogger.Instance)
@@ -35,7 +38,7 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
         var queue = new RedisQueue(group, client.Deployment, writer ?? client.Writer, client.Defaults, client.Limiters);
         Name = group.Consumer;
         Consumer = new(group, new CuttableQueue(queue, this));
-        Completion = Consumer.RunAsync(_stopping.Token);
+        Completion = Consumer.RunAsync(_stopping.Token, _outOfTime.Token);
     }
 
     /// <summary>Gets the consumer's name in Redis.</summary>
@@ -86,13 +89,17 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
     }
 
     /// <summary>Tells the consumer to stop. <see cref="Completion"/> completes when the consumer has stopped.</summary>
-    public Task StopAsync() => _stopping.CancelAsync();
+    /// <remarks>The time to stop ends with the drain timeout.</remarks>
+    public Task StopAsync()
+    {
+        _outOfTime.CancelAfter(_drainTimeout);
+        return _stopping.CancelAsync();
+    }
 
     public async ValueTask DisposeAsync()
     {
-        await _stopping.CancelAsync();
+        await StopAsync();
         await Completion.WaitAsync(s_stopBound);
-        _stopping.Dispose();
     }
 
     private sealed class CuttableQueue(IEventQueue queue, RunningGroup<T> group) : IEventQueue

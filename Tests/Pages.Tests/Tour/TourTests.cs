@@ -53,7 +53,8 @@ public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : ICl
         await shopOfEu.CloseAsync();
         var dashboard = await visitor.OpenAsync(shop["DASHBOARD_URL"]);
         await Visitor.ExpectRowAsync(dashboard, "redis-regions", "active: eu, standby: us, in sync");
-        await RunSaleFromDashboardAsync(dashboard, "orders-api");
+        await RunCommandAsync(dashboard, "orders-api", "Start a sale");
+        await RunCommandAsync(dashboard, "inventory-api", "Rebuild the sales figures");
         await dashboard.CloseAsync();
         await WalkAsync(visitor, shop, eu);
         await visitor.ExpectStandbyNoticeAsync(await visitor.OpenAsync($"{us}/operations/"), activeRegion: "eu");
@@ -95,12 +96,12 @@ public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : ICl
             "the page for operators counts the waiting buyers");
     }
 
-    private static async Task RunSaleFromDashboardAsync(IPage dashboard, string service)
+    private static async Task RunCommandAsync(IPage dashboard, string service, string command)
     {
         await dashboard.GetByText(service, new() { Exact = true }).First.ClickAsync(new() { Button = MouseButton.Right });
         await dashboard.GetByRole(AriaRole.Menuitem, new() { NameRegex = new Regex("^Commands") }).ClickAsync();
-        await dashboard.GetByText("Start a sale").Filter(new() { Visible = true }).ClickAsync();
-        var outcome = dashboard.GetByText(new Regex("Start a sale.* (succeeded|failed)")).First;
+        await dashboard.GetByText(command).Filter(new() { Visible = true }).ClickAsync();
+        var outcome = dashboard.GetByText(new Regex($"{command}.* (succeeded|failed)")).First;
         await Expect(outcome).ToBeVisibleAsync();
         Assert.Contains("succeeded", await outcome.InnerTextAsync(), StringComparison.Ordinal);
     }

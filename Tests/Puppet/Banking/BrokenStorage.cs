@@ -59,4 +59,6 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
         => real.DefaultDurabilityAsync(cancellationToken);
 
     public string? KeyOf(ILease lease) => real.KeyOf(lease);
+
+    public bool IsOwnOutage(Exception failure) => real.IsOwnOutage(failure);
 }

@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using System.Text;
 using AspireRedis.Harness;
 using AspireRedis.Orders;
 using AspireRedis.Orders.Placing;
@@ -70,20 +71,60 @@ public sealed class OrderLimiterTests : IDisposable
     }
 
     [Fact]
-    public async Task Health_is_degraded_after_five_seconds_of_continuous_queuing()
+    public async Task Further_orders_for_a_slow_product_take_no_permit_and_are_limited()
     {
-        using var limiter = new OrderLimiter(Options.Create(new OrderOptions { MaxConcurrency = 1 }), _clock);
-        var inventory = new TaskCompletionSource();
-        var orders = Enumerable.Range(0, 10).Select(_ => PlaceAsync(limiter, inventory.Task, Stream.Null)).ToList();
-        Assert.Equal(HealthStatus.Healthy, (await limiter.CheckHealthAsync(new())).Status);
+        using var limiter = new OrderLimiter(Options.Create(new OrderOptions { MaxConcurrency = 2 }), _clock);
+        var stocktake = new TaskCompletionSource();
+        var first = PlaceAsync(limiter, stocktake.Task, OrderFor("sofa"));
+        await PassSlowTimeAsync(limiter, isReleased: true);
+        var chairs = new TaskCompletionSource();
+        var runningChair = PlaceAsync(limiter, chairs.Task, OrderFor("chair"));
+        Assert.Equal(200, await PlaceAsync(limiter, Task.CompletedTask, OrderFor("lamp")));
 
-        _clock.Advance(TimeSpan.FromSeconds(5));
-        Assert.Equal(HealthStatus.Degraded, (await limiter.CheckHealthAsync(new())).Status);
+        var second = PlaceAsync(limiter, stocktake.Task, OrderFor("sofa"));
 
-        inventory.SetResult();
-        await Task.WhenAll(orders);
-        Assert.Equal(HealthStatus.Healthy, (await limiter.CheckHealthAsync(new())).Status);
+        Assert.Equal(503, await PlaceAsync(limiter, stocktake.Task, OrderFor("sofa")));
+        Assert.Equal(200, await PlaceAsync(limiter, Task.CompletedTask, OrderFor("lamp")));
+        stocktake.SetResult();
+        chairs.SetResult();
+        Assert.All(await Task.WhenAll(first, second, runningChair), status => Assert.Equal(200, status));
     }
+
+    [Fact]
+    public async Task Order_is_refused_after_two_seconds_and_the_health_is_degraded_for_five()
+    {
+        var inventory = new TaskCompletionSource();
+        List<Task<int>> running = [];
+        for (var i = 0; i < 5; i++)
+        {
+            // Four orders may be slow. The fifth keeps the only permit.
+            running.Add(PlaceAsync(inventory.Task, OrderFor($"{i}")));
+            await PassSlowTimeAsync(_limiter, isReleased: i < 4);
+        }
+        Assert.Equal(HealthStatus.Healthy, (await _limiter.CheckHealthAsync(new())).Status);
+        var waiting = PlaceAsync(Task.CompletedTask, OrderFor("lamp"));
+
+        _clock.Advance(TimeSpan.FromSeconds(2));
+
+        Assert.Equal(503, await waiting);
+        Assert.Equal(HealthStatus.Degraded, (await _limiter.CheckHealthAsync(new())).Status);
+        inventory.SetResult();
+        await Task.WhenAll(running);
+        _clock.Advance(TimeSpan.FromSeconds(5));
+        Assert.Equal(HealthStatus.Healthy, (await _limiter.CheckHealthAsync(new())).Status);
+    }
+
+    private async Task PassSlowTimeAsync(OrderLimiter limiter, bool isReleased)
+    {
+        _clock.Advance(TimeSpan.FromSeconds(1));
+        if (isReleased)
+        {
+            // This order needs the permit, or runs beside the slow one.
+            Assert.Equal(200, await PlaceAsync(limiter, Task.CompletedTask, Stream.Null));
+        }
+    }
+
+    private static MemoryStream OrderFor(string sku) => new(Encoding.UTF8.GetBytes($$"""{"lines":[{"sku":"{{sku}}","quantity":1}]}"""));
 
     private Task<int> PlaceAsync(Task work, Stream body) => PlaceAsync(_limiter, work, body);
 

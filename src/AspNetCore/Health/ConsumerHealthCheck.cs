@@ -14,7 +14,8 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
         var queries = root.Consumers.Registrations.Select(own => FindProblemsAsync(own.Stream, own.Group, deadline));
         var found = await Task.WhenAll(queries).ConfigureAwait(false);
         var problems = found.SelectMany(ofGroup => ofGroup);
-        return DeploymentHealthCheck.ResultOf([.. root.Consumers.Failures, .. problems, .. FindStuckChannels()]);
+        var forgottenGroups = root.Maintenance?.Problems ?? [];
+        return DeploymentHealthCheck.ResultOf([.. root.Consumers.Failures, .. problems, .. forgottenGroups, .. FindStuckChannels()]);
     }
 
     private IEnumerable<string> FindStuckChannels()

@@ -79,7 +79,7 @@ internal sealed class PageScope(
                 .OrderByDescending(report => report.At)
                 .Prepend(own)
                 .ToList();
-            var running = all.FindAll(report => report.IsRunning);
+            var running = all.FindAll(report => report.IsRunning).ConvertAll(report => WithCrashes(report, all));
             var stopped = all.ExceptBy(running.Select(report => report.Service), report => report.Service);
             Instances = [.. running, .. stopped];
         }
@@ -121,6 +121,19 @@ internal sealed class PageScope(
         var user = redis.Deployment.UserKeys.User;
         permissionLog.Add(user, part);
         return $"The Redis user {user} lacks a permission for {part}. {failure.Message}";
+    }
+
+    /// <summary>Adds a failed check if the service keeps crashing. Each new instance would otherwise look healthy.</summary>
+    private static InstanceReport WithCrashes(InstanceReport instance, List<InstanceReport> all)
+    {
+        var crashes = all.Count(other => other.Service == instance.Service && other.HasCrashedEarly);
+        if (crashes < 2)
+        {
+            return instance;
+        }
+
+        var check = new FailedCheck("crashes", $"{crashes} instances of {instance.Service} have recently crashed in their first seconds.");
+        return instance with { FailedChecks = [.. instance.FailedChecks, check] };
     }
 
     private static JobDefinition GetJobDefinition(JobReport job)

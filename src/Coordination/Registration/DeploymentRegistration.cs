@@ -58,7 +58,7 @@ internal sealed class DeploymentRegistration(IServiceCollection services, Deploy
         // The reporter must start before the services that the application has already added, and stop after them.
         services.Insert(0, ServiceDescriptor.Singleton(ReporterOf));
 
-        // Services stop in reverse order. The jobs stop after the consumers, because their runs may take a while.
+        // Services stop in reverse order. The jobs and the consumers need the others until they have stopped.
         services.AddSingleton<IHostedService>(provider => new HostedServiceGroup(CreateServerServices(provider)));
         services.AddSingleton<IHostedService>(provider => RootOf(provider).JobService);
         services.AddSingleton<IHostedService>(provider => RootOf(provider).Consumers);

@@ -64,7 +64,7 @@ internal sealed class DeploymentRoot
         var alarms = new JobAlarms(Clock, Logger<JobAlarms>());
         _jobEnvironment = new JobEnvironment(
             JobStore, alarms, backend.Region, leases, Store, backend.ConsumerGroups, _scopes, Clock, Logger<JobHandler>());
-        JobService = new JobService(_jobEnvironment, backend.CreateQueue);
+        JobService = new JobService(_jobEnvironment, backend.CreateQueue, application.GetService<IHostApplicationLifetime>());
         Jobs = new RecurringJobs(JobService, JobStore);
         Migrations = new RecordMigrations(
             Store,
@@ -97,17 +97,24 @@ internal sealed class DeploymentRoot
 
     public RecordMigrations Migrations { get; }
 
+    /// <summary>Gets the service that trims the streams; null in memory, and before the host has started.</summary>
+    public StreamMaintenance? Maintenance { get; private set; }
+
     /// <summary>Creates the background work that monitors and maintains the servers.</summary>
     public IHostedService[] CreateServerServices(RedisBackend redis)
     {
-        // The connection monitor comes first, because the other services need the connection when they start.
         var deployment = redis.Deployment;
+        var retention = new StoredRetention(deployment, _application.GetService<IHostEnvironment>()?.ApplicationName ?? "");
+        var letters = redis.CreateDeadLetters(Types.Events);
+        Maintenance = new StreamMaintenance(deployment, Types.Events, retention, letters, Clock, Logger<StreamMaintenance>());
+
+        // The connection monitor comes first, because the other services need the connection when they start.
         return
         [
             new ConnectionMonitor(deployment, Logger<ConnectionMonitor>()),
             new ServerMonitor(deployment, redis.Readings, redis.Durability, Clock, Logger<ServerMonitor>(), Id.ServiceKey),
             new ServerRequirements(deployment, Types.Options.Durability ?? Durability.Memory, Logger<ServerRequirements>()),
-            new StreamMaintenance(deployment, Types.Events, redis.CreateDeadLetters(Types.Events), Clock, Logger<StreamMaintenance>()),
+            Maintenance,
             new IndexSweeper(deployment, Store, Logger<IndexSweeper>()),
             Migrations,
         ];

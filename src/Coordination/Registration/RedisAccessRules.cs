@@ -21,7 +21,7 @@ public sealed class RedisAccessRules
     private const string Streams
         = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers "
         + "+xack +xinfo|stream +rename +xgroup|create +unlink";
-    private const string Queues = "+hkeys +zlexcount +zmscore +zscan +zremrangebylex +zremrangebyscore";
+    private const string Queues = "+hkeys +hlen +zlexcount +zmscore +zscan +zremrangebylex +zremrangebyscore";
     private const string Groups
         = "+xreadgroup +xclaim +xgroup|delconsumer +xgroup|destroy";
 
@@ -206,7 +206,7 @@ public sealed class RedisAccessRules
     }
 
     private RedisAccessRules WithMarks(string[] families)
-        => With(Strings, families, family => [$"~handled:{{*}}:{family}:*"]);
+        => With("+get +getrange +getdel +set +sadd +sismember +pexpireat", families, family => [$"~handled:{{*}}:{family}:*"]);
 
     private RedisAccessRules With(string commands, string[] names, Func<string, string[]> patternsOf)
     {

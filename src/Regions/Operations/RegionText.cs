@@ -9,11 +9,12 @@ internal static class RegionText
         => $"{result.Region} is the active region, epoch {result.Epoch}. "
             + $"Its primary is {EndPointCollection.ToString(result.Primary)}. "
             + $"The operation took {result.Duration.TotalSeconds:0.000} s. "
-            + $"Services could not write for {result.Held.TotalSeconds:0.000} s.";
+            + $"It has held back writes for {result.Held.TotalSeconds:0.000} s.";
 
     public static string Of(RegionFailbackResult result)
     {
-        var text = $"{result.Region} is a standby again. {result.Writes} writes that were never replicated are in {result.File}.";
+        var text = $"{result.Region} is a standby again. {result.Writes} Redis commands that were never replicated are in {result.File}. "
+            + "They include the library's own bookkeeping, so look for the keys of your records and streams.";
         if (!result.IsExact)
         {
             text += " Some of them can also be in the active region, because the point of divergence was not found.";
@@ -28,7 +29,7 @@ internal static class RegionText
         $"lease      {status.LeaseHolder ?? "no holder"}",
         $"witnesses  {status.WitnessesReady} of {status.Witnesses} ready",
         .. status.Regions.Select(LineOf),
-        status.Problem is null ? "The standby region can take over." : $"The standby region cannot take over: {status.Problem}.",
+        VerdictOf(status),
     ]);
 
     /// <summary>Describes the writes that would be lost by promoting the standby region.</summary>
@@ -40,6 +41,23 @@ internal static class RegionText
             + $"Newer writes are lost unless {active} returns.",
         _ => $"The replication lag of {standby.Name} is unknown.",
     };
+
+    private static string VerdictOf(RegionStatus status)
+    {
+        if (status.Problem is null)
+        {
+            return "The standby region can take over.";
+        }
+
+        var hasWitnesses = status.WitnessesReady > status.Witnesses / 2;
+        if (status is { LeaseHolder: null, ActiveRegion: { } lost } && hasWitnesses)
+        {
+            return $"No region accepts writes. If {lost} does not return soon, promote {status.Standby.Name}.";
+        }
+
+        var verdict = $"The standby region cannot take over: {status.Problem}.";
+        return status.Standby.IsInSync ? verdict : $"{verdict} If it has returned after a promotion, it may need a failback.";
+    }
 
     private static string LineOf(RegionReport region)
     {

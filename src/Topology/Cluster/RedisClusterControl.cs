@@ -243,6 +243,11 @@ internal sealed class RedisClusterControl(
             return $"{node.Name} does not report 'cluster_state:ok'";
         }
 
+        if (FindMissingPrimary(node, view) is { } primary)
+        {
+            return $"{node.Name} does not replicate from {topology.NodeAt(primary.Address)!.Name}, so their shard lacks a replica";
+        }
+
         var replicas = view.Nodes.Count(n => n.PrimaryId == view.ReporterId);
         if (report.ReplicasInSync < replicas)
         {
@@ -273,21 +278,25 @@ internal sealed class RedisClusterControl(
         var view = await DescribeAsync(topology.Nodes[0], cancellationToken);
         foreach (var node in topology.Nodes)
         {
-            if (topology.PrimaryOf(node) is not { } initialPrimary)
-            {
-                continue;
-            }
-
-            // Keeps the result of earlier failovers: skips replicas that were promoted, and primaries that have become replicas.
-            var replica = view.Nodes.First(n => topology.NodeAt(n.Address) == node);
-            var primary = view.Nodes.First(n => topology.NodeAt(n.Address) == initialPrimary);
-            var isUnattached = replica is { IsPrimary: true, Slots.Count: 0 };
-            var ownsShard = primary.Slots.Count > 0 || topology.Spares.Contains(initialPrimary);
-            if (isUnattached && primary.IsPrimary && ownsShard)
+            if (FindMissingPrimary(node, view) is { } primary)
             {
                 await ExecuteAsync(node, cancellationToken, "CLUSTER", "REPLICATE", primary.Id);
             }
         }
+    }
+
+    /// <summary>Returns the primary that a new or reset node should replicate from; null if the node already has its role.</summary>
+    private ClusterNodeState? FindMissingPrimary(RedisNode node, ClusterView view)
+    {
+        var primariesOfShard = topology.Nodes
+            .Where(other => RedisClusterTopology.ShardOf(other) == RedisClusterTopology.ShardOf(node))
+            .SelectMany(other => view.Nodes.Where(state => state.IsPrimary && topology.NodeAt(state.Address) == other))
+            .ToList();
+        var own = primariesOfShard.Find(state => topology.NodeAt(state.Address) == node);
+
+        // A failover may have promoted any node of the shard. If the shard has no slots, its first primary counts.
+        var primary = primariesOfShard.Find(state => state.Slots.Count > 0) ?? primariesOfShard.FirstOrDefault();
+        return own is { Slots.Count: 0 } && own != primary ? primary : null;
     }
 
     /// <summary>

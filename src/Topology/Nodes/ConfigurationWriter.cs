@@ -89,6 +89,8 @@ internal sealed class ConfigurationWriter
         // Otherwise, a replica does not respond while it deletes its old data before a full synchronization. With a few hundred megabytes,
         // this takes seconds.
         Line("replica-lazy-flush", "yes");
+        // The marks of a whole deduplication period expire together.
+        Line("lazyfree-lazy-expire", "yes");
         // The default of 1 MB fills up within seconds. A replica that was disconnected for longer would need a full synchronization.
         Line("repl-backlog-size", "64mb");
         // Without a limit, a flood of writes could use up the machine's memory.

@@ -73,7 +73,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
         Assert.Equal(HealthStatus.Healthy, (await CheckAsync(app)).Status);
         await FillAsync(database, "sound:{default}");
         // Needs many entries, because a small lag would be counted exactly.
-        await Task.WhenAll(Enumerable.Range(0, 100).Select(i => database.StreamAddAsync("sound:{default}", "number", i)));
+        await Task.WhenAll(Enumerable.Range(0, 200).Select(i => database.StreamAddAsync("sound:{default}", "number", i)));
         await database.StreamDeleteAsync("sound:{default}", [(await database.StreamRangeAsync("sound:{default}"))[5].Id]);
 
         var entry = await CheckAsync(app);

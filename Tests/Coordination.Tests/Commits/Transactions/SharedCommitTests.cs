@@ -199,7 +199,11 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
         await Task.WhenAll(calls);
     }
 
-    private bool NamesOwnKey(List<string> command) => command.Exists(argument => argument.Contains(_name, StringComparison.Ordinal));
+    // The report of the instance and the retention of its streams have the name too, and are sent in the background.
+    private bool NamesOwnKey(List<string> command)
+        => command.Exists(argument => argument.Contains(_name, StringComparison.Ordinal))
+            && !command.Contains(UserKeys.Reporters)
+            && !command.Exists(argument => argument.EndsWith(":retention", StringComparison.Ordinal));
 
     private Task<TestHost> StartAsync(string connectionString) => TestHost.StartAsync(connectionString, app => app.Named(_name));
 }

@@ -34,37 +34,53 @@ public abstract class MigrationCases : TestHosts
     public async Task Running_old_instance_can_write_after_new_code_has_made_the_first_write()
     {
         var old = await DeployAsync<Member>();
-        var current = await DeployAsync<Member>(WithEmail);
+        var current = await DeployAsync<Member>(WithList);
         await SetAsync(current, "ann");
-        await AssertFoundAsync(current, "ann");
+        Assert.Equal(1, await CountAsync(current));
 
         await SetAsync(old, "bob");
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => AssertFoundAsync(current, "bob"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => CountAsync(current));
         await old.StopAsync();
         await UntilFinishedAsync(current);
-        await AssertFoundAsync(current, "ann", "bob");
+        Assert.Equal(2, await CountAsync(current));
     }
 
     [Fact]
     public async Task Old_instance_can_write_after_two_newer_releases_have_made_the_first_writes()
     {
         var old = await DeployAsync<Member>();
-        await SetAsync(await DeployAsync<Member>(WithEmail), "ann");
-        var newest = await DeployAsync<Member>(record => WithEmail(record.OrderedIndex("all")));
+        await SetAsync(await DeployAsync<Member>(WithList), "ann");
+        var newest = await DeployAsync<Member>(record => WithList(record.OrderedIndex("recent")));
         await SetAsync(newest, "bob");
         await UntilAsync(newest, MigrationState.Waiting, "Upgrade or stop");
 
         await SetAsync(old, "cem");
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => AssertFoundAsync(newest, "cem"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => CountAsync(newest));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Unique_index_of_an_empty_type_refuses_other_writers_from_its_first_use(bool isWrite)
+    {
+        var other = await DeployAsync<Member>(WithList);
+        var current = await DeployAsync<Member>(WithEmail);
+        await (isWrite ? SetAsync(current, "ann") : current.Store().FindAsync<Member>("email", "ann"));
+
+        var error = await Assert.ThrowsAsync<InvalidDataException>(() => SetAsync(other, "bob", email: "ann"));
+
+        Assert.Contains("does not declare the index email", error.Message, StringComparison.Ordinal);
+        await SetAsync(current, "ann");
+        await AssertFoundAsync(current, "ann");
     }
 
     [Fact]
     public async Task One_running_old_instance_keeps_the_rollback_of_a_new_type_possible()
     {
         await DeployAsync<Member>();
-        var current = await DeployAsync<Member>(WithEmail);
+        var current = await DeployAsync<Member>(WithList);
         await SetAsync(current, "ann");
         await current.CheckRecordsAsync();
 
@@ -453,6 +469,10 @@ public abstract class MigrationCases : TestHosts
     }
 
     protected static void WithEmail(RecordBuilder<Member> record) => record.Unique("email", member => member.Email);
+
+    protected static void WithList(RecordBuilder<Member> record) => record.OrderedIndex("all");
+
+    protected static async Task<int> CountAsync(IHost host) => (await host.Store().ListAsync<Member>("all")).Items.Count;
 
     protected static string[] Ids(int count) => [.. Enumerable.Range(0, count).Select(number => $"{number}")];
 

@@ -40,13 +40,13 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         await SendAsync(redis.ConnectionString, "FLUSHALL");
         await ReportAsync(old);
 
-        var current = await DeployAsync<Member>(WithEmail);
+        var current = await DeployAsync<Member>(WithList);
         await SetAsync(current, "bob");
         await SetAsync(old, "ann");
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => AssertFoundAsync(current, "ann"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => CountAsync(current));
         await current.Store().MigrateAsync<Member>();
-        await AssertFoundAsync(current, "ann", "bob");
+        Assert.Equal(2, await CountAsync(current));
     }
 
     [Fact]

@@ -41,6 +41,28 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : IClassFixture<Re
         Assert.Equal([1, 1, 1], group.Received.Select(m => m.DeliveryCount));
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Outage_of_another_Redis_counts_as_a_failed_attempt(bool throughLibrary)
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var cacheServer = await OwnServers.StartAsync();
+        await using var cache = await TestClient.ConnectAsync($"{cacheServer.ConnectionString},asyncTimeout=200");
+        cache.Shard.RetryTimeout = s_soon;
+        cacheServer.Server.Kill();
+        var stream = $"{{other-{throughLibrary}}}";
+        await client.AppendNumbersAsync(stream, 0, 1);
+
+        await using var group = new RunningGroup<Numbered>(
+            client,
+            Numbered.Topic(stream),
+            new() { Group = "g", MaxDeliveries = 2, RetryDelay = s_soon },
+            (_, token) => throughLibrary ? cache.Groups.DescribeAsync("{any}", "g", token) : cache.Database.StringGetAsync("price"));
+
+        Assert.StartsWith("failed in 2 deliveries", (await DeadLetterAsync(client, stream)).Reason, StringComparison.Ordinal);
+    }
+
     [Fact]
     [Trait("Speed", "Fast")]
     public async Task Shutdown_that_cancels_a_handler_does_not_count_as_a_failed_attempt()

@@ -27,13 +27,14 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{why}", 0, 1);
-        var key = StreamKeys.FailureOf("{why}", "g", (await client.Database.StreamRangeAsync("{why}"))[0].Id!);
 
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{why}"),
             new() { Group = "g" }, (_, _) => throw new InvalidOperationException("out of stock"));
 
         await group.RetryScheduledAsync(1);
-        Assert.Contains("out of stock", await client.Database.StringGetAsync(key), StringComparison.Ordinal);
+        var pending = new EventBrowser(client.Deployment, Numbered.Topic("{why}").Types)
+            .ReadAsync(new("{why}", "g", EventState.Pending, Cursor: null), default);
+        Assert.Equal("System.InvalidOperationException: out of stock", (await pending.SingleAsync()).Event!.Error);
     }
 
     [Theory]
@@ -52,7 +53,8 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic(stream), options, async (message, _) =>
         {
             var pending = await client.Database.StreamPendingMessagesAsync(stream, "g", 1, RedisValue.Null);
-            seen.Add($"{pending[0].DeliveryCount} {await client.Database.HashGetAsync(attempts, message.EntryId)}");
+            var record = (byte[]?)await client.Database.HashGetAsync(attempts, message.EntryId);
+            seen.Add($"{pending[0].DeliveryCount} after {Coordination.Queue.EntryAttempts.Parse(record).Failures} failures");
             if (!succeeds || message.DeliveryCount < 3)
             {
                 throw new IOException();
@@ -60,7 +62,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         });
 
         await (succeeds ? group.AcknowledgedAsync(1) : group.DeadLetteredAsync(1));
-        Assert.Equal(["1 ", """2 {"failures":1}""", """3 {"failures":2}"""], seen);
+        Assert.Equal(["1 after 0 failures", "2 after 1 failures", "3 after 2 failures"], seen);
         Assert.False(await client.Database.KeyExistsAsync(attempts));
     }
 

@@ -83,7 +83,7 @@ public sealed class FinalCommitFaultTests
         await database.ExecuteAsync("CLIENT", "KILL", "TYPE", "replica");
         isCut.SetResult();
         await Eventually.TrueAsync(
-            async () => await database.KeyExistsAsync(StreamKeys.FailureOf(stream, "g", (await database.StreamRangeAsync(stream))[0].Id!)),
+            () => database.KeyExistsAsync(StreamKeys.FailuresOf(stream, "g")),
             "the first commit has failed to become durable");
         Assert.Equal(1, await host.Store.BalanceAsync("a"));
         own.Server.Kill();

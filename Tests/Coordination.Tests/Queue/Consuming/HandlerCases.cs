@@ -130,9 +130,11 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
         await host.Events.PublishAsync(new Credited("a"));
 
         await Eventually.TrueAsync(async () => await host.Store.BalanceAsync("a") == 2, "each group has its effect");
-        var key = (string)(await host.Get<RedisDeployment>().DatabaseOf(Stream).ExecuteAsync("KEYS", $"handled:*:g%3A{_name}:*"))[0]!;
-        await Eventually.TrueAsync(async () => await host.Database.KeyTimeToLiveAsync(key) < TimeSpan.FromDays(1), "the event is acknowledged");
-        Assert.InRange((await host.Database.KeyTimeToLiveAsync(key))!.Value.TotalMinutes, 110, 120);
+        await Eventually.HoldsAsync(async () =>
+        {
+            var keys = await host.Get<RedisDeployment>().DatabaseOf(Stream).ExecuteAsync("KEYS", $"handled:*:g%3A{_name}:*");
+            Assert.InRange((await host.Database.KeyTimeToLiveAsync((string)keys[0]!))?.TotalMinutes ?? 0, 110, 241);
+        }, "the mark is archived");
     }
 
     [Fact]

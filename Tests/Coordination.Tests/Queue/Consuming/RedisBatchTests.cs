@@ -39,7 +39,7 @@ public sealed class RedisBatchTests(RedisFixture redis) : BatchCases, IClassFixt
         var database = connection.GetDatabase();
         await foreach (var key in connection.GetServers()[0].KeysAsync(pattern: "handled:*"))
         {
-            if (await database.KeyTimeToLiveAsync(key) <= TimeSpan.FromHours(1))
+            if (await database.KeyTimeToLiveAsync(key) <= TimeSpan.FromMinutes(121))
             {
                 await database.KeyDeleteAsync(key);
             }

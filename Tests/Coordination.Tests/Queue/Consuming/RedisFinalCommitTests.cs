@@ -24,7 +24,7 @@ public sealed class RedisFinalCommitTests(RedisFixture redis) : FinalCommitCases
         var database = connection.GetDatabase();
         await foreach (var key in connection.GetServers()[0].KeysAsync(pattern: "handled:*"))
         {
-            if (await database.KeyTimeToLiveAsync(key) <= Window)
+            if (await database.KeyTimeToLiveAsync(key) <= (2 * Window) + TimeSpan.FromSeconds(1))
             {
                 await database.KeyDeleteAsync(key);
             }

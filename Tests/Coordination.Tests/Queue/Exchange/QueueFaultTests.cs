@@ -229,17 +229,6 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Large_entry_of_another_program_lowers_the_size_of_reads()
-    {
-        await AddAsync(_plain, new Webhook("a", 0), "padding", new string('x', 1_000_000));
-
-        await using var group = new RunningGroup<Webhook>(_client, _plain, _options);
-
-        await group.AcknowledgedAsync(1);
-        Assert.True(await _client.Database.SortedSetScoreAsync(StreamKeys.LargestOf(_plain.Keys.Single()), "bytes") > 1_000_000);
-    }
-
-    [Fact]
     public async Task One_call_reads_only_a_few_large_entries_that_follow_a_small_one()
     {
         foreach (var call in Webhooks(30))

@@ -67,7 +67,9 @@ function openDrawer(row, overview, remove) {
       }, { tone: "danger" })),
     row.state === "pending" && row.error && !status?.isPaused && overview.mayAct && h("div.actions", button("Retry now", async () => {
       const request = { stream: row.stream, group: row.group, id: row.id };
-      finish(await act("events/retry", request, `The group ${row.group} was asked to retry the event. Refresh to see the result.`));
+      // The row stays, because the retry may fail too.
+      await act("events/retry", request, `The group ${row.group} was asked to retry the event. Refresh to see the result.`);
+      dialog.close();
     }, { tone: "primary" })),
     row.state === "scheduled" && overview.mayAct && h("div.actions",
       changeTimer("run", "Run timer now", "Its groups receive the event before its time.", "The timer is due now.", "primary"),

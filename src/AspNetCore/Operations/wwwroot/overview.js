@@ -69,7 +69,7 @@ function draw(root, state, others, isComplete) {
       tile("Waiting", "waiting", sum(groups, group => group.lag), "not delivered yet"),
       tile("Scheduled", "scheduled", sum(state.streams, stream => stream.scheduled), "due at a later time")),
     h("h2", "Consumer groups"),
-    table(["Group", "State", "#Instances", "#Waiting", "#Pending", "#Oldest pending", "Backlog trend", ...state.mayAct ? ["Action"] : []],
+    table(["Group", "State", "#Instances", "#Waiting (lag)", "#Pending", "#Oldest pending", "Backlog trend", ...state.mayAct ? ["Action"] : []],
       groups.map(group => rowOf(group, state.mayAct)), "No consumer group was found."),
     keysOf(state));
 }

@@ -32,9 +32,12 @@ internal sealed class EventStream
 
     public TimeSpan? DeadLetterRetentionPeriod { get; init; }
 
+    /// <summary>Gets or sets a value indicating whether this instance has a handler for the stream.</summary>
+    public bool IsHandled { get; set; }
+
     /// <summary>
-    /// Gets or sets a value indicating whether this instance publishes to the stream or sets its retention. Only then does it trim the
-    /// stream. Otherwise, a consumer with the default retention would delete events that the publisher wants to keep.
+    /// Gets or sets a value indicating whether this instance publishes to the stream or sets its retention. Only then does it store its
+    /// <see cref="RetentionPeriod"/> in Redis.
     /// </summary>
     public bool IsOwned
     {

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text.Json;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 
@@ -30,15 +31,27 @@ internal sealed class EventTypes
 
         foreach (var type in handled)
         {
-            Of(type);
+            Of(type).Stream.IsHandled = true;
         }
     }
+
+    /// <summary>Gets the signal that is raised when this instance first publishes to a stream.</summary>
+    public ChangeSignal FirstPublish { get; } = new();
 
     /// <summary>Gets the streams that were configured, handled or used so far.</summary>
     public IEnumerable<EventStream> Streams => _streams.Values;
 
     /// <summary>Returns the description of a type or, in a class hierarchy, that of its root class.</summary>
     public EventType Of(Type type) => _types.TryGetValue(type, out var known) ? known : Add(type);
+
+    public void NotePublish(EventStream stream)
+    {
+        if (!stream.IsOwned)
+        {
+            stream.IsOwned = true;
+            FirstPublish.Raise();
+        }
+    }
 
     /// <summary>Returns the description of a type; null if this instance has not used it as an event.</summary>
     public EventType? Find(Type type) => _types.GetValueOrDefault(type);

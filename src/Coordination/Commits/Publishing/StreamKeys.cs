@@ -17,14 +17,17 @@ internal static class StreamKeys
     /// <summary>The temporary stream that replaces a stream after an erasure; see <c>compact.lua</c>.</summary>
     public static string CopyOf(string stream) => $"{stream}:copy";
 
-    /// <summary>The sorted set whose member <c>bytes</c> has the size of the largest recent entry, if there was a large one.</summary>
-    public static string LargestOf(string stream) => $"{stream}:largest";
+    /// <summary>The hash with the retention period of each service that publishes to a stream, for all its partitions.</summary>
+    public static string RetentionOf(string streamName) => $"{streamName}:retention";
 
     /// <summary>The hash that records a group's <see cref="EventContext.Generation"/>, and whether it is paused.</summary>
     public static string StateOf(string stream, string group) => $"{stream}:state:{Escape(group)}";
 
     /// <summary>The hash with the <see cref="Queue.EntryAttempts"/> of a group's unfinished entries.</summary>
     public static string AttemptsOf(string stream, string group) => $"{stream}:queue:{Escape(group)}:attempts";
+
+    /// <summary>The hash with the texts of the exceptions that the attempts refer to.</summary>
+    public static string FailuresOf(string stream, string group) => $"{stream}:queue:{Escape(group)}:failures";
 
     /// <summary>The hash with the events that each worker of a group has.</summary>
     public static string RunsOf(string stream, string group) => $"{stream}:queue:{Escape(group)}:runs";
@@ -35,7 +38,10 @@ internal static class StreamKeys
     /// <summary>The keys that the queue scripts receive. <c>queue-keys.lua</c> describes each one.</summary>
     public static RedisKey[] QueueOf(string stream, string group)
     {
-        string[] own = ["ready", "blocked", "delayed", "unreadable", "formats", "lanes", "turns", "sizes", "attempts", "runs"];
+        string[] own =
+        [
+            "ready", "blocked", "delayed", "unreadable", "formats", "lanes", "turns", "sizes", "attempts", "failures", "large", "runs",
+        ];
         string[] shared = ["owners", "slots", "holds", "claims"];
         return
         [
@@ -45,14 +51,9 @@ internal static class StreamKeys
             .. shared.Select(name => $"{PrefixOfGroup(group)}{HashTag.Of(stream)}:{name}"),
             DeadLettersOf(stream),
             .. ScheduleOf(stream),
-            LargestOf(stream),
             ErasedOf(stream),
         ];
     }
-
-    /// <summary>The key with the last exception of an entry that waits for its retry. It expires by itself.</summary>
-    public static string FailureOf(string stream, string group, string entryId)
-        => $"{stream}:failure:{Escape(group)}:{entryId}";
 
     /// <summary>The schedule of a stream: a sorted set of event ids with their due times, and a hash with the events.</summary>
     public static RedisKey[] ScheduleOf(string stream) => [$"{stream}:schedule", $"{stream}:scheduled"];

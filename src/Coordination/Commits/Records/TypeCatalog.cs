@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>The stage of each <see cref="TypeChange"/> of one record type in one partition. Immutable.</summary>
 /// <remarks>
-/// The first record of a partition is committed together with its catalog, so a partition without a catalog is empty.
+/// The first record of a partition is committed no earlier than its catalog, so a partition without a catalog is empty.
 /// A commit that has read the catalog checks its version, so a stalled instance cannot miss the start of a migration.
 /// </remarks>
 internal sealed class TypeCatalog(RecordType type, StoredValue stored)
@@ -123,9 +123,11 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
 
     private string? FindUndeclaredIndex()
     {
-        foreach (var change in UndeclaredChanges(ChangeStage.Required))
+        foreach (var change in UndeclaredChanges(ChangeStage.Provisional))
         {
-            if (change.AddedIndex is { } name && !IsRemoved(name))
+            // A migration can complete any other index later, but it cannot undo a duplicate.
+            var isBinding = change.AddsUniqueIndex || _stages[change] >= ChangeStage.Required;
+            if (isBinding && change.AddedIndex is { } name && !IsRemoved(name))
             {
                 return $"This code cannot write '{type.Name}', because it does not declare the {change}. "
                     + $"Deploy code that declares this index, or RemoveIndex(\"{name}\").";

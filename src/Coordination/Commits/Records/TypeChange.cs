@@ -9,6 +9,8 @@ internal sealed record TypeChange(string Text)
     /// <summary>Gets the name of the index that the change adds; null for other changes.</summary>
     public string? AddedIndex => Text.Split(' ', ':') is ["index", var name, ..] ? name : null;
 
+    public bool AddsUniqueIndex => AddedIndex is not null && Text.Split(':').Skip(1).Contains("unique");
+
     /// <summary>Gets the version that the change introduces; 0 for other changes.</summary>
     public int Version => Text.Split(' ') is ["version", var number] ? int.Parse(number, CultureInfo.InvariantCulture) : 0;
 
@@ -39,7 +41,7 @@ internal enum ChangeStage
 
     /// <summary>
     /// Every record was written with the change. Code that does not declare the change may still write, which sets the
-    /// stage back to <see cref="Used"/>. No other stage goes back.
+    /// stage back to <see cref="Used"/>. No other stage goes back. A unique index already refuses such code.
     /// </summary>
     Provisional,
 

@@ -23,13 +23,7 @@ internal sealed class CommitCall
 
         foreach (var (key, version) in commit.Reads)
         {
-            if (HashField.Parse(key) is { } field)
-            {
-                Add("unchanged-field", field.Key, field.Name, version);
-                continue;
-            }
-
-            Add("unchanged", key, version);
+            AddCheck(key, version);
         }
 
         foreach (var name in commit.FreeLocks)
@@ -75,6 +69,23 @@ internal sealed class CommitCall
 
     private static long ToMilliseconds(TimeSpan time) => (long)Math.Ceiling(time.TotalMilliseconds);
 
+    private void AddCheck(string key, string version)
+    {
+        if (HashField.Parse(key) is { } field)
+        {
+            Add("unchanged-field", field.Key, field.Name, version);
+        }
+        else if (MarkKey.Parse(key) is { } mark)
+        {
+            Add("unchanged-mark", mark.Key, version, mark.Hash);
+            Keys.AddRange(mark.Archives.Select(archive => (RedisKey)archive));
+        }
+        else
+        {
+            Add("unchanged", key, version);
+        }
+    }
+
     private void AddWrite(Change.Write write)
     {
         if (write.Stored.Value is not { } value)
@@ -94,7 +105,8 @@ internal sealed class CommitCall
         }
         else if (write.TimeToLive is { } time)
         {
-            Add("SET", write.Key, text, "PX", ToMilliseconds(time));
+            var key = MarkKey.Parse(write.Key)?.Key ?? write.Key;
+            Add("SET", key, text, "PX", ToMilliseconds(time));
         }
         else
         {

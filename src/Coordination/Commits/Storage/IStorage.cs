@@ -3,7 +3,7 @@ namespace AspireRedis.Coordination;
 /// <summary>The place where transactions read and commit. Implementations are safe for concurrent use.</summary>
 internal interface IStorage
 {
-    /// <summary>Returns the current value and version of a key or a <see cref="HashField"/>.</summary>
+    /// <summary>Returns the current value and version of a key, a <see cref="HashField"/> or a <see cref="MarkKey"/>.</summary>
     Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken);
 
     /// <summary>Returns the time until a key expires; null if it never does, or does not exist.</summary>
@@ -40,6 +40,9 @@ internal interface IStorage
 
     /// <summary>Returns the key of a lease that a commit can check; null for any other lease.</summary>
     string? KeyOf(ILease lease);
+
+    /// <summary>Returns true if an outage of this storage has caused an exception. Another Redis does not count.</summary>
+    bool IsOwnOutage(Exception failure);
 }
 
 /// <summary>The result of a commit.</summary>

@@ -18,6 +18,11 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     public async Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken)
     {
+        if (MarkKey.Parse(key) is { } mark)
+        {
+            return await ReadMarkAsync(mark, cancellationToken).ConfigureAwait(false);
+        }
+
         var field = HashField.Parse(key);
         var name = field?.Key ?? key;
         var text = (byte[]?)await QueryAsync(name, GetAsync, cancellationToken).ConfigureAwait(false);
@@ -106,10 +111,28 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     public string? KeyOf(ILease lease) => QueuedLease.Of(lease, deployment)?.Key;
 
+    public bool IsOwnOutage(Exception failure) => RedisFailure.IsOutageOf(failure, deployment.HasPrimary);
+
     private static bool HasHeader(byte[] text)
         => text.Length >= HeaderLength
             && text[StoredValue.VersionLength] == ' '
             && Ascii.IsValid(text.AsSpan(0, HeaderLength));
+
+    private async Task<StoredValue> ReadMarkAsync(MarkKey mark, CancellationToken cancellationToken)
+    {
+        // A mark moves only from its key into a set, so this order cannot miss it.
+        var stored = await ReadAsync(mark.Key, cancellationToken).ConfigureAwait(false);
+        if (stored.Value is not null)
+        {
+            return stored;
+        }
+
+        var found = await Task.WhenAll(mark.Archives.Select(IsInAsync)).ConfigureAwait(false);
+        return found.Contains(true) ? MarkKey.Archived : StoredValue.Missing;
+
+        Task<bool> IsInAsync(string archive)
+            => QueryAsync(archive, database => database.SetContainsAsync(archive, mark.Hash, CommandFlags.DemandMaster), cancellationToken);
+    }
 
     private Task<T> QueryAsync<T>(string key, Func<IDatabase, Task<T>> command, CancellationToken cancellationToken = default)
         => deployment.RunAsync(key, command, repeatable: true, cancellationToken).AsReadAsync();

@@ -54,6 +54,14 @@ local function commit(next_key, at, last_argument)
       if versions[key] ~= ARGV[from] then failed[#failed + 1] = number end
     elseif name == 'unchanged-field' then
       if string.sub(redis.call('HGET', key, ARGV[from]) or '', 1, 16) ~= ARGV[from + 1] then failed[#failed + 1] = number end
+    elseif name == 'unchanged-mark' then
+      -- The next two keys are the sets of archived marks. See MarkKey.cs.
+      local version, hash = redis.call('GETRANGE', key, 0, 15), ARGV[from + 1]
+      for i = next_key, next_key + 1 do
+        if version == '' and redis.call('SISMEMBER', KEYS[i], hash) == 1 then version = 'archived' end
+      end
+      if version ~= ARGV[from] then failed[#failed + 1] = number end
+      next_key = next_key + 2
     elseif name == 'free' then
       -- The second key is the lock's queue.
       if redis.call('EXISTS', key, KEYS[next_key]) > 0 then failed[#failed + 1] = number end

@@ -263,7 +263,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         DateTimeOffset at,
         IReadOnlyDictionary<string, string>? headers)
     {
-        type.Stream.IsOwned = true;
+        Store.Events.NotePublish(type.Stream);
         var span = StreamTelemetry.StartSend(part, eventId);
         _spans.Push(span);
 

@@ -25,6 +25,7 @@ internal sealed class TransactionIndexes(Transaction tx)
 
         var list = declared.GetListName(value, partitionKey, tx.Store.Records.Json);
         var tag = partitionKey is null ? type.Layout.Tags[0] : type.TagOf(partitionKey);
+        await StoreCatalogIfMissingAsync(type, tag).ConfigureAwait(false);
         var catalog = await ReadCatalogAsync(type, tag).ConfigureAwait(false);
         catalog.ThrowIfIncomplete(declared);
 
@@ -187,6 +188,33 @@ internal sealed class TransactionIndexes(Transaction tx)
     }
 
     private string KeyOf(RecordType type, string list) => type.IndexKeyOf(list, Partition);
+
+    /// <summary>Makes the unique indexes of an empty partition binding for all writers, before one of them answers a query.</summary>
+    /// <remarks>This is a commit of its own, because the function may write nothing, or may not be allowed to.</remarks>
+    private async Task StoreCatalogIfMissingAsync(RecordType type, string tag)
+    {
+        if (type.Catalogs.TryGetValue(tag, out var cached) && cached.Value is not null)
+        {
+            return;
+        }
+
+        var storage = tx.Store.Storage;
+        var key = TypeCatalog.KeyOf(type, tag);
+        for (var run = 0; ; run++)
+        {
+            var catalog = new TypeCatalog(type, await storage.ReadAsync(key, CancellationToken.None).ConfigureAwait(false));
+            if (catalog.IsStored)
+            {
+                return;
+            }
+
+            var commit = new Commit { Kind = CommitKind.System, MayExceedMemory = true, EarlierRuns = run };
+            commit.Reads[key] = catalog.Version;
+            new Transaction(tx.Store, commit, new ReadCache(storage)).Write(key, catalog.AdvanceTo(ChangeStage.Used));
+            await storage.EnsureAsync(type.Layout, store: true).ConfigureAwait(false);
+            await storage.CommitAsync(commit).ConfigureAwait(false);
+        }
+    }
 
     /// <summary>Throws if a write would undo a migration. Otherwise, adds this code's declarations to the catalog.</summary>
     private async ValueTask CheckCatalogAsync(RecordType type)

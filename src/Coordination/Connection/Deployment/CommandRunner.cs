@@ -126,21 +126,20 @@ internal static class CommandRunner
         CancellationToken cancellationToken)
     {
         var start = primary.Clock.GetTimestamp();
-        await primary.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
-
         var guard = primary.Guard;
         var byText = false;
         var mayBeApplied = false;
-
-        // The Sentinels of a standby region report no primary. The guard then throws, instead of waiting for one.
-        var epoch = -1L;
-        if (guard is not null && (isGuarded || primary.Route is { Primary: null }))
-        {
-            epoch = await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
-        }
-
         try
         {
+            await primary.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
+
+            // The Sentinels of a standby region report no primary. The guard then throws, instead of waiting for one.
+            var epoch = -1L;
+            if (guard is not null && (isGuarded || primary.Route is { Primary: null }))
+            {
+                epoch = await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
+            }
+
             while (true)
             {
                 cancellationToken.ThrowIfCancellationRequested();
@@ -179,9 +178,15 @@ internal static class CommandRunner
                 }
             }
         }
-        catch (Exception e) when (mayBeApplied && RedisFailure.ImpliesNotApplied(e))
+        catch (Exception e)
         {
-            throw new RedisOutcomeUnknownException(e);
+            RedisFailure.SetOrigin(e, primary);
+            if (mayBeApplied && RedisFailure.ImpliesNotApplied(e))
+            {
+                throw new RedisOutcomeUnknownException(e);
+            }
+
+            throw;
         }
     }
 

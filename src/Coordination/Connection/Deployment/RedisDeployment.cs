@@ -310,6 +310,9 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// </summary>
     public ValueTask DisposeAsync() => Topology.DisposeAsync();
 
+    /// <summary>Returns true if an object is, or has been, one of this deployment's primaries.</summary>
+    internal bool HasPrimary(object origin) => origin is RedisPrimary primary && (Topology.Owns(primary) || Topology.Current.Owns(primary));
+
     /// <summary>Returns the primary that stores a key.</summary>
     internal RedisPrimary PrimaryOf(RedisKey key) => Topology.Current.PrimaryOf(key);
 

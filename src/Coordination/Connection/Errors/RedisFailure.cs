@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using System.Runtime.CompilerServices;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -24,6 +25,9 @@ internal enum RedisFailureKind
 /// <summary>Classifies the exceptions of failed commands.</summary>
 public static class RedisFailure
 {
+    // The servers that have caused each exception. The exceptions of StackExchange.Redis have no such property.
+    private static readonly ConditionalWeakTable<Exception, object> s_origins = [];
+
     /// <summary>
     /// Returns whether an outage of Redis or its replicas has caused an exception, so that other calls would have
     /// failed too. This includes a Redis that is full, and a region that is not active.
@@ -43,6 +47,31 @@ public static class RedisFailure
             => true,
         _ => IsOutage(exception.InnerException),
     };
+
+    /// <summary>Records which servers have caused an exception.</summary>
+    internal static void SetOrigin(Exception exception, object origin) => s_origins.TryAdd(exception, origin);
+
+    /// <summary>Returns true for an outage, unless it comes from other servers or from a client of the application.</summary>
+    internal static bool IsOutageOf(Exception exception, Func<object, bool> isOwnOrigin)
+    {
+        if (!IsOutage(exception))
+        {
+            return false;
+        }
+
+        var isFromLibrary = false;
+        for (var cause = exception; cause is not null; cause = cause.InnerException)
+        {
+            if (s_origins.TryGetValue(cause, out var origin))
+            {
+                return isOwnOrigin(origin);
+            }
+
+            isFromLibrary |= cause is CoordinationException;
+        }
+
+        return isFromLibrary;
+    }
 
     /// <summary>Returns whether the library may send a failed command again.</summary>
     internal static RedisFailureKind Of(Exception exception) => exception switch

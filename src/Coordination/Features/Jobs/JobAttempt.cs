@@ -95,7 +95,8 @@ internal sealed class JobAttempt(
     {
         var options = job.Options;
         var maxAttempts = options.AtMostOnce || state.Open!.IsRequested ? 1 : options.MaxAttempts;
-        var decision = new RetryPolicy(maxAttempts, options.RetryDelay, options.RetryDelay).Decide(delivery.Attempts, failure);
+        var retries = new RetryPolicy(maxAttempts, options.RetryDelay, options.RetryDelay);
+        var decision = retries.Decide(delivery.Attempts, failure, environment.Records.Storage);
         var outcome = decision.BlamesEvent ? RecurringJobOutcome.Failed : RecurringJobOutcome.Interrupted;
         return new AttemptResult(outcome, failure) { Decision = decision };
     }

@@ -13,17 +13,12 @@ internal sealed class JobHandler : EventRoute
 
     private readonly JobDefinition _job;
     private readonly JobEnvironment _environment;
-    private readonly CancellationToken _outOfTime;
 
-    /// <param name="job">The definition of the jobs.</param>
-    /// <param name="environment">The shared services.</param>
-    /// <param name="outOfTime">The token that is cancelled when the host does not wait any longer.</param>
-    public JobHandler(JobDefinition job, JobEnvironment environment, CancellationToken outOfTime)
+    public JobHandler(JobDefinition job, JobEnvironment environment)
         : base(new EventType(typeof(JobEvent), new EventOptions(), job.Stream, JobJson.Default.Options))
     {
         _job = job;
         _environment = environment;
-        _outOfTime = outOfTime;
 
         var options = job.ToGroupOptions(idleInterval: Store.CheckInterval * 2);
         if (job.Options.CommitPartition is { } declared)
@@ -56,13 +51,14 @@ internal sealed class JobHandler : EventRoute
         Delivery delivery,
         Func<CancellationToken, Task<DeliveryDecision>> workAsync)
     {
-        using var interrupted = CancellationTokenSource.CreateLinkedTokenSource(delivery.Token, _outOfTime);
+        // The delivery gets another token while the job's code runs.
+        var interrupted = delivery.Token;
         try
         {
-            var decision = await workAsync(interrupted.Token).ConfigureAwait(false);
+            var decision = await workAsync(interrupted).ConfigureAwait(false);
             if (decision.IsAcknowledged)
             {
-                await Monitor.CheckOverdueAsync(interrupted.Token).ConfigureAwait(false);
+                await Monitor.CheckOverdueAsync(interrupted).ConfigureAwait(false);
                 Group.Failures.Clear(_job.Stream.Parts[0], Work);
             }
 

@@ -25,6 +25,13 @@ internal sealed record InstanceReport(
     /// <summary>Gets the time at which Redis stored the report, by the server's clock.</summary>
     public DateTimeOffset? At { get; init; }
 
+    /// <summary>Gets the time from the start of the instance until this report.</summary>
+    public TimeSpan? Uptime { get; init; }
+
+    /// <summary>Gets a value indicating whether the instance has recently ended in its first seconds, without a shutdown.</summary>
+    [JsonIgnore]
+    public bool HasCrashedEarly { get; init; }
+
     /// <summary>Gets the key of the hash from which the report was read.</summary>
     [JsonIgnore]
     public string? Key { get; init; }

@@ -60,6 +60,8 @@ internal sealed class InstanceReporter(
             Migrations: migrations.Unfinished,
             FailedChecks: _failedChecks)
         {
+            Uptime = _startBeganAt is { } began ? clock.GetElapsedTime(began) : null,
+
             // The name of a lock can contain personal data, and all services can read the reports.
             Locks = [.. WaiterCount.ReadAll().Select(locks => _isDevelopment ? locks : locks with { Lock = null })],
         };
@@ -147,7 +149,7 @@ internal sealed class InstanceReporter(
         var json = JsonSerializer.Serialize(report, ReportJson.Default.InstanceReport);
         var own = deployment.UserKeys;
         RedisValue[] arguments
-            = [report.Id, json, own.User, InstanceReports.MaxAge.TotalMilliseconds, InstanceReports.MaxGap.TotalMilliseconds];
+            = [report.Id, json, own.User, InstanceReports.KeptFor.TotalMilliseconds, InstanceReports.MaxGap.TotalMilliseconds];
         await deployment.EvaluateAsync(s_reportScript, [own.Reports, UserKeys.Reporters], arguments, cancellationToken)
             .ConfigureAwait(false);
     }

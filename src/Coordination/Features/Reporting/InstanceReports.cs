@@ -15,6 +15,9 @@ internal sealed class InstanceReports(RedisDeployment deployment)
     /// <summary>The longest normal gap between two reports: an interval of 5 s, 5 s for health checks, and 1 s of margin.</summary>
     public static readonly TimeSpan MaxGap = TimeSpan.FromSeconds(11);
 
+    /// <summary>The time for which the report of a replaced instance stays, so that repeated crashes are noticed.</summary>
+    public static readonly TimeSpan KeptFor = TimeSpan.FromMinutes(2);
+
     private static readonly TimeSpan s_refreshInterval = TimeSpan.FromMilliseconds(500);
 
     private readonly Lock _lock = new();
@@ -74,7 +77,11 @@ internal sealed class InstanceReports(RedisDeployment deployment)
         // Ages are measured from the newest report, not from the current time. Otherwise, all instances would seem to
         // have stopped while Redis refuses writes.
         var oldest = reports.Max(report => report.At) - MaxAge;
-        _latest = reports.ConvertAll(report => report with { IsRunning = report.IsRunning && report.At > oldest });
+        _latest = reports.ConvertAll(report => report with
+        {
+            IsRunning = report.IsRunning && report.At > oldest,
+            HasCrashedEarly = report.IsRunning && report.At <= oldest && report.At > oldest - KeptFor && report.Uptime < MaxAge,
+        });
         return [.. _latest];
     }
 

@@ -1,6 +1,6 @@
 #!lua flags=allow-oom
 -- KEYS: the reports of one Redis user's instances, and the set of all users with reports.
--- ARGV: the instance's id (32 characters, then the name of its service), its report, the user, and InstanceReports.MaxAge
+-- ARGV: the instance's id (32 characters, then the name of its service), its report, the user, and InstanceReports.KeptFor
 -- and MaxGap in ms. Returns nothing.
 --@include server-ms
 local now = server_ms()

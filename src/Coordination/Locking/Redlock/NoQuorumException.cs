@@ -17,6 +17,9 @@ public sealed class NoQuorumException : CoordinationException
     {
         Resource = resource;
         Errors = errors;
+
+        // Lock nodes are not the Redis of a queue, so their outage uses up the attempts of an event.
+        RedisFailure.SetOrigin(this, errors);
     }
 
     /// <summary>Gets the name of the lease.</summary>

@@ -12,7 +12,7 @@ namespace AspireRedis.Coordination.Queue;
 [SuppressMessage("Design", "CA1001", Justification = "The semaphore has no wait handle, and a late handler may still release it.")]
 internal sealed class Consumer
 {
-    // After the drain timeout, the time for cancelled handlers to end, and for the queue to take their events back.
+    // The time that the queue gets to take the events back, when there is no more handler to wait for.
     private static readonly TimeSpan s_releaseTimeout = TimeSpan.FromSeconds(3);
 
     // A worker that has been busy for this long is not expected to become free soon.
@@ -25,6 +25,7 @@ internal sealed class Consumer
     private readonly Dictionary<EventRun, Task> _working = [];
     private readonly SemaphoreSlim _changed = new(0);
     private long? _stoppingSince;
+    private long? _releasingSince;
     private int _firstPartition;
 
     // The number of handlers that still run although they have lost their events.
@@ -59,9 +60,7 @@ internal sealed class Consumer
 
     private bool IsStopping => _stoppingSince is not null;
 
-    /// <summary>Gets the time since the end of the drain timeout; negative before.</summary>
-    private TimeSpan SinceDrained
-        => _stoppingSince is { } since ? Stopwatch.GetElapsedTime(since) - _group.Options.DrainTimeout : TimeSpan.MinValue;
+    private bool IsDrainOver => _stoppingSince is { } since && Stopwatch.GetElapsedTime(since) >= _group.Options.DrainTimeout;
 
     // Abandoned handlers free their workers only up to a bound, so that they cannot use up the instance's memory.
     private int FreeWorkers
@@ -70,17 +69,19 @@ internal sealed class Consumer
     /// <inheritdoc cref="IEventQueue.CreateAsync"/>
     public Task CreateAsync(CancellationToken cancellationToken) => _queue.CreateAsync(cancellationToken);
 
-    /// <summary>Consumes events until the token is cancelled. Running handlers can then finish within the drain timeout.</summary>
+    /// <summary>Consumes events until the instance stops.</summary>
+    /// <param name="stopping">The token after which no handler starts. Running ones are cancelled after the drain timeout.</param>
+    /// <param name="outOfTime">The token after which a cancelled handler loses its event, although it has not returned.</param>
     /// <returns>A task that completes when the instance has stopped. It does not fail when Redis is unavailable.</returns>
     /// <exception cref="PartitionException">The stream is partitioned differently in Redis.</exception>
-    public Task RunAsync(CancellationToken stopping) => Background.Run(async () =>
+    public Task RunAsync(CancellationToken stopping, CancellationToken outOfTime) => Background.Run(async () =>
     {
         using var stopped = new CancellationTokenSource();
         using var registration = stopping.Register(Wake);
         var watching = _queue.WatchAsync(number => _partitions[number].Notify(), stopped.Token);
         try
         {
-            await LoopAsync(stopping, stopped.Token).ConfigureAwait(false);
+            await LoopAsync(stopping, outOfTime, stopped.Token).ConfigureAwait(false);
         }
         finally
         {
@@ -89,10 +90,7 @@ internal sealed class Consumer
         }
     });
 
-    /// <summary>Waits for the handlers that have ignored their cancellation. Call it after the consumer has stopped.</summary>
-    public Task WhenHandlersEndAsync() => Task.WhenAll(_working.Values);
-
-    private async Task LoopAsync(CancellationToken stopping, CancellationToken stopped)
+    private async Task LoopAsync(CancellationToken stopping, CancellationToken outOfTime, CancellationToken stopped)
     {
         while (true)
         {
@@ -102,14 +100,14 @@ internal sealed class Consumer
                 Array.ForEach(_partitions, partition => partition.Stop());
             }
 
-            SuperviseWorkers();
+            var isOutOfTime = IsStopping && outOfTime.IsCancellationRequested;
+            SuperviseWorkers(isOutOfTime);
             foreach (var partition in _partitions)
             {
                 StartRuns(partition.TakeReply());
             }
 
-            var isDone = IsStopping && Array.TrueForAll(_partitions, partition => partition.HasNoEvents);
-            if (isDone || SinceDrained > s_releaseTimeout)
+            if (IsStopping && HasStopped(isOutOfTime))
             {
                 return;
             }
@@ -117,6 +115,22 @@ internal sealed class Consumer
             StartExchanges(stopped);
             await _changed.WaitAsync(SleepMilliseconds(), CancellationToken.None).ConfigureAwait(false);
         }
+    }
+
+    private bool HasStopped(bool isOutOfTime)
+    {
+        if (Array.TrueForAll(_partitions, partition => partition.HasNoEvents))
+        {
+            return true;
+        }
+
+        // Redis may be unavailable. Other instances then take the events over later.
+        if (isOutOfTime || (IsDrainOver && _working.Keys.All(run => run.HasEnded)))
+        {
+            _releasingSince ??= Stopwatch.GetTimestamp();
+        }
+
+        return _releasingSince is { } since && Stopwatch.GetElapsedTime(since) > s_releaseTimeout;
     }
 
     private void Wake()
@@ -129,9 +143,9 @@ internal sealed class Consumer
         }
     }
 
-    private void SuperviseWorkers()
+    private void SuperviseWorkers(bool isOutOfTime)
     {
-        var isDrained = SinceDrained >= TimeSpan.Zero;
+        var mustCancel = isOutOfTime || IsDrainOver;
         var abandoned = 0;
         foreach (var (run, working) in _working)
         {
@@ -142,8 +156,9 @@ internal sealed class Consumer
                 continue;
             }
 
-            if (isDrained)
+            if (mustCancel)
             {
+                run.IsCancelledByShutdown |= !run.Limit.Token.IsCancellationRequested;
                 run.Cancel();
             }
             else if (run.MayStall && (IsStopping || run.Age > EventRun.MaxAge))
@@ -152,7 +167,9 @@ internal sealed class Consumer
                 _worker.ExpectSlowHandlers();
             }
 
-            if (!run.HasEnded && run.Limit.IsOverdue())
+            // Otherwise, the next event of the key would start in another instance while this handler cleans up.
+            var keepsEvent = run.IsCancelledByShutdown && !isOutOfTime;
+            if (!run.HasEnded && !keepsEvent && run.Limit.IsOverdue())
             {
                 run.End();
             }

@@ -93,12 +93,12 @@ public class ConsumerGroupOptions
 
     /// <summary>
     /// Gets or sets how long Redis remembers an event's final commit after the event was acknowledged. A duplicate that arrives later
-    /// counts as a new event. Default 1 h, at most a year.
+    /// may count as a new event. Redis frees the memory after at most twice this time. Default 1 h, at most a year.
     /// </summary>
     public TimeSpan DeduplicationPeriod { get; set; } = TimeSpan.FromHours(1);
 
     /// <summary>
-    /// Gets or sets the number of failed deliveries after which an entry becomes a dead letter. An outage of Redis or its replicas, a
+    /// Gets or sets the number of failed deliveries after which an entry becomes a dead letter. An outage of the group's own Redis, a
     /// shutdown and a <see cref="RetryLaterException"/> do not count. Crashes are counted separately: after 10, or this number if it is
     /// lower, the entry gets one last try. Default 40, which lasts for more than an hour with the default delays.
     /// </summary>
@@ -119,7 +119,10 @@ public class ConsumerGroupOptions
     /// <summary>Gets or sets the maximum delay before a retry. Default 5 min.</summary>
     public TimeSpan MaxRetryDelay { get; set; } = TimeSpan.FromMinutes(5);
 
-    /// <summary>Gets or sets how long handlers can continue to run after the host has started to shut down. Default 10 s.</summary>
+    /// <summary>
+    /// Gets or sets the time from the start of the host's shutdown until running handlers are cancelled. A handler keeps its event until
+    /// it returns, or until <c>HostOptions.ShutdownTimeout</c> ends. Default 10 s.
+    /// </summary>
     public TimeSpan DrainTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>

@@ -13,7 +13,7 @@ internal sealed record HandlerRegistration(
 internal sealed record ConsumerGroupRegistration(string Stream, string Group);
 
 /// <summary>Runs the consumer groups of one deployment for the lifetime of the host.</summary>
-internal sealed class ConsumerGroupService : BackgroundService
+internal sealed class ConsumerGroupService : ConsumerService
 {
     private readonly List<Consumer> _groups = [];
     private readonly IHostApplicationLifetime? _host;
@@ -29,6 +29,7 @@ internal sealed class ConsumerGroupService : BackgroundService
         Func<string, ConsumerGroupOptions> optionsOf,
         IServiceScopeFactory scopes,
         IHostApplicationLifetime? host)
+        : base(host)
     {
         _host = host;
         foreach (var group in handlers.GroupBy(handler => handler.Group))
@@ -73,24 +74,9 @@ internal sealed class ConsumerGroupService : BackgroundService
     {
         // The web server starts last. If its port is in use, the process ends at once, which would interrupt the handlers.
         var applicationStarted = _host?.ApplicationStarted ?? new CancellationToken(canceled: true);
-        using var started = CancellationTokenSource.CreateLinkedTokenSource(applicationStarted, stoppingToken);
+        using var started = CancellationTokenSource.CreateLinkedTokenSource(applicationStarted, Stopping);
         await Task.Delay(Timeout.Infinite, started.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-
-        // If one group fails, this ends the others, so that the host learns of the failure.
-        using var ending = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken);
         await Task.WhenAll(_groups.Select(RunAsync)).ConfigureAwait(false);
-
-        async Task RunAsync(Consumer group)
-        {
-            try
-            {
-                await group.RunAsync(ending.Token).ConfigureAwait(false);
-            }
-            finally
-            {
-                await ending.CancelAsync().ConfigureAwait(false);
-            }
-        }
     }
 
     private static void ValidateTypes(string group, IEnumerable<HandlerRegistration> handlers, EventTypes events)

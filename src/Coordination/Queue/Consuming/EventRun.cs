@@ -51,6 +51,9 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
 
     public bool HasEnded { get; private set; }
 
+    /// <summary>Gets or sets a value indicating whether the shutdown has cancelled the handler, which may still clean up.</summary>
+    public bool IsCancelledByShutdown { get; set; }
+
     /// <summary>Gets a value indicating whether the queue has stored the outcomes of all events.</summary>
     public bool IsSettled => _confirmed is { IsFinal: true };
 
@@ -101,7 +104,12 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
     {
         failure = Limit.Explain(failure);
         retries ??= group.Options.Retries;
-        return Limit.IsInterrupted ? new(EntryOutcome.Cancelled, attempts, Cause: failure) : retries.Decide(attempts, failure);
+        if (Limit.IsInterrupted)
+        {
+            return new DeliveryDecision(EntryOutcome.Cancelled, attempts, Cause: failure);
+        }
+
+        return retries.Decide(attempts, failure, group.Store.Storage);
     }
 
     /// <summary>Records the outcome of an event. Unless it was a success, the rest of its lane returns to the queue.</summary>
@@ -147,7 +155,7 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
         {
             ReturnRest();
             var later = new RetryLaterException(delay, RetryScope.FairnessKey);
-            Finish(0, group.Options.Retries.Decide(events[0].Attempts, later));
+            Finish(0, group.Options.Retries.Decide(events[0].Attempts, later, group.Store.Storage));
         }
 
         End();

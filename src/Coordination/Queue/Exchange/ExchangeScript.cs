@@ -9,11 +9,6 @@ namespace AspireRedis.Coordination.Queue;
 /// <summary>Calls <c>exchange.lua</c> for one consumer in one partition. Not safe for concurrent use.</summary>
 internal sealed class ExchangeScript(GroupContext group, StreamPart part, string channelPrefix)
 {
-    private const int MaxStackTrace = 2_000;
-
-    // The time for which operators can still read an exception after the retry was due.
-    private static readonly TimeSpan s_failureGrace = TimeSpan.FromMinutes(10);
-
     // The script is not repeatable, because a second run would give the same run ids to other events.
     private static readonly RedisScript s_exchange = RedisScript.Load<ExchangeScript>("exchange");
 
@@ -57,6 +52,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         WriteTime(json, "heartbeat", options.HeartbeatInterval);
         WriteTime(json, "deduplicationPeriod", options.DeduplicationPeriod);
         WriteTime(json, "unreadableTimeout", options.UnreadableTimeout);
+        json.WriteNumber("batchSize", options.BatchSize);
         json.WriteBoolean("hasBatches", group.Routes.HasBatches);
         json.WriteBoolean("deletesHandled", options.DeleteHandled);
 
@@ -102,11 +98,14 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         _ => (byte)'-',
     };
 
+    private static IEnumerable<MarkKey> MarksOf(RunReport report)
+        => report.Decisions.Select(decision => decision.Mark).OfType<Mark>()
+            .Where(mark => mark.Partition == HashTag.Of(report.Run.Part.Key))
+            .Select(mark => mark.Place);
+
     private static void WriteMarks(Utf8JsonWriter json, RunReport report, List<RedisKey> keys)
     {
-        var marks = report.Decisions.Select(decision => decision.Mark).OfType<Mark>()
-            .Where(mark => mark.Partition == HashTag.Of(report.Run.Part.Key))
-            .ToList();
+        var marks = MarksOf(report).ToList();
         if (marks.Count == 0)
         {
             return;
@@ -137,16 +136,25 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         _readable.ForEach(format => json.WriteBoolean(format.Key, true));
         json.WriteEndObject();
 
+        // All marks of a group in one partition have the same archives.
+        foreach (var mark in request.Reports.SelectMany(MarksOf).Take(1))
+        {
+            json.WriteNumber("firstArchive", keys.Count + 1);
+            keys.AddRange(mark.Archives.Select(archive => (RedisKey)archive));
+        }
+
+        var texts = new FailureTexts();
         json.WriteStartArray("reports");
         foreach (var report in request.Reports)
         {
-            WriteReport(json, report, keys);
+            WriteReport(json, report, keys, texts);
         }
 
         json.WriteEndArray();
+        texts.WriteTexts(json);
     }
 
-    private void WriteReport(Utf8JsonWriter json, RunReport report, List<RedisKey> keys)
+    private static void WriteReport(Utf8JsonWriter json, RunReport report, List<RedisKey> keys, FailureTexts texts)
     {
         json.WriteStartObject();
         json.WriteString("run", report.Run.Id);
@@ -157,7 +165,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         {
             if (report.Decisions[i] is not { Attempts: null, Failure: null })
             {
-                WriteDetail(json, report.Run.Events[i].Id, report.Decisions[i], keys);
+                WriteDetail(json, report.Run.Events[i].Id, report.Decisions[i], texts);
             }
         }
 
@@ -165,12 +173,18 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         json.WriteEndObject();
     }
 
-    private void WriteDetail(Utf8JsonWriter json, string entryId, DeliveryDecision decision, List<RedisKey> keys)
+    private static void WriteDetail(Utf8JsonWriter json, string entryId, DeliveryDecision decision, FailureTexts texts)
     {
         json.WriteStartObject(entryId);
         if (decision.Attempts is { } attempts)
         {
-            json.WriteString("attempts", attempts.ToRecord());
+            json.WritePropertyName("attempts");
+            attempts.WriteTo(json);
+        }
+
+        if (decision.Attempts?.GivenUp?.Cause is { } cause)
+        {
+            texts.WriteReference(json, "cause", cause);
         }
 
         if (decision.UnknownFormat is { } format)
@@ -179,10 +193,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         }
         else if (decision.Failure is { } failure)
         {
-            keys.Add(StreamKeys.FailureOf(part.Key, group.Name, entryId));
-            json.WriteNumber("failureKey", keys.Count);
-            json.WriteString("failure", FailureText.Describe(failure, MaxStackTrace));
-            WriteTime(json, "failureTtl", decision.Delay + s_failureGrace);
+            texts.WriteReference(json, "failure", failure);
         }
 
         if (decision.Delay > TimeSpan.Zero)

@@ -20,6 +20,8 @@ internal sealed class RedisQueue(
     private static readonly TimeSpan s_checkInterval = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan s_subscribePause = TimeSpan.FromSeconds(1);
 
+    private static readonly RedisScript s_archive = RedisScript.Load<RedisQueue>("archive-elsewhere", repeatable: true);
+
     private readonly Partition[] _partitions =
     [
         .. group.Stream.Parts.Select(part => new Partition(part, new ExchangeScript(group, part, deployment.ChannelPrefix))),
@@ -101,7 +103,7 @@ internal sealed class RedisQueue(
             if (await partition.Script.RunAsync(writer, request, durability, cancellationToken).ConfigureAwait(false) is { } reply)
             {
                 partition.HasExisted = true;
-                ExpireMarksInOtherPartitions(partition.Part, request, reply);
+                ArchiveMarksInOtherPartitions(partition.Part, request, reply);
                 return reply;
             }
 
@@ -112,34 +114,25 @@ internal sealed class RedisQueue(
         }
     }
 
-    /// <summary>Sets the expiry of acknowledged events' marks in other partitions, which the script cannot access.</summary>
+    /// <summary>Archives the marks of acknowledged events in other partitions, which the exchange cannot access.</summary>
     /// <remarks>The calls are not awaited, so that a slow shard cannot delay the consumer. If one fails, its marks stay longer.</remarks>
-    private void ExpireMarksInOtherPartitions(StreamPart own, ExchangeRequest request, ExchangeReply reply)
+    private void ArchiveMarksInOtherPartitions(StreamPart own, ExchangeRequest request, ExchangeReply reply)
     {
         if (group.Options.CommitPartitions.Count == 0)
         {
             return;
         }
 
-        var options = new TransactionOptions { Durability = Durability.Memory };
         var marks = request.Reports
             .Where(report => !reply.Lost.Contains(report.Run.Id))
             .SelectMany(report => report.Decisions, (_, decision) => decision.Mark)
             .OfType<Mark>()
             .Where(mark => mark.Partition != HashTag.Of(own.Key));
-        foreach (var ofPartition in marks.GroupBy(mark => mark.Partition))
+        var period = (long)Math.Ceiling(group.Options.DeduplicationPeriod.TotalMilliseconds);
+        foreach (var places in marks.GroupBy(mark => mark.Partition, mark => mark.Place))
         {
-            _ = group.Store.RunSystemAsync(tx => ExpireAsync(tx, ofPartition), options, default).Observed();
-        }
-
-        Task<bool> ExpireAsync(Transaction tx, IEnumerable<Mark> handled)
-        {
-            foreach (var mark in handled)
-            {
-                tx.Expire(mark.Key, group.Options.DeduplicationPeriod);
-            }
-
-            return Task.FromResult(true);
+            RedisKey[] keys = [.. places.First().Archives, .. places.Select(place => place.Key)];
+            _ = deployment.EvaluateAsync(s_archive, keys, [period], CancellationToken.None).Observed();
         }
     }
 

@@ -4,7 +4,7 @@
 local dead_letter = {}
 
 -- Returns alternating names and values.
-function dead_letter.format(group, entry, reason, time)
+function dead_letter.format(group, entry, reason, stack_trace, time)
   return {
     'dead_group', group,
     'dead_entry_id', entry[1],
@@ -12,7 +12,7 @@ function dead_letter.format(group, entry, reason, time)
     'dead_deliveries', reason.deliveries or 0,
     'dead_at_ms', string.format('%.0f', time),
     'dead_trace_id', reason.traceId,
-    'dead_stack_trace', reason.stackTrace,
+    'dead_stack_trace', stack_trace,
     unpack(pack_fields(entry[2])),
   }
 end

@@ -19,6 +19,30 @@ local function time_of(id, field)
   return time
 end
 
+-- Returns the number of unread entries, or nil if they are many or large, and the id of the first one.
+-- Redis cannot list ids without their entries, so the group's state remembers where large ones begin.
+local function count_unread(remembered)
+  local MAX_COUNT, MAX_BYTES, STEP = 100, 65536, 8
+  local last_read_id = info['last-delivered-id']
+  local remembered_after, remembered_first = string.match(remembered or '', '^(%S+) (%S+)$')
+  if remembered_after == last_read_id then return nil, remembered_first end
+
+  local after, step, count, bytes, first = last_read_id, 1, 0, 0, nil
+  while count < MAX_COUNT and bytes < MAX_BYTES do
+    local entries = redis.call('XRANGE', stream, '(' .. after, '+', 'COUNT', step)
+    for _, entry in ipairs(entries) do
+      first = first or entry[1]
+      after = entry[1]
+      bytes = bytes + size_of(entry)
+    end
+    count = count + #entries
+    if #entries < step then return count, first end
+    step = STEP
+  end
+  redis.pcall('HSET', state, 'many-unread', last_read_id .. ' ' .. first)
+  return nil, first
+end
+
 local age, waiting_since = -1, tonumber(redis.call('ZRANGE', schedule, 0, 0, 'WITHSCORES')[2]) or now
 if info['pending'] > 0 then
   local oldest = time_of(redis.call('XPENDING', stream, group)[2], 'oldest-pending')
@@ -26,16 +50,18 @@ if info['pending'] > 0 then
   waiting_since = math.min(waiting_since, oldest)
 end
 
+local is_paused, seen, remembered = unpack(redis.call('HMGET', state, 'paused', 'seen', 'many-unread'))
 local lag = info['lag'] or -1
 -- After a failover, the lag that Redis reports can be too high by hundreds of thousands, and is never corrected. The reason is that a
--- replica counts fewer reads than its primary (seen with Redis 7.0.15). If fewer than 100 entries are waiting, count them instead.
-local unread = redis.call('XRANGE', stream, '(' .. info['last-delivered-id'], '+', 'COUNT', 100)
-if #unread < 100 then lag = #unread end
-if unread[1] then waiting_since = math.min(waiting_since, time_of(unread[1][1], 'oldest-unread')) end
+-- replica counts fewer reads than its primary (seen with Redis 7.0.15). If only a few small entries are waiting, count them instead.
+if info['pending'] == 0 or redis.call('EXISTS', large) == 0 then
+  local count, first = count_unread(remembered)
+  lag = count or lag
+  if first then waiting_since = math.min(waiting_since, time_of(first, 'oldest-unread')) end
+end
 
 local queued = redis.call('ZCARD', ready) + redis.call('ZCARD', blocked) + redis.call('ZCARD', unreadable)
 if lag >= 0 then lag = lag + queued + redis.call('ZCOUNT', schedule, '-inf', now) end
 
-local is_paused, seen = unpack(redis.call('HMGET', state, 'paused', 'seen'))
 local silence = lag == 0 and -1 or math.max(0, now - math.max(waiting_since, seen or 0))
 return { lag, math.max(0, info['pending'] - queued), age, redis.call('XLEN', dead_letters), silence, is_paused and 1 or 0 }

@@ -20,8 +20,7 @@ local function new_due_work(call, budget, tickets)
     local packed = redis.call('HGET', scheduled, timer)
     if not packed then return end
     local fields = cmsgpack.unpack(packed)
-    budget.record_size(fields)
-    redis.call('XADD', stream, '*', unpack(fields))
+    budget.spend_entry({ redis.call('XADD', stream, '*', unpack(fields)), fields })
     redis.call('HDEL', scheduled, timer)
   end
 

@@ -12,6 +12,7 @@ if not info then return false end
 --@include due-work
 --@include hand-out
 --@include intake
+--@include notes
 --@include owners
 --@include settle
 --@include tickets
@@ -25,13 +26,14 @@ local call = {
   last_read_id = info['last-delivered-id'],  -- Only intake.lua advances it.
 }
 
-local budget = new_budget(request.runLength)
+local budget = new_budget(call)
+local notes = new_notes(request.texts)
 local tickets = new_tickets(call)
 local due_work = new_due_work(call, budget, tickets)
-local settler = new_settler(call, tickets, tonumber(held_until) or 0)
+local settler = new_settler(call, tickets, notes, tonumber(held_until) or 0)
 local intake = new_intake(call, budget, tickets, settler)
 local dispatcher = new_dispatcher(call, budget, tickets, settler, intake)
-local ownership = new_ownership(call, budget, tickets, settler, intake)
+local ownership = new_ownership(call, budget, tickets, notes, settler, intake)
 
 -- Redis does not undo half a script, so a missing permission could leave events without a ticket.
 local function check_permissions()
@@ -42,6 +44,8 @@ local function check_permissions()
   check('XREADGROUP', 'GROUP', group, settings.consumer, 'STREAMS', stream, '>')
   check('XACK', stream, group, '0')
   check('XCLAIM', stream, group, settings.consumer, '0', '0')
+  if request.firstArchive then check('SADD', KEYS[request.firstArchive], '') end
+  if next(request.texts) then check('HLEN', failures) end
   if not request.held then return end
   check('XRANGE', stream, '-', '+')
   check('ZMSCORE', sizes, '')

@@ -9,7 +9,11 @@ local function new_intake(call, budget, tickets, settler)
   local may_have_unread, skipped_count = true, 0
 
   local function has_unread()
-    return redis.call('XRANGE', stream, '(' .. call.last_read_id, '+', 'COUNT', 1)[1] ~= nil
+    -- Looking at a large entry costs as much as reading it. If this guess is wrong, the next read finds nothing.
+    if budget.has_large_entries() and info['lag'] ~= 0 then return true end
+    local entry = redis.call('XRANGE', stream, '(' .. call.last_read_id, '+', 'COUNT', 1)[1]
+    if entry then budget.note_size(entry) end
+    return entry ~= nil
   end
 
   -- Reads a few entries at a time, because their sizes are not known yet.
@@ -22,7 +26,7 @@ local function new_intake(call, budget, tickets, settler)
       local read = streams and streams[1][2] or {}
       may_have_unread = #read == step
       for _, entry in ipairs(read) do
-        budget.record_size(entry[2])
+        budget.spend_entry(entry)
         entries[#entries + 1] = entry
       end
     end

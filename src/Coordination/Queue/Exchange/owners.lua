@@ -2,7 +2,7 @@
 --
 -- A consumer with runs has a field in the hash of owners: the number of its last call, and its deadline. Deadlines use
 -- a clock that runs only while consumers of the group reach Redis, so an outage makes no consumer seem silent.
-local function new_ownership(call, budget, tickets, settler, intake)
+local function new_ownership(call, budget, tickets, notes, settler, intake)
   local ownership = {}
   local CLOCK = '(clock)'
 
@@ -49,10 +49,7 @@ local function new_ownership(call, budget, tickets, settler, intake)
   end
 
   local function count_crashes(id, count)
-    local is_valid, record = pcall(cjson.decode, redis.call('HGET', attempts, id) or '{}')
-    if not is_valid or type(record) ~= 'table' then record = {} end
-    record.crashes = (tonumber(record.crashes) or 0) + count
-    redis.call('HSET', attempts, id, cjson.encode(record))
+    notes.count_crashes(id, count)
     recovered_count = recovered_count + 1
   end
 
@@ -95,7 +92,7 @@ local function new_ownership(call, budget, tickets, settler, intake)
           for i, pending in ipairs(idle) do
             ids[i] = pending[1]
             entries[i] = redis.call('XRANGE', stream, ids[i], ids[i])[1] or { ids[i], {} }
-            budget.record_size(entries[i][2])
+            budget.spend_entry(entries[i])
             count_crashes(ids[i], pending[4])
           end
           assign(BACKLOG, ids, 'JUSTID')

@@ -20,13 +20,15 @@ local lanes = KEYS[8]       -- A hash of the lanes in use. The value is 1 if the
 local turns = KEYS[9]       -- The tenants that have ready tickets, by the time of their next turn.
 local sizes = KEYS[10]      -- The tenants, by the number of their unfinished events.
 local attempts = KEYS[11]   -- A hash with the EntryAttempts of each event that was delivered before.
-local runs = KEYS[12]       -- A hash with the events that each worker has.
+local failures = KEYS[12]   -- A hash with the texts of their exceptions; see notes.lua.
+local large = KEYS[13]      -- The ids of the large unfinished events, by size.
+local runs = KEYS[14]       -- A hash with the events that each worker has.
 -- All streams of the group in this partition share the next four keys.
-local owners = KEYS[13]     -- A hash of the consumers that have runs; see owners.lua.
-local slots = KEYS[14]      -- The tenant and the id of each run, sorted as text.
-local holds = KEYS[15]      -- The waiting tenants, sorted by the time when their wait ends.
-local claims = KEYS[16]     -- A hash with the stream that gets a tenant's next turn.
-local dead_letters, schedule, scheduled, largest, erased = unpack(KEYS, 17, 21)
+local owners = KEYS[15]     -- A hash of the consumers that have runs; see owners.lua.
+local slots = KEYS[16]      -- The tenant and the id of each run, sorted as text.
+local holds = KEYS[17]      -- The waiting tenants, sorted by the time when their wait ends.
+local claims = KEYS[18]     -- A hash with the stream that gets a tenant's next turn.
+local dead_letters, schedule, scheduled, erased = unpack(KEYS, 19, 22)
 
 -- BACKLOG is the consumer for which the events with a ticket are pending. PAUSED is a time that never comes.
 local BACKLOG, PAUSED = '(backlog)', 1e15
@@ -41,7 +43,13 @@ end
 
 -- Deletes all tickets and runs. Running handlers can then no longer commit, and their consumers cancel them.
 local function clear_queue()
-  redis.call('UNLINK', unpack(KEYS, 3, 12))
+  redis.call('UNLINK', unpack(KEYS, 3, 14))
+end
+
+local function size_of(entry)
+  local fields, size = entry[2], 0
+  for i = 2, #fields, 2 do size = size + #fields[i] end
+  return size
 end
 
 -- Consumers also poll, so they still find the work if this user may not publish.

@@ -1,6 +1,7 @@
 -- Stores runs, and takes their events back from the workers.
-local function new_settler(call, tickets, held_until)
+local function new_settler(call, tickets, notes, held_until)
   local settler = {}
+  --@include archive-marks
   --@include dead-letter
 
   -- A commit checks this text to learn that its handler still has the event. See EventRun.FenceVersion.
@@ -46,19 +47,30 @@ local function new_settler(call, tickets, held_until)
   function settler.acknowledge(ids)
     if not ids[1] then return end
     redis.call('XACK', stream, group, unpack(ids))
-    if redis.call('EXISTS', attempts) == 1 then redis.call('HDEL', attempts, unpack(ids)) end
+    notes.delete(ids)
     if not settings.deletesHandled then return end
     for _, id in ipairs(ids) do
       if not is_needed_by_other_group(id) then redis.call('XDEL', stream, id) end
     end
   end
 
+  -- A stack trace is ten times as large as a small event, and a long outage gives all dead letters the same one.
+  local function has_room_for_stack_trace()
+    local MAX_LETTERS, INTERVAL = 100, 60000
+    local count = redis.pcall('XLEN', dead_letters)
+    if type(count) ~= 'number' or count < MAX_LETTERS then return true end
+    if call.now - (redis.call('HGET', state, 'traced') or 0) < INTERVAL then return false end
+    redis.call('HSET', state, 'traced', call.now)
+    return true
+  end
+
   -- Returns false if Redis refuses the dead letter, for example because its key has another type.
   local function add_dead_letter(id, detail)
     local entry = redis.call('XRANGE', stream, id, id)[1]
     if not entry then return true end
-    local reason = cjson.decode(detail.attempts).givenUp
-    local added = redis.pcall('XADD', dead_letters, '*', unpack(dead_letter.format(group, entry, reason, call.now)))
+    local stack_trace = has_room_for_stack_trace() and notes.cause_of(id, detail) or ''
+    local fields = dead_letter.format(group, entry, detail.attempts.givenUp, stack_trace, call.now)
+    local added = redis.pcall('XADD', dead_letters, '*', unpack(fields))
     if type(added) == 'string' then return true end
     push(outcome.refused, id)
     outcome.refusal = outcome.refusal or added.err
@@ -67,9 +79,7 @@ local function new_settler(call, tickets, held_until)
   end
 
   local function save_detail(tenant, id, detail)
-    if detail.attempts then redis.call('HSET', attempts, id, detail.attempts) end
-    -- Only operators read the exception, so a refused write must not fail the script.
-    if detail.failure then redis.pcall('SET', KEYS[detail.failureKey], detail.failure, 'PX', detail.failureTtl) end
+    if detail.attempts then notes.save_attempts(id, detail) end
     if detail.tenantHold then redis.call('ZADD', holds, 'GT', call.now + detail.tenantHold, tenant) end
     if detail.groupHold and call.now + detail.groupHold > outcome.held_until then
       outcome.held_until = call.now + detail.groupHold
@@ -130,17 +140,20 @@ local function new_settler(call, tickets, held_until)
     if is_running then settler.save_run(run) else settler.delete_run(run) end
   end
 
-  local function expire_marks(first_key, last_key)
-    for i = first_key, last_key do redis.call('PEXPIRE', KEYS[i], settings.deduplicationPeriod) end
-  end
-
   function settler.settle_reports(reports)
+    local marks = {}
     for _, report in ipairs(reports) do
       local run = settler.load_run(report.run)
-      if run and report.firstMark then expire_marks(report.firstMark, report.lastMark) end
+      if run and report.firstMark then
+        for i = report.firstMark, report.lastMark do push(marks, KEYS[i]) end
+      end
       if run then settler.settle(run, report.codes, report.details) else push(outcome.lost, report.run) end
     end
     tickets.flush()
+    if marks[1] then
+      local first = call.request.firstArchive
+      archive_marks(marks, { KEYS[first], KEYS[first + 1] }, settings.deduplicationPeriod, call.now)
+    end
     return outcome
   end
 

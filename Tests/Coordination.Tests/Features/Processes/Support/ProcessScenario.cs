@@ -154,7 +154,7 @@ internal sealed class ProcessScenario(
         var consumer = new Consumer(group, queue);
         await consumer.CreateAsync(stopping);
         var crashing = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        _consumers.Add(consumer.RunAsync(crashing.Token));
+        _consumers.Add(consumer.RunAsync(crashing.Token, crashing.Token));
         _crashes.Add(() =>
         {
             queue.IsCutOff = true;

@@ -197,7 +197,7 @@ internal sealed class QueueScenario(QueueFeatures features, int seed, PlantedFau
         var consumer = new Consumer(group, queue);
         await consumer.CreateAsync(CancellationToken.None);
         var stopping = new CancellationTokenSource();
-        _instances.Add(new Instance(queue, stopping, consumer.RunAsync(stopping.Token)));
+        _instances.Add(new Instance(queue, stopping, consumer.RunAsync(stopping.Token, CancellationToken.None)));
     }
 
     private async Task<List<string>> CheckAsync(DeploymentRoot root)

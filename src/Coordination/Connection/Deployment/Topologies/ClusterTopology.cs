@@ -65,6 +65,8 @@ internal sealed class ClusterTopology : DeploymentTopology
         return PrimaryOfSlot(slot);
     }
 
+    public override bool Owns(RedisPrimary primary) => primary == _unknownShard || _primaries.Values.Contains(primary);
+
     public override Task WaitUntilConnectedAsync()
         => Task.WhenAny(Cluster.TopologyReady, Task.Delay(RedisPrimary.DefaultRetryTimeout, Cluster.Clock));
 

@@ -19,6 +19,8 @@ internal abstract class DeploymentTopology : IAsyncDisposable
     /// <inheritdoc cref="RedisDeployment.IsDisconnected"/>
     public virtual bool IsDisconnected => false;
 
+    public virtual bool Owns(RedisPrimary primary) => primary == Any;
+
     public virtual RedisPrimary PrimaryOf(RedisKey key) => Any;
 
     public virtual RedisPrimary PrimaryOf(RedisKey[] keys) => Any;

@@ -70,7 +70,8 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
         foreach (var other in others)
         {
             other.MayHaveMark = true;
-            tx.Prefetch(other.Mark.Key);
+            other.Mark.AssumeMissing(tx);
+            tx.Prefetch(other.Mark.Address);
         }
 
         await function(tx).ConfigureAwait(false);

@@ -170,7 +170,7 @@ internal sealed class Delivery : UnitOfWork
                 .ConfigureAwait(false);
         }
 
-        var stored = await _group.Store.Storage.ReadAsync(Mark.Key, Token).ConfigureAwait(false);
+        var stored = await _group.Store.Storage.ReadAsync(Mark.Address, Token).ConfigureAwait(false);
         if (stored.Value is null)
         {
             return false;
@@ -207,8 +207,8 @@ internal sealed class Delivery : UnitOfWork
     /// <summary>Runs the application's function, and keeps its changes only if no earlier commit has left its mark.</summary>
     private async Task<bool> ApplyOnceAsync(Transaction tx, Func<Transaction, Task> function)
     {
-        tx.Use(Mark.Key, RemedyForPartition);
-        tx.Prefetch(Mark.Key);
+        tx.Use(Mark.Place.Key, RemedyForPartition);
+        Mark.AssumeMissing(tx);
         var failure = await TransactionFunction.TryRunAsync(() => function(tx)).ConfigureAwait(false);
 
         var mark = await Mark.ReadAsync(tx).ConfigureAwait(false);

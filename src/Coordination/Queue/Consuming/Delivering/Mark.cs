@@ -10,32 +10,44 @@ namespace AspireRedis.Coordination.Queue;
 /// still lets the handler commit the requeued dead letter.
 /// </remarks>
 /// <param name="Partition">The hash tag of the final commit.</param>
-/// <param name="DeliveryId">The text that identifies the group and the event. It is the same for duplicates.</param>
-internal sealed record Mark(string Partition, string DeliveryId)
+/// <param name="Group">The text that identifies the stream and the group.</param>
+/// <param name="Hash">The hash of the event's identity. It is the same for duplicates.</param>
+internal sealed record Mark(string Partition, string Group, string Hash)
 {
     public const string Handled = "handled";
+
+    // These 84 bits make a collision less likely than 1 in 10^9 among 10^8 marks. Redis allocates 16 bytes for them.
+    private const int StoredHashLength = 14;
 
     // The acknowledgement shortens this time to the DeduplicationPeriod. Without a maximum, the marks of deleted groups
     // and dead letters would stay for ever.
     private static readonly TimeSpan s_maxAge = TimeSpan.FromDays(400);
 
-    public string Key { get; } = $"handled:{Partition}:{DeliveryId}";
+    public MarkKey Place { get; } = new($"handled:{Partition}:{Group}", Hash[..StoredHashLength]);
+
+    public string Address => field ??= Place.Address;
+
+    /// <summary>Gets the text that identifies the group and the event.</summary>
+    public string DeliveryId => $"{Group}:{Hash}";
 
     public static Mark Of(string partition, string stream, string? eventName, EventContext context)
     {
         var identity = $"{context.Generation}:{StreamKeys.Escape(eventName ?? "")}:{context.EventId}";
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes(identity));
         var shortHash = Base64Url.EncodeToString(hash.AsSpan(0, 16));
-        return new Mark(partition, $"{stream}:{StreamKeys.Escape(context.Group)}:{shortHash}");
+        return new Mark(partition, $"{stream}:{StreamKeys.Escape(context.Group)}", shortHash);
     }
+
+    /// <summary>Saves the read of a mark that usually does not exist. The commit still checks it.</summary>
+    public void AssumeMissing(Transaction tx) => tx.Assume(Address, StoredValue.Missing);
 
     /// <summary>Returns the value; null if there is no mark.</summary>
     public async Task<string?> ReadAsync(Transaction tx)
     {
-        tx.Use(Key);
-        var stored = await tx.ReadAsync(Key).ConfigureAwait(false);
+        tx.Use(Place.Key);
+        var stored = await tx.ReadAsync(Address).ConfigureAwait(false);
         return stored is { } value ? Encoding.UTF8.GetString(value.Span) : null;
     }
 
-    public void Write(Transaction tx, string value) => tx.Write(Key, Encoding.UTF8.GetBytes(value), s_maxAge);
+    public void Write(Transaction tx, string value) => tx.Write(Address, Encoding.UTF8.GetBytes(value), s_maxAge);
 }

@@ -184,7 +184,7 @@ internal sealed class Worker(GroupContext group, Action wake)
         catch (Exception e)
         {
             activity.Fail(e);
-            var isBlameless = e is OperationCanceledException or StreamDecodeException || RedisFailure.IsOutage(e);
+            var isBlameless = e is OperationCanceledException or StreamDecodeException || group.Store.Storage.IsOwnOutage(e);
             group.Logger.Log(
                 isBlameless ? LogLevel.Debug : LogLevel.Warning,
                 e,

@@ -21,7 +21,7 @@ internal readonly record struct DeliveryDecision(
     /// <summary>Gets the events that must wait for the delay.</summary>
     public RetryScope Scope => (Failure as RetryLaterException)?.Scope ?? RetryScope.Event;
 
-    /// <summary>Gets the mark whose time to live is shortened when the event is acknowledged; null if the event has none.</summary>
+    /// <summary>Gets the mark that is archived when the event is acknowledged; null if the event has none.</summary>
     public Mark? Mark { get; init; }
 
     public bool IsAcknowledged => Outcome is EntryOutcome.Handled or EntryOutcome.Skipped;

@@ -30,6 +30,12 @@ internal sealed record EntryAttempts
     /// <summary>Gets the reason why the group has given up; null if it has not.</summary>
     public GiveUpReason? GivenUp { get; init; }
 
+    /// <summary>Gets the id of the last exception's <see cref="FailureText"/>. Only the queue in Redis sets it.</summary>
+    public string? FailureId { get; init; }
+
+    /// <summary>Gets the same for the exception after which the group has given up.</summary>
+    public string? CauseId { get; init; }
+
     /// <summary>Gets the value for <see cref="EventContext.DeliveryCount"/>.</summary>
     [JsonIgnore]
     public long Counted => GivenUp?.Deliveries ?? Failures + Crashes + (IsAfterLastTry ? 0 : 1);
@@ -47,25 +53,28 @@ internal sealed record EntryAttempts
         }
     }
 
-    public byte[] ToRecord() => JsonSerializer.SerializeToUtf8Bytes(this, AttemptsJson.Default.EntryAttempts);
+    public void WriteTo(Utf8JsonWriter json) => JsonSerializer.Serialize(json, this, AttemptsJson.Default.EntryAttempts);
 
     /// <summary>Records the reason, and resets the counts for the <see cref="IGiveUpHandler{T}"/>.</summary>
     public EntryAttempts GiveUp(string reason, Exception? cause)
     {
-        var stackTrace = FailureText.Describe(cause, GiveUpReason.MaxStackTrace);
+        var text = FailureText.Shorten(reason, GiveUpReason.MaxLength);
         var traceId = Activity.Current?.TraceId.ToString() ?? "";
-        return new EntryAttempts { GivenUp = new GiveUpReason(reason, stackTrace, traceId, Counted) };
+        return new EntryAttempts { GivenUp = new GiveUpReason(text, traceId, Counted) { Cause = cause } };
     }
 }
 
 /// <summary>The details that the dead letter of an event will have.</summary>
 /// <param name="Text">The reason.</param>
-/// <param name="StackTrace">The last exception of the handler; empty if it is unknown.</param>
 /// <param name="TraceId">The trace of the last delivery; empty if there is none.</param>
 /// <param name="Deliveries">The value of <see cref="EventContext.DeliveryCount"/> when the group gave up.</param>
-internal sealed record GiveUpReason(string Text, string StackTrace, string TraceId, long Deliveries)
+internal sealed record GiveUpReason(string Text, string TraceId, long Deliveries)
 {
-    public const int MaxStackTrace = 16_000;
+    public const int MaxLength = 400;
+
+    /// <summary>Gets the last exception of the handler; null if it is unknown, or if Redis already has its text.</summary>
+    [JsonIgnore]
+    public Exception? Cause { get; init; }
 }
 
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web, DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]

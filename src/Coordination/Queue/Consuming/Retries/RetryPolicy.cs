@@ -14,14 +14,17 @@ internal sealed record RetryPolicy(int MaxAttempts, TimeSpan RetryDelay, TimeSpa
     }
 
     /// <summary>Decides whether an exception counts as a failure, and what follows it.</summary>
-    public DeliveryDecision Decide(EntryAttempts attempts, Exception failure)
+    /// <param name="attempts">The earlier attempts.</param>
+    /// <param name="failure">The exception.</param>
+    /// <param name="storage">The storage of the queue. Only its outage is no failure.</param>
+    public DeliveryDecision Decide(EntryAttempts attempts, Exception failure, IStorage storage)
     {
         if (failure is RetryLaterException later)
         {
             return new DeliveryDecision(EntryOutcome.Deferred, attempts, later.Delay, failure);
         }
 
-        if (RedisFailure.IsOutage(failure) || failure is CommitPartitionChangedException or InboxUnavailableException)
+        if (storage.IsOwnOutage(failure) || failure is CommitPartitionChangedException or InboxUnavailableException)
         {
             var delay = RetryDelayAfter(Math.Min(attempts.Interruptions, MaxOutageDoublings));
             var interrupted = attempts with { Interruptions = attempts.Interruptions + 1 };
@@ -51,7 +54,7 @@ internal sealed record RetryPolicy(int MaxAttempts, TimeSpan RetryDelay, TimeSpa
             return new DeliveryDecision(EntryOutcome.Failed, failed, delay);
         }
 
-        var error = $"{failure.GetType().Name}: {failure.Message}";
+        var error = FailureText.Shorten($"{failure.GetType().Name}: {failure.Message}", GiveUpReason.MaxLength);
         if (attempts.GivenUp is { } givenUp)
         {
             var both = givenUp with { Text = $"{givenUp.Text}; the give-up handler failed too, with {error}" };

@@ -241,7 +241,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
             case EventState.Done when group is { } found:
                 var delivered = await ReadRangeAsync(part.Key, start ?? found.LastDeliveredId!, "-")
                     .ConfigureAwait(false);
-                return await DoneAsync(query, part, found, delivered, token).ConfigureAwait(false);
+                return await DoneAsync(part, found, delivered, token).ConfigureAwait(false);
             case EventState.Pending when group is { } found:
                 var pending = await ListPendingAsync(
                     part, found, start ?? "-", "+", query.IsSingle ? 1 : MaxPending, token).ConfigureAwait(false);
@@ -258,7 +258,6 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     }
 
     private async Task<Row[]> DoneAsync(
-        EventQuery query,
         StreamPart part,
         StreamGroupInfo group,
         StreamEntryReply[] entries,
@@ -273,20 +272,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
             pending = [.. replies.Select(reply => (string)reply[0]!)];
         }
 
-        return await Task.WhenAll(entries.Select(RowOfAsync)).ConfigureAwait(false);
-
-        async Task<Row> RowOfAsync(StreamEntryReply entry)
-        {
-            var stored = pending.Contains(entry.Id) ? null : EventOf(part, entry);
-
-            // Looking up the failure costs a command, so a list of many events does without it.
-            if ((query.Id is not null || query.IsSingle) && IsSelected(query, stored))
-            {
-                stored = await WithFailureAsync(stored!, part, query.Group!, entry.Id, token).ConfigureAwait(false);
-            }
-
-            return new Row(entry.Id, stored);
-        }
+        return Array.ConvertAll(entries, entry => new Row(entry.Id, pending.Contains(entry.Id) ? null : EventOf(part, entry)));
     }
 
     private async Task<Row> PendingAsync(
@@ -313,20 +299,15 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
             Consumer = isRunning ? (string?)reply[1] : null,
             Deliveries = isRunning ? attempts.Counted : attempts.Failures + attempts.Crashes,
         };
-        return new Row(id, await WithFailureAsync(stored, part, query.Group!, id, token).ConfigureAwait(false));
-    }
+        if ((attempts.FailureId ?? attempts.CauseId) is not { } textId)
+        {
+            return new Row(id, stored);
+        }
 
-    private async Task<StoredEvent> WithFailureAsync(
-        StoredEvent stored,
-        StreamPart part,
-        string group,
-        string entryId,
-        CancellationToken token)
-    {
-        var key = StreamKeys.FailureOf(part.Key, group, entryId);
-        var failure = (string?)await RunAsync(part, database => database.StringGetAsync(key, Flags), token)
+        var failures = StreamKeys.FailuresOf(part.Key, group.Name);
+        var failure = (string?)await RunAsync(part, database => database.HashGetAsync(failures, textId, Flags), token)
             .ConfigureAwait(false);
-        return stored with { Error = failure?.Split('\n')[0].TrimEnd(), StackTrace = failure };
+        return new Row(id, stored with { Error = failure?.Split('\n')[0].TrimEnd(), StackTrace = failure });
     }
 
     private async Task<RedisResult[]> ListPendingAsync(

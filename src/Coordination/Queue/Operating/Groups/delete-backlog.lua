@@ -3,7 +3,9 @@
 -- Returns {the next cursor or '', the number of events}.
 --@include queue-keys
 --@include queue-functions
+--@include notes
 --@include tickets
+local notes = new_notes({})
 local tickets = new_tickets({ now = now })
 local PAGE = 500
 local tenant, count = ARGV[2], 0
@@ -15,7 +17,7 @@ local set = sets[tonumber(number)]
 
 local function delete(ticket)
   local _, id, lane = parse_ticket(ticket)
-  redis.call('HDEL', attempts, id)
+  notes.delete({ id })
   count = count + redis.call('XACK', stream, group, id)
   tickets.change_size(tenant, -1)
   if set ~= blocked then tickets.advance_lane(tenant, lane) end

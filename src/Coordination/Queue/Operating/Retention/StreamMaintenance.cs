@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Queue;
 using Microsoft.Extensions.Hosting;
@@ -5,13 +6,12 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>
-/// Trims the streams that this instance publishes to, and samples all their groups. The backlog of a group is therefore visible even if all
-/// its consumers have stopped.
-/// </summary>
+/// <summary>Trims the streams that this instance publishes to or handles. A publisher also samples all their groups.</summary>
+/// <remarks>The backlog of a group is therefore visible even if all its consumers have stopped.</remarks>
 internal sealed class StreamMaintenance(
     RedisDeployment deployment,
     EventTypes events,
+    StoredRetention retention,
     RedisDeadLetters letters,
     TimeProvider clock,
     ILogger<StreamMaintenance> logger)
@@ -20,19 +20,37 @@ internal sealed class StreamMaintenance(
     private static readonly TimeSpan s_sampleInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_trimInterval = TimeSpan.FromMinutes(1);
 
+    // With a short retention, the restart of a service must not make its group seem forgotten.
+    private static readonly TimeSpan s_minSilence = TimeSpan.FromSeconds(30);
+
     private readonly Dictionary<StreamPart, IReadOnlyList<string>> _sampled = [];
+    private readonly ConcurrentDictionary<StreamPart, List<string>> _problems = [];
+    private readonly HashSet<EventStream> _stored = [];
+
+    /// <summary>Gets a message for each group that keeps a stream from being trimmed, because nobody reads it.</summary>
+    public IEnumerable<string> Problems => _problems.Values.SelectMany(problems => problems).Distinct();
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        // The connection already logs that Redis is unavailable.
-        var sampling = RepeatAsync(s_sampleInterval, SampleAsync, LogLevel.Debug, stoppingToken);
-        var trimming = RepeatAsync(s_trimInterval, TrimAsync, LogLevel.Warning, stoppingToken);
-        await Task.WhenAll(sampling, trimming).ConfigureAwait(false);
+        var storing = Loop.KeepRunningAsync(s_sampleInterval, clock, StoreAsync, OnFailure, stoppingToken);
+        var sampling = Loop.EveryAsync(s_sampleInterval, clock, SampleAllAsync, OnFailure, stoppingToken);
+
+        // An instance may not live for a whole interval.
+        var trimming = Loop.EveryAsync(s_trimInterval, clock, TrimAllAsync, OnFailure, stoppingToken, startNow: true);
+        await Task.WhenAll(storing, sampling, trimming).ConfigureAwait(false);
 
         foreach (var (part, groups) in _sampled)
         {
             Forget(part, groups);
         }
+
+        Task StoreAsync() => StoreAtFirstPublishAsync(stoppingToken);
+
+        Task SampleAllAsync() => ForEachStreamAsync(SampleAsync, stoppingToken);
+
+        Task TrimAllAsync() => ForEachStreamAsync(TrimAsync, stoppingToken);
+
+        void OnFailure(Exception e) => Log(e, "the streams");
     }
 
     private static void Forget(StreamPart part, IEnumerable<string> groups)
@@ -43,41 +61,53 @@ internal sealed class StreamMaintenance(
         }
     }
 
-    private Task RepeatAsync(
-        TimeSpan interval,
-        Func<EventStream, StreamPart, CancellationToken, Task> workAsync,
-        LogLevel level,
-        CancellationToken stopping)
+    private async Task StoreAtFirstPublishAsync(CancellationToken stopping)
     {
-        return Loop.EveryAsync(interval, clock, RunAsync, e => Log(e, "the streams"), stopping);
-
-        async Task RunAsync()
+        while (true)
         {
+            var published = events.FirstPublish.Next;
             await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-            foreach (var stream in events.Streams.Where(stream => stream.IsOwned || stream.DeadLetterRetentionPeriod is not null))
+            foreach (var stream in events.Streams.Where(stream => stream.IsOwned).Where(_stored.Add))
             {
-                foreach (var part in stream.Parts)
-                {
-                    try
-                    {
-                        await workAsync(stream, part, stopping).ConfigureAwait(false);
-                    }
-                    catch (Exception e) when (!stopping.IsCancellationRequested)
-                    {
-                        Log(e, part.Key);
-                    }
-                }
+                // After a failure, the next trimming stores the period.
+                await TryAsync(() => retention.StoreAsync(stream, stopping), stream.Name, stopping).ConfigureAwait(false);
             }
-        }
 
-        void Log(Exception e, string stream)
+            await published.WaitAsync(stopping).ConfigureAwait(false);
+        }
+    }
+
+    private async Task ForEachStreamAsync(Func<EventStream, CancellationToken, Task> workAsync, CancellationToken stopping)
+    {
+        await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+        foreach (var stream in events.Streams)
         {
-            logger.Log(level, "Maintenance of {Stream} failed and will be retried: {Reason}", stream, e.Message);
+            await TryAsync(() => workAsync(stream, stopping), stream.Name, stopping).ConfigureAwait(false);
+        }
+    }
+
+    private async Task SampleAsync(EventStream stream, CancellationToken stopping)
+    {
+        foreach (var part in stream.Parts)
+        {
+            await TryAsync(() => SampleAsync(stream, part, stopping), part.Key, stopping).ConfigureAwait(false);
         }
     }
 
     private async Task SampleAsync(EventStream stream, StreamPart part, CancellationToken stopping)
     {
+        // The health should recover soon after an operator has deleted the group.
+        if (_problems.GetValueOrDefault(part) is { Count: > 0 })
+        {
+            var period = await retention.ReadAsync(stream, stopping).ConfigureAwait(false);
+            await FindForgottenGroupsAsync(part, period ?? TimeSpan.MaxValue, stopping).ConfigureAwait(false);
+        }
+
+        if (!stream.IsOwned)
+        {
+            return;
+        }
+
         var groups = await RedisGroup.ListNamesAsync(deployment, [part], stopping).ConfigureAwait(false);
         Forget(part, _sampled.GetValueOrDefault(part, []).Except(groups));
         _sampled[part] = groups;
@@ -87,28 +117,74 @@ internal sealed class StreamMaintenance(
         }
     }
 
-    private async Task TrimAsync(EventStream stream, StreamPart part, CancellationToken stopping)
+    private async Task TrimAsync(EventStream stream, CancellationToken stopping)
     {
-        // Trimming would make a running erasure start its copy of the stream again.
-        var copy = StreamKeys.CopyOf(part.Key);
-        if (await deployment.RunAsync(copy, database => database.KeyExistsAsync(copy), repeatable: true, stopping).ConfigureAwait(false))
+        if (stream.IsOwned)
+        {
+            // A failover or a restore may have lost the period.
+            await retention.StoreAsync(stream, stopping).ConfigureAwait(false);
+        }
+
+        var isUsed = stream.IsOwned || stream.IsHandled;
+        if (isUsed && await retention.ReadAsync(stream, stopping).ConfigureAwait(false) is { } period)
+        {
+            foreach (var part in stream.Parts)
+            {
+                await TryAsync(() => TrimAsync(part, period, stopping), part.Key, stopping).ConfigureAwait(false);
+            }
+        }
+
+        if (stream.DeadLetterRetentionPeriod is { } deadPeriod && !await IsErasingAsync(stream.Parts[0], stopping).ConfigureAwait(false))
+        {
+            await DeleteOldDeadLettersAsync(stream, deadPeriod, stopping).ConfigureAwait(false);
+        }
+    }
+
+    private async Task TrimAsync(StreamPart part, TimeSpan period, CancellationToken stopping)
+    {
+        if (await IsErasingAsync(part, stopping).ConfigureAwait(false))
         {
             return;
         }
 
-        var trimmer = new StreamTrimmer(deployment);
-        var removed = stream.IsOwned ? await trimmer.TrimAsync(part.Key, stream.RetentionPeriod, stopping).ConfigureAwait(false) : 0;
+        var removed = await new StreamTrimmer(deployment).TrimAsync(part.Key, period, stopping).ConfigureAwait(false);
         if (removed > 0)
         {
             logger.LogInformation(
                 "Removed {Removed} entries of {Stream} that were handled and older than {RetentionPeriod}.",
-                removed, part.Key, stream.RetentionPeriod);
+                removed, part.Key, period);
         }
 
-        if (stream.DeadLetterRetentionPeriod is { } period && part == stream.Parts[0])
+        await FindForgottenGroupsAsync(part, period, stopping).ConfigureAwait(false);
+    }
+
+    // Trimming would make a running erasure start its copy of the stream again.
+    private Task<bool> IsErasingAsync(StreamPart part, CancellationToken stopping)
+    {
+        var copy = StreamKeys.CopyOf(part.Key);
+        return deployment.RunAsync(copy, database => database.KeyExistsAsync(copy), repeatable: true, stopping);
+    }
+
+    private async Task FindForgottenGroupsAsync(StreamPart part, TimeSpan period, CancellationToken stopping)
+    {
+        List<string> problems = [];
+        foreach (var group in await RedisGroup.ListNamesAsync(deployment, [part], stopping).ConfigureAwait(false))
         {
-            await DeleteOldDeadLettersAsync(stream, period, stopping).ConfigureAwait(false);
+            var status = await new RedisGroup(deployment, part, group).DescribeAsync(stopping).ConfigureAwait(false);
+            if (status is { IsPaused: false } && status.SilentFor > period && status.SilentFor > s_minSilence)
+            {
+                problems.Add(
+                    $"Group {group} keeps {part.Stream} from being trimmed, because no consumer reads its events. "
+                    + "If it is no longer used, delete it with IConsumerGroups.DeleteAsync.");
+            }
         }
+
+        foreach (var problem in problems.Except(Problems))
+        {
+            logger.LogWarning("{Problem}", problem);
+        }
+
+        _problems[part] = problems;
     }
 
     private async Task DeleteOldDeadLettersAsync(EventStream stream, TimeSpan period, CancellationToken stopping)
@@ -125,5 +201,25 @@ internal sealed class StreamMaintenance(
                 stream.Name,
                 period);
         }
+    }
+
+    /// <summary>Logs a failure, so that it does not keep other streams or shards from being maintained.</summary>
+    private async Task TryAsync(Func<Task> workAsync, string stream, CancellationToken stopping)
+    {
+        try
+        {
+            await workAsync().ConfigureAwait(false);
+        }
+        catch (Exception e) when (!stopping.IsCancellationRequested)
+        {
+            Log(e, stream);
+        }
+    }
+
+    private void Log(Exception failure, string stream)
+    {
+        // The connection already logs that Redis is unavailable.
+        var level = RedisFailure.IsOutage(failure) ? LogLevel.Debug : LogLevel.Warning;
+        logger.Log(level, "Maintenance of {Stream} failed and will be retried: {Reason}", stream, failure.Message);
     }
 }

@@ -13,7 +13,7 @@ namespace AspireRedis.Coordination;
 /// <param name="deployment">The Redis deployment. It connects on first use.</param>
 internal sealed class StreamTrimmer(RedisDeployment deployment)
 {
-    private static readonly RedisScript s_trim = RedisScript.Load<StreamTrimmer>("trim", repeatable: true);
+    private static readonly RedisScript s_trim = RedisScript.Load<StreamTrimmer>("trim", repeatable: true).EvenIfFull;
 
     /// <summary>Removes the entries of a stream that every group has handled and that are older than <paramref name="retentionPeriod"/>.</summary>
     /// <param name="stream">The key of the stream.</param>

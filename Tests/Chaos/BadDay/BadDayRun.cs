@@ -1,0 +1,219 @@
+using System.Diagnostics;
+using AspireRedis.Chaos.Checking;
+using AspireRedis.Chaos.Load;
+using AspireRedis.Chaos.Shop;
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
+using AspireRedis.Hosting;
+using AspireRedis.LocalServers;
+using AspireRedis.Topology;
+using StackExchange.Redis;
+
+namespace AspireRedis.Chaos.BadDay;
+
+/// <summary>
+/// Plays an ordinary bad day: the mail server is down, a rolling update meets open pages, and three times as many customers
+/// come as the shop can serve. Nobody repairs anything.
+/// </summary>
+/// <remarks>The shop has its own settings, except for the limits of one stranger, because all customers have the same address.</remarks>
+internal sealed class BadDayRun(LocalRedis redis, LocalShop shop, MailServer mail, int seed, CancellationToken stopping)
+{
+    private const int MaxMegabytes = 160;
+
+    private static readonly TimeSpan s_sample = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_overload = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan s_recovery = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan s_maxStop = TimeSpan.FromSeconds(15);
+
+    // An email waits for up to five minutes before its next attempt.
+    private static readonly TimeSpan s_settleBound = TimeSpan.FromMinutes(8);
+
+    private readonly History _history = new(TimeProvider.System);
+    private readonly Assortment _assortment = new(shelves: 1, rate: 200, interval: TimeSpan.FromHours(1));
+    private readonly List<string> _findings = [];
+
+    /// <returns>true if the day has done no harm.</returns>
+    public static async Task<bool> RunAsync(string directory, int seed, CancellationToken stopping)
+    {
+        var options = new RedisTopologyOptions { ServerSettings = [$"maxmemory {MaxMegabytes}mb"] }.ForShop();
+        await using var redis = await LocalRedis.StartAsync(RedisTopology.Create(options), Path.Combine(directory, "redis"), stopping);
+        await using var shop = new LocalShop(redis.ConnectionString, new()
+        {
+            Instances = 2,
+            MailDirectory = Path.Combine(directory, "mail"),
+            LogDirectory = Directory.CreateDirectory(Path.Combine(directory, "logs")).FullName,
+        });
+        using var mail = new MailServer(shop.MailDirectory);
+        mail.Start();
+        shop.Settings["Mail__Smtp__Host"] = "127.0.0.1";
+        shop.Settings["Mail__Smtp__Port"] = $"{mail.Port}";
+        shop.Settings["Mail__Smtp__Security"] = "None";
+
+        // The default outside Development.
+        shop.Settings["Drain__For"] = "00:00:05";
+        await shop.StartAsync();
+        return await new BadDayRun(redis, shop, mail, seed, stopping).PlayAsync();
+    }
+
+    private async Task<bool> PlayAsync()
+    {
+        await _assortment.PutAsync(shop.Inventory[0].Http, stopping);
+        await using var readiness = new Readiness(shop.Orders);
+        using var customers = new Customers([.. shop.Orders.Select(orders => orders.Address)], _assortment, _history, seed, 1, readiness)
+        {
+            IsPatient = false,
+        };
+        var capacity = await MeasureCapacityAsync(customers);
+
+        using var closing = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        var usualRate = (int)(capacity / 5);
+        customers.Rate = usualRate;
+        var buying = customers.RunAsync(closing.Token);
+        var pages = Task.WhenAll(shop.Orders.Select(orders => KeepPageOpenAsync(orders, closing.Token)));
+        await Task.Delay(s_sample, stopping);
+        var usualLatency = await MeasureLatencyAsync();
+        Console.WriteLine($"With {usualRate} customers per second, the median order takes {usualLatency:0} ms.");
+
+        Console.WriteLine("The mail server goes down.");
+        mail.Stop();
+        await UpdateServicesAsync();
+        await OverloadAsync(customers, capacity);
+
+        customers.Rate = usualRate;
+        await Task.Delay(s_recovery - (s_sample / 2), stopping);
+        var latency = await MeasureLatencyAsync(s_sample / 2);
+        Console.WriteLine($"In the last 5 of the 15 s after the overload, the median order takes {latency:0} ms.");
+        Require(latency <= 2 * usualLatency, "Orders are still slow 15 s after the overload.");
+
+        Console.WriteLine("The mail server is back.");
+        mail.Start();
+        await closing.CancelAsync();
+        await Task.WhenAll(buying, pages);
+        await CheckResultAsync();
+        _findings.Take(20).ToList().ForEach(Console.WriteLine);
+        Console.WriteLine(_findings.Count == 0 ? "The day has done no harm." : $"{_findings.Count} findings.");
+        return _findings.Count == 0;
+    }
+
+    /// <summary>Returns the best rate at which the shop completes orders while nothing is wrong.</summary>
+    private async Task<double> MeasureCapacityAsync(Customers customers)
+    {
+        const int Rounds = 4;
+        const int Orders = 1_500;
+        var best = 0.0;
+        for (var round = 1; round <= Rounds; round++)
+        {
+            var before = await CountPaidAsync();
+            var watch = Stopwatch.StartNew();
+            await customers.ServeAsync(first: 1_000_000 + (round * Orders), Orders, atOnce: 64, stopping);
+            best = Math.Max(best, (await CountPaidAsync() - before) / watch.Elapsed.TotalSeconds);
+        }
+        Console.WriteLine($"At its best, the shop completes {best:0} orders per second.");
+        return best;
+    }
+
+    private async Task UpdateServicesAsync()
+    {
+        var longest = TimeSpan.Zero;
+        foreach (var instance in shop.Services)
+        {
+            var watch = Stopwatch.StartNew();
+            await instance.StopAsync(stopping);
+            longest = watch.Elapsed > longest ? watch.Elapsed : longest;
+            await instance.LaunchAsync();
+            await Eventually.HoldsAsync(() => instance.Http.GetStringAsync("/health", stopping), "it is ready", ShopUnderTest.RecoveryBound);
+        }
+        Console.WriteLine($"A rolling update has replaced all instances. The longest stop took {longest.TotalSeconds:0.0} s.");
+        Require(longest < s_maxStop, "An open page has delayed a stop.");
+    }
+
+    private async Task OverloadAsync(Customers customers, double capacity)
+    {
+        var before = await CountPaidAsync();
+        var watch = Stopwatch.StartNew();
+        var since = DateTimeOffset.UtcNow;
+        customers.Rate = (int)(3 * capacity);
+        await Task.Delay(s_overload, stopping);
+        var rate = (await CountPaidAsync() - before) / watch.Elapsed.TotalSeconds;
+        var refused = _history.AnswersSince(since).Count(answer => answer.Failed);
+        Console.WriteLine(
+            $"With {customers.Rate} customers per second, the shop completes {rate:0} orders per second, or {rate / capacity:P0} "
+            + $"of its best rate. It refuses {refused} requests.");
+        Require(rate >= capacity / 2, "The overload has cost more than half of the best rate.");
+    }
+
+    private async Task CheckResultAsync()
+    {
+        var options = ConfigurationOptions.Parse(await redis.DirectConnectionStringAsync(stopping));
+        await using var reader = await StateReader.ConnectAsync(options);
+        var watch = Stopwatch.StartNew();
+        string? unfinished;
+        do
+        {
+            await Task.Delay(TimeSpan.FromSeconds(2), stopping);
+            unfinished = await reader.UnsettledAsync() ?? await ShopUnderTest.MissingAsync(redis, shop.Services, stopping);
+        }
+        while (unfinished is not null && watch.Elapsed < s_settleBound);
+        Require(unfinished is null, $"The shop needs an operator: {unfinished}");
+
+        var seen = new Observations(
+            _history.Purchases,
+            await reader.OrdersAsync(),
+            await reader.ProductsAsync(_assortment.Initial),
+            await reader.HeldAsync(),
+            await StateReader.MailsAsync(shop.MailDirectory));
+        _findings.AddRange(Checker.Check(seen).Select(violation => $"{violation}"));
+        _findings.AddRange(shop.Services.Select(service => service.Crash).OfType<string>());
+
+        var info = NodeFields.OfInfo((string)(await AskAsync("INFO", "everything"))!);
+        Require(info.Find("errorstat_OOM") is null, "Redis was full.");
+        Console.WriteLine(
+            $"After {watch.Elapsed.TotalSeconds:0} s, {seen.Orders.Count} orders have ended, and {seen.Mails.Count} emails have arrived. "
+            + $"Redis has used at most {info.Number("used_memory_peak") >> 20} of {MaxMegabytes} MB.");
+    }
+
+    /// <summary>Returns the median time of the requests in the coming period, in milliseconds. A failed one counts as endless.</summary>
+    private async Task<double> MeasureLatencyAsync(TimeSpan? period = null)
+    {
+        var since = DateTimeOffset.UtcNow;
+        await Task.Delay(period ?? s_sample, stopping);
+        var times = _history.AnswersSince(since).Select(answer => answer.Failed ? double.PositiveInfinity : answer.Took.TotalMilliseconds);
+        var sorted = times.DefaultIfEmpty(double.PositiveInfinity).Order().ToList();
+        return sorted[sorted.Count / 2];
+    }
+
+    /// <summary>Returns the number of orders whose payment has ended, because each of them asks for one email.</summary>
+    private async Task<long> CountPaidAsync() => (long)(await AskAsync("XLEN", "email_stream:{orders:0}"))!;
+
+    private async Task<object?> AskAsync(params string[] command)
+        => await redis[await redis.CurrentPrimaryAsync(stopping)].ExecuteAsync(stopping, command);
+
+    /// <summary>Follows the live streams of the shop's page, and reconnects as a browser does.</summary>
+    private static Task KeepPageOpenAsync(ServiceInstance orders, CancellationToken closing)
+    {
+        return Task.WhenAll(FollowAsync("/system/stream"), FollowAsync("/product-stream"));
+
+        async Task FollowAsync(string path)
+        {
+            while (!closing.IsCancellationRequested)
+            {
+                await ReadAsync(path).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(TimeSpan.FromSeconds(1), closing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+
+        async Task ReadAsync(string path)
+        {
+            await using var events = await orders.Http.GetStreamAsync(path, closing);
+            await events.CopyToAsync(Stream.Null, closing);
+        }
+    }
+
+    private void Require(bool condition, string finding)
+    {
+        if (!condition)
+        {
+            _findings.Add(finding);
+        }
+    }
+}
