@@ -1,9 +1,12 @@
 namespace AspireRedis.Orders.Placing;
 
 /// <summary>Counts the orders that run without a permit of the <see cref="OrderLimiter"/>. Safe for concurrent use.</summary>
-/// <param name="maxPerProduct">The maximum number for one product. All products together may have four times as many.</param>
-internal sealed class SlowOrders(int maxPerProduct)
+/// <param name="maxCount">
+/// The maximum number. Under overload, all orders are slow, so it must be small. One product may use a quarter of it.
+/// </param>
+internal sealed class SlowOrders(int maxCount)
 {
+    private readonly int _maxPerProduct = Math.Max(1, maxCount / 4);
     private readonly Lock _lock = new();
     private readonly Dictionary<string, int> _byProduct = [];
     private int _count;
@@ -21,7 +24,7 @@ internal sealed class SlowOrders(int maxPerProduct)
     {
         lock (_lock)
         {
-            if (_count >= 4L * maxPerProduct || skus.Any(sku => _byProduct.GetValueOrDefault(sku) >= maxPerProduct))
+            if (_count >= maxCount || skus.Any(sku => _byProduct.GetValueOrDefault(sku) >= _maxPerProduct))
             {
                 return false;
             }

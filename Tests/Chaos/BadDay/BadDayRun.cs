@@ -71,12 +71,15 @@ internal sealed class BadDayRun(LocalRedis redis, LocalShop shop, MailServer mai
         var buying = customers.RunAsync(closing.Token);
         var pages = Task.WhenAll(shop.Orders.Select(orders => KeepPageOpenAsync(orders, closing.Token)));
         await Task.Delay(s_sample, stopping);
-        var usualLatency = await MeasureLatencyAsync();
-        Console.WriteLine($"With {usualRate} customers per second, the median order takes {usualLatency:0} ms.");
+        Console.WriteLine($"With {usualRate} customers per second, the median order takes {await MeasureLatencyAsync():0} ms.");
 
         Console.WriteLine("The mail server goes down.");
         mail.Stop();
         await UpdateServicesAsync();
+
+        // All programs share one machine, so the failing emails and the new processes cost the orders some time.
+        var usualLatency = await MeasureLatencyAsync();
+        Console.WriteLine($"Before the overload, the median order takes {usualLatency:0} ms.");
         await OverloadAsync(customers, capacity);
 
         customers.Rate = usualRate;
@@ -98,7 +101,8 @@ internal sealed class BadDayRun(LocalRedis redis, LocalShop shop, MailServer mai
     /// <summary>Returns the best rate at which the shop completes orders while nothing is wrong.</summary>
     private async Task<double> MeasureCapacityAsync(Customers customers)
     {
-        const int Rounds = 4;
+        // The first rounds are slow, because the services still compile their code.
+        const int Rounds = 6;
         const int Orders = 1_500;
         var best = 0.0;
         for (var round = 1; round <= Rounds; round++)

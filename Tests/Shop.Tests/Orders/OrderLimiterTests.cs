@@ -73,12 +73,12 @@ public sealed class OrderLimiterTests : IDisposable
     [Fact]
     public async Task Further_orders_for_a_slow_product_take_no_permit_and_are_limited()
     {
-        using var limiter = new OrderLimiter(Options.Create(new OrderOptions { MaxConcurrency = 2 }), _clock);
+        using var limiter = new OrderLimiter(Options.Create(new OrderOptions { MaxConcurrency = 8 }), _clock);
         var stocktake = new TaskCompletionSource();
         var first = PlaceAsync(limiter, stocktake.Task, OrderFor("sofa"));
         await PassSlowTimeAsync(limiter, isReleased: true);
         var chairs = new TaskCompletionSource();
-        var runningChair = PlaceAsync(limiter, chairs.Task, OrderFor("chair"));
+        var runningChairs = Enumerable.Range(0, 7).Select(_ => PlaceAsync(limiter, chairs.Task, OrderFor("chair"))).ToList();
         Assert.Equal(200, await PlaceAsync(limiter, Task.CompletedTask, OrderFor("lamp")));
 
         var second = PlaceAsync(limiter, stocktake.Task, OrderFor("sofa"));
@@ -87,7 +87,7 @@ public sealed class OrderLimiterTests : IDisposable
         Assert.Equal(200, await PlaceAsync(limiter, Task.CompletedTask, OrderFor("lamp")));
         stocktake.SetResult();
         chairs.SetResult();
-        Assert.All(await Task.WhenAll(first, second, runningChair), status => Assert.Equal(200, status));
+        Assert.All(await Task.WhenAll([first, second, .. runningChairs]), status => Assert.Equal(200, status));
     }
 
     [Fact]
@@ -95,11 +95,11 @@ public sealed class OrderLimiterTests : IDisposable
     {
         var inventory = new TaskCompletionSource();
         List<Task<int>> running = [];
-        for (var i = 0; i < 5; i++)
+        for (var i = 0; i < 2; i++)
         {
-            // Four orders may be slow. The fifth keeps the only permit.
+            // One order may be slow. The second keeps the only permit.
             running.Add(PlaceAsync(inventory.Task, OrderFor($"{i}")));
-            await PassSlowTimeAsync(_limiter, isReleased: i < 4);
+            await PassSlowTimeAsync(_limiter, isReleased: i == 0);
         }
         Assert.Equal(HealthStatus.Healthy, (await _limiter.CheckHealthAsync(new())).Status);
         var waiting = PlaceAsync(Task.CompletedTask, OrderFor("lamp"));
