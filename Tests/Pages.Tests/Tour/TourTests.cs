@@ -53,9 +53,9 @@ public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : ICl
         await shopOfEu.CloseAsync();
         var dashboard = await visitor.OpenAsync(shop["DASHBOARD_URL"]);
         await Visitor.ExpectRowAsync(dashboard, "redis-regions", "active: eu, standby: us, in sync");
-        await RunCommandAsync(dashboard, "orders-api", "Start a sale");
-        await RunCommandAsync(dashboard, "inventory-api", "Rebuild the sales figures");
         await dashboard.CloseAsync();
+        await RunCommandAsync(visitor, shop, "orders-api", "Start a sale");
+        await RunCommandAsync(visitor, shop, "inventory-api", "Rebuild the sales figures");
         await WalkAsync(visitor, shop, eu);
         await visitor.ExpectStandbyNoticeAsync(await visitor.OpenAsync($"{us}/operations/"), activeRegion: "eu");
         await AssertNoProblemAsync(visitor, shop);
@@ -96,14 +96,29 @@ public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : ICl
             "the page for operators counts the waiting buyers");
     }
 
-    private static async Task RunCommandAsync(IPage dashboard, string service, string command)
+    private static async Task RunCommandAsync(Visitor visitor, RunningShop shop, string service, string command)
     {
-        await dashboard.GetByText(service, new() { Exact = true }).First.ClickAsync(new() { Button = MouseButton.Right });
-        await dashboard.GetByRole(AriaRole.Menuitem, new() { NameRegex = new Regex("^Commands") }).ClickAsync();
-        await dashboard.GetByText(command).Filter(new() { Visible = true }).ClickAsync();
+        // A page has one context menu, which the dashboard closes when a command has ended. So each command gets its own page.
+        var dashboard = await visitor.OpenAsync(shop["DASHBOARD_URL"]);
+        var item = dashboard.GetByText(command).Filter(new() { Visible = true });
+        await Eventually.HoldsAsync(OpenMenuAsync, $"the menu of {service} shows its commands", TimeSpan.FromMinutes(2));
+        await item.ClickAsync();
         var outcome = dashboard.GetByText(new Regex($"{command}.* (succeeded|failed)")).First;
         await Expect(outcome).ToBeVisibleAsync();
         Assert.Contains("succeeded", await outcome.InnerTextAsync(), StringComparison.Ordinal);
+        await dashboard.CloseAsync();
+
+        // The dashboard loses a click on a row that it is drawing again.
+        async Task OpenMenuAsync()
+        {
+            const int Patience = 5000;
+            await dashboard.Keyboard.PressAsync("Escape");
+            var row = dashboard.GetByText(service, new() { Exact = true }).First;
+            await row.ClickAsync(new() { Button = MouseButton.Right, Timeout = Patience });
+            var commands = dashboard.GetByRole(AriaRole.Menuitem, new() { NameRegex = new Regex("^Commands") });
+            await commands.ClickAsync(new() { Timeout = Patience });
+            await item.WaitForAsync(new() { Timeout = Patience });
+        }
     }
 
     private static async Task AssertNoProblemAsync(Visitor visitor, RunningShop shop)
