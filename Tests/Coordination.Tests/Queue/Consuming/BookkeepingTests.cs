@@ -122,6 +122,29 @@ public sealed class BookkeepingTests(ITestOutputHelper output)
     }
 
     [Fact]
+    public async Task Full_Redis_grants_leases_only_to_handlers()
+    {
+        await using var servers = await StartServerAsync("maxmemory 100mb");
+        await using var client = await TestClient.ConnectAsync(servers.ConnectionString);
+        await using var leases = new RedisLeaseProvider(client.Deployment);
+        var topic = Numbered.Topic("{full}");
+        await client.Groups.CreateAsync(topic.Name, "g", StartPosition.Beginning);
+        await client.PublishAsync(topic, new Numbered(1));
+        await client.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 1);
+
+        await Assert.ThrowsAsync<RedisServerException>(() => leases.AcquireAsync("lock:stock"));
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" }, HandleAsync);
+
+        await group.AcknowledgedAsync(1);
+
+        async Task HandleAsync(Delivered<Numbered> delivered, CancellationToken cancellationToken)
+        {
+            await using var lease = await leases.AcquireAsync("lock:stock", cancellationToken: cancellationToken);
+            await delivered.Context.CommitAsync(_ => { }, cancellationToken);
+        }
+    }
+
+    [Fact]
     public async Task Full_Redis_becomes_writable_after_the_retention_and_the_deduplication_period()
     {
         await using var servers = await StartServerAsync("maxmemory 3mb");

@@ -197,7 +197,8 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         await last.DeadLetteredAsync(1);
         Assert.Empty(last.Received);
         var dead = (await client.Database.StreamRangeAsync("{lethal}:dead")).Single().Fields();
-        Assert.Equal(("not handled in 4 deliveries", "4"), (dead["dead_reason"], dead["dead_deliveries"]));
+        Assert.Equal("not handled in 4 deliveries, because its instance kept crashing", dead["dead_reason"]);
+        Assert.Equal("4", dead["dead_deliveries"]);
         await Task.WhenAll(crashes);
     }
 

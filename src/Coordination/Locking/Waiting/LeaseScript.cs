@@ -105,7 +105,7 @@ internal sealed class LeaseScript
         var arguments = Arguments(operation, waiter, enqueue);
 
         // A full Redis accepts no new waiters, but must still serve those in the queue.
-        var evenIfFull = waiter.Options.EvenIfFull || operation == "reassign";
+        var evenIfFull = waiter.EvenIfFull || operation == "reassign";
         var guard = Deployment.PrimaryOf(waiter.Keys).Guard;
         var deadline = new Deadline(TimeProvider.System, RedisPrimary.DefaultRetryTimeout);
         while (true)
