@@ -57,6 +57,14 @@ public sealed class SampleTests(RedisFixture redis) : IClassFixture<RedisFixture
     }
 
     [Fact]
+    public async Task Workflow_sample_runs_each_recipe_to_its_end()
+    {
+        var output = await RunAsync("Workflows", redis.ConnectionString);
+
+        Assert.Equal(["expense: Completed", "subscription: Undone", "book: Completed", "shipment: Completed"], output);
+    }
+
+    [Fact]
     public async Task Semaphore()
     {
         // The connection string may also come from the environment.

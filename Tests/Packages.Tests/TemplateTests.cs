@@ -49,13 +49,13 @@ public sealed class TemplateTests(PackedPackages packages)
         """;
 
     [Fact]
-    public async Task New_application_passes_its_test_keeps_its_data_and_has_status_rows()
+    public async Task New_application_passes_its_tests_keeps_its_data_and_has_status_rows()
     {
         var folder = await packages.CreateFromTemplateAsync("my-cinema");
         var tests = Directory.GetDirectories(folder, "*.Tests").Single();
         await File.WriteAllTextAsync(Path.Combine(tests, "RestartTests.cs"), RestartTest);
         var output = await DotNet.RunAsync(packages.Projects, "test", "my-cinema");
 
-        Assert.Matches(@"Failed:\s+0, Passed:\s+2,", output);
+        Assert.Matches(@"Failed:\s+0, Passed:\s+4,", output);
     }
 }

@@ -50,7 +50,21 @@ public sealed class ProcessPageTests(Chromium chromium) : IClassFixture<Chromium
         await tab.PressAsync(tab.Button("Skip the undo of hotel"));
         await tab.PressAsync(tab.Button("Skip it"));
         await tab.ShowsAsync("Undone 1 skipped by an operator, kept until");
+
+        string[] others = ["trip-8", "trip-9"];
+        var store = travel.Services.GetRequiredService<IRedisStore>();
+        await store.WriteAsync(tx => Array.ForEach(others, id => tx.Start(id, new Trip("Rome", "swordfish"))));
+        await Eventually.TrueAsync(async () => await CountAsync(ProcessStatus.Running, "hotel") == 2, "both wait for a retry");
+        await tab.PressAsync(tab.Link("Processes"));
+        await tab.PressAsync(tab.Link("hotel"));
+        await tab.PressAsync(tab.Button("Skip hotel in all"));
+        await tab.ShowsAsync("Skip hotel in 2 running processes?");
+        await tab.PressAsync(tab.Button("Skip it in all"));
+        await Eventually.TrueAsync(async () => await CountAsync(ProcessStatus.Completed, step: null) == 2, "both are completed");
         await travel.StopAsync();
+
+        async Task<int> CountAsync(ProcessStatus status, string? step)
+            => (await travel.Services.GetRequiredService<IProcesses>().ListAsync<Trip>(status, step)).Items.Count;
     }
 
     private sealed record Trip(string City, string Password);

@@ -58,14 +58,16 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     /// <param name="write">The function that makes the call.</param>
     /// <param name="published">The event that the function publishes; null if it publishes none.</param>
     /// <param name="processId">The id of the instance that the function starts, signals or cancels; null if there is none.</param>
-    public OutboxEvent CreateRow(Action<IRedisTransaction> write, object? published, string? processId)
+    /// <param name="isRepeatable">true if the caller may make the same call again.</param>
+    public OutboxEvent CreateRow(Action<IRedisTransaction> write, object? published, string? processId, bool isRepeatable)
     {
-        var transaction = new Transaction(Store, new Commit(), new ReadCache(Store.Storage));
+        var commit = new Commit { Kind = isRepeatable ? CommitKind.Repeatable : CommitKind.Plain };
+        var transaction = new Transaction(Store, commit, new ReadCache(Store.Storage));
         write(transaction);
         transaction.EndSpans(isSent: true);
 
-        var change = transaction.Commit.Changes[0];
-        var content = StoredChange.From(change, transaction.Commit.Layouts[0]);
+        var change = commit.Changes[0];
+        var content = StoredChange.From(commit);
         var key = published is null
             ? content.Timer ?? processId
             : Store.Events.Of(published.GetType()).OrderingKeyOf?.Invoke(published);

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Common;
 using AspireRedis.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore;
 
@@ -118,12 +119,12 @@ public static class OutboxExtensions
         var isDeclared = isRepeatable || InboxExtensions.IsCommitting(database);
         if (UnitOfWork.Current is not null && !isDeclared)
         {
-            throw new InvalidOperationException(
+            throw Misuse.Create(
                 "A handler, a job or an idempotent request can run again, and would then publish twice. In a handler, "
                 + "use the outbox inside context.CommitAsync(database, ...). Otherwise, pass isRepeatable: true and a "
                 + "fixed eventId.");
         }
 
-        events.Add(events.Outbox.CreateRow(write, published, processId));
+        events.Add(events.Outbox.CreateRow(write, published, processId, isRepeatable));
     }
 }

@@ -47,7 +47,7 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
             try
             {
                 var content = StoredChange.Parse(row.Content);
-                parsed.Add(new ParsedRow(row, content.ToChange(stream), outbox.LayoutOf(content)));
+                parsed.Add(new ParsedRow(row, content.ToChange(stream), outbox.LayoutOf(content), content.Cancellation));
             }
             catch (Exception e)
             {
@@ -146,11 +146,15 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
         foreach (var row in rows)
         {
             transaction.Add(row.Change, row.Layout);
+            if (row.Cancellation is { } flag)
+            {
+                ProcessStore.SetCancellation(transaction, flag.Key, flag.Value);
+            }
         }
 
         // Otherwise, a relay that was suspended could restore a timer that its successor has cancelled.
         return transaction.FenceAsync(lease);
     }
 
-    private sealed record ParsedRow(OutboxEvent Stored, Change Change, PartitionLayout Layout);
+    private sealed record ParsedRow(OutboxEvent Stored, Change Change, PartitionLayout Layout, StoredFlag? Cancellation);
 }

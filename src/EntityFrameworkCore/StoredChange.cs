@@ -17,9 +17,19 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
 
     public DateTimeOffset DueAt { get; init; }
 
-    public static StoredChange From(Change change, PartitionLayout layout)
+    /// <summary>Gets the flag that the cancellation of a process sets besides its message; null for other rows.</summary>
+    public StoredFlag? Cancellation { get; init; }
+
+    public static StoredChange From(Commit commit)
     {
+        var layout = commit.Layouts[0];
         var stored = new StoredChange(layout.Name, layout.Partitions);
+        if (commit.Writes.Values.SingleOrDefault() is { Stored.Value: { } reason } flag)
+        {
+            stored = stored with { Cancellation = new StoredFlag(flag.Key, reason.ToArray()) };
+        }
+
+        var change = commit.Changes[0];
         return change switch
         {
             Change.Append append => stored with
@@ -61,6 +71,9 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
             : new Change.Schedule(key, Timer, fields, DueAt, Delay: null);
     }
 }
+
+/// <summary>A key in Redis, and its value.</summary>
+internal sealed record StoredFlag(string Key, byte[] Value);
 
 [JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]
 [JsonSerializable(typeof(StoredChange))]

@@ -145,6 +145,14 @@ internal sealed class MemoryState
         Hashes[field.Key][field.Name] = value;
     }
 
+    public void Remove(HashField field)
+    {
+        if (Hashes.TryGetValue(field.Key, out var fields) && fields.Remove(field.Name) && fields.Count == 0)
+        {
+            Hashes.Remove(field.Key);
+        }
+    }
+
     public void Expire(string key, TimeSpan timeToLive)
     {
         if (ValueOf(key) is { Value: not null } stored)

@@ -25,6 +25,12 @@ internal sealed class MemoryStorage(
             CancellationToken.None);
     }
 
+    public Task<DateTimeOffset> ReadTimeAsync(string key, CancellationToken cancellationToken)
+    {
+        // Redis has the time of an entry in whole milliseconds.
+        return state.CallAsync(() => DateTimeOffset.FromUnixTimeMilliseconds(state.Now.ToUnixTimeMilliseconds()), cancellationToken);
+    }
+
     public async Task<CommitOutcome> CommitAsync(Commit commit)
     {
         if (commit.Leases.Count == 0)
@@ -234,6 +240,9 @@ internal sealed class MemoryStorage(
     {
         switch (change)
         {
+            case Change.Write { Stored.Value: null } when HashField.Parse(change.Key) is { } field:
+                state.Remove(field);
+                break;
             case Change.Write { Stored.Value: null }:
                 state.Records.Remove(change.Key);
                 state.Hashes.Remove(change.Key);

@@ -82,6 +82,21 @@ internal static class ProcessSnippets
         #endregion
     }
 
+    public static void End(ProcessBuilder<Trip> process)
+    {
+        #region end
+        process.OnEnd((tx, ended) => tx.Publish(new TripEnded(ended.Id, ended.UndoReason)));
+        #endregion
+    }
+
+    public static Task ReceiveAsync(IRedisStore store, Webhook webhook)
+    {
+        #region webhook
+        // The provider repeats its call until it gets an answer, and sends the same event id each time.
+        return store.WriteAsync(tx => tx.Signal<Trip>(webhook.TripId, new TripApproved(webhook.By), signalId: webhook.EventId));
+        #endregion
+    }
+
     public static async Task WatchAsync(IProcesses processes, CancellationToken cancellationToken)
     {
         #region watch
@@ -94,6 +109,10 @@ internal static class ProcessSnippets
     }
 
     public sealed record TripReviewed(bool IsAccepted);
+
+    public sealed record TripEnded(string TripId, string? UndoReason);
+
+    public sealed record Webhook(string EventId, string TripId, string By);
 
     public interface IAirline
     {

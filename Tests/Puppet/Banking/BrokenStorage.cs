@@ -41,6 +41,8 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
     public Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken)
         => real.CountAsync(key, maxScore, cancellationToken);
 
+    public Task<DateTimeOffset> ReadTimeAsync(string key, CancellationToken token) => real.ReadTimeAsync(key, token);
+
     public Task<TimeSpan?> TimeToLiveAsync(string key) => real.TimeToLiveAsync(key);
 
     public Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken)

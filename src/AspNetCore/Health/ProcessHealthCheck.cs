@@ -32,6 +32,6 @@ internal sealed class ProcessHealthCheck(ProcessClient processes, TimeProvider c
             return null;
         }
 
-        return $"Processes of the type '{store.Type.Name}' need an operator: {stuck} stuck, {overdue.Sum()} overdue.";
+        return $"Processes of the type '{store.Type.Name}' cannot continue: {stuck} stuck, {overdue.Sum()} overdue.";
     }
 }

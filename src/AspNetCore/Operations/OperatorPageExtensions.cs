@@ -106,11 +106,14 @@ public static class OperatorPageExtensions
         routes.MapAction<JobRequest>("jobs/resume", PageActions.ResumeJobAsync);
         routes.MapAction<RetryRequest>("events/retry", PageActions.RetryAsync);
         routes.MapAction<ServiceRequest>("services/forget", PageActions.ForgetServiceAsync);
-        MapProcessCommand("processes/retry", ProcessCommand.Retry);
-        MapProcessCommand("processes/skip", ProcessCommand.Skip);
-        MapProcessCommand("processes/cancel", ProcessCommand.Cancel);
+        MapRepair("processes/retry", ProcessRepair.Retry);
+        MapRepair("processes/skip", ProcessRepair.Skip);
+        MapRepair("processes/cancel", ProcessRepair.Cancel);
 
-        void MapProcessCommand(string path, ProcessCommand command)
-            => routes.MapAction<ProcessRequest>(path, (scope, request) => ProcessPage.SendAsync(scope, request, command));
+        void MapRepair(string path, ProcessRepair repair)
+        {
+            routes.MapAction<ProcessRequest>(path, (scope, request) => ProcessPage.RepairAsync(scope, request, repair));
+            routes.MapAction<AllProcessesRequest>($"{path}-all", (scope, request) => ProcessPage.RepairAllAsync(scope, request, repair));
+        }
     }
 }

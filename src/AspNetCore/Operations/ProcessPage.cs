@@ -5,6 +5,9 @@ namespace AspireRedis.AspNetCore.Operations;
 /// <summary>Selects a process. The visit identifies the step or undo that the operator has seen.</summary>
 internal sealed record ProcessRequest(string Name, string Id, int Visit);
 
+/// <summary>Selects all processes with a status, at one step or, if that is null, at any step.</summary>
+internal sealed record AllProcessesRequest(string Name, ProcessStatus Status, string? Step = null);
+
 /// <summary>Shows and repairs the processes of all services.</summary>
 internal static class ProcessPage
 {
@@ -23,9 +26,12 @@ internal static class ProcessPage
 
         var status = Enum.Parse<ProcessStatus>(query["status"].ToString(), ignoreCase: true);
         var byStatus = Enum.GetValues<ProcessStatus>().Select(other => CountAsync(other, step: null));
-        var byStep = store.Type.Steps.Select(step => CountAsync(status, step));
-        var counts = await Task.WhenAll(byStatus.Concat(byStep)).ConfigureAwait(false);
         var page = await store.ListAsync(status, query["step"], query["cursor"], scope.Aborted).ConfigureAwait(false);
+
+        // After a rollback, processes can be at a step that no instance reports.
+        var steps = store.Type.Steps.Union(page.Items.Select(process => process.Step).OfType<string>());
+        var byStep = steps.Select(step => CountAsync(status, step));
+        var counts = await Task.WhenAll(byStatus.Concat(byStep)).ConfigureAwait(false);
         return new { counts, Items = page.Items.Select(Summarize), page.Next };
 
         async Task<object> CountAsync(ProcessStatus counted, string? step)
@@ -35,23 +41,25 @@ internal static class ProcessPage
         }
     }
 
-    public static async Task<object> SendAsync(PageScope scope, ProcessRequest request, ProcessCommand command)
+    public static async Task<object> RepairAsync(PageScope scope, ProcessRequest request, ProcessRepair repair)
     {
         var store = Open(scope, request.Name);
         var process = await store.GetAsync(request.Id, scope.Aborted).ConfigureAwait(false);
-        var isCancel = command == ProcessCommand.Cancel;
+        var isCancel = repair == ProcessRepair.Cancel;
         if (process is not { HasEnded: false } || (!isCancel && process.Record.Visit != request.Visit))
         {
             throw PageProblem.Conflict("The process has moved on in the meantime. Look at it again.");
         }
 
-        var message = new ProcessMessage(request.Id, command)
-        {
-            Visit = request.Visit,
-            Reason = isCancel ? "An operator has cancelled the process." : null,
-        };
-        await store.SendAsync(message, scope.Aborted).ConfigureAwait(false);
+        await store.RepairAsync(request.Id, request.Visit, repair, scope.Aborted).ConfigureAwait(false);
         return new ChangeCount(1);
+    }
+
+    public static async Task<object> RepairAllAsync(PageScope scope, AllProcessesRequest request, ProcessRepair repair)
+    {
+        var store = Open(scope, request.Name);
+        var count = await store.RepairAllAsync(repair, request.Status, request.Step, scope.Aborted).ConfigureAwait(false);
+        return new ChangeCount(count);
     }
 
     private static object Summarize(ProcessInfo process) => new
@@ -83,7 +91,7 @@ internal static class ProcessPage
         return new
         {
             Process = Summarize(process),
-            IdempotencyKey = process.Step is null ? null : process.Record.CreateContext(id, signal: null).IdempotencyKey,
+            IdempotencyKey = process.Step is null ? null : process.Record.CreateContext(id).IdempotencyKey,
             Error = Redact(process.Error),
             UndoReason = Redact(process.UndoReason),
             Timeline = process.Timeline.Select(entry => entry with { Text = Redact(entry.Text)! }),

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
@@ -31,6 +32,33 @@ internal sealed class ProcessRegistration<T>(RedisCoordinationBuilder redis, Pro
     {
         using var scope = scopes.CreateScope();
         var processes = scope.ServiceProvider.Deployment(redis.ConnectionName).Processes;
-        return new ProcessRoute<T>(type, scopes, processes.WriterOf<T>());
+        var services = scope.ServiceProvider.GetRequiredService<IServiceProviderIsService>();
+        foreach (var step in _process.Steps.OfType<CallDefinition>())
+        {
+            ThrowIfDependencyIsMissing(step, services);
+        }
+
+        var logger = scope.ServiceProvider.GetRequiredService<ILogger<IProcesses>>();
+        return new ProcessRoute<T>(type, scopes, processes.WriterOf<T>(), logger);
+    }
+
+    /// <summary>Stops the host's start if the container cannot call a step's constructor. No constructor runs here.</summary>
+    private void ThrowIfDependencyIsMissing(CallDefinition step, IServiceProviderIsService services)
+    {
+        var registered = redis.Services.LastOrDefault(service => service.ServiceType == step.Class && !service.IsKeyedService);
+        if (registered?.ImplementationType?.GetConstructors() is not [var constructor])
+        {
+            return;
+        }
+
+        foreach (var parameter in constructor.GetParameters())
+        {
+            var isKeyed = parameter.IsDefined(typeof(FromKeyedServicesAttribute), inherit: false);
+            if (!isKeyed && !parameter.HasDefaultValue && !services.IsService(parameter.ParameterType))
+            {
+                throw new InvalidOperationException(
+                    $"The step '{step.Name}' of {typeof(T)} needs a {parameter.ParameterType}. Register it as a service.");
+            }
+        }
     }
 }

@@ -53,16 +53,7 @@ internal sealed class ProcessRow : StatusRow
     {
         foreach (var store in _stores)
         {
-            string? cursor = null;
-            do
-            {
-                var page = await store.ListAsync(ProcessStatus.Stuck, step: null, cursor, token);
-                var retries = page.Items.Select(
-                    process => new ProcessMessage(process.Id, ProcessCommand.Retry) { Visit = process.Record.Visit });
-                await Task.WhenAll(retries.Select(retry => store.SendAsync(retry, token)));
-                cursor = page.Next;
-            }
-            while (cursor is not null);
+            await store.RepairAllAsync(ProcessRepair.Retry, ProcessStatus.Stuck, step: null, token);
         }
 
         return CommandResults.Success();

@@ -40,15 +40,36 @@ app.MapPost("/seats/{id}/hold", (string id, string buyer, IRedisStore store) =>
 
 // A rental is a process. The page for operators shows its timeline, and can cancel it.
 app.MapPost("/rentals/{id}", (string id, string customer, IRedisStore store) =>
-    store.WriteAsync(tx => tx.Start(id, new Rental(customer))));
+    store.TransactAsync(async tx =>
+    {
+        var isStarted = await tx.TryStartAsync(id, new Rental(customer));
+        return isStarted ? Accepted(id) : Results.Problem("A rental with this id exists.", statusCode: 409);
+    }));
 
 app.MapPost("/rentals/{id}/approve", (string id, string by, IRedisStore store) =>
-    store.WriteAsync(tx => tx.Signal<Rental>(id, new RentalApproved(by))));
+    store.TransactAsync(async tx =>
+    {
+        if (await tx.GetProcessAsync<Rental>(id) is not { } rental)
+        {
+            return Results.NotFound();
+        }
+
+        if (rental.HasEnded || rental.UndoReason is not null)
+        {
+            return Results.Problem("The rental no longer waits for an approval.", statusCode: 409);
+        }
+
+        tx.Signal<Rental>(id, new RentalApproved(by));
+        return Accepted(id);
+    }));
 
 app.MapGet("/rentals/{id}", async (string id, IProcesses processes) =>
     await processes.GetAsync<Rental>(id) is { } rental ? Results.Ok(rental) : Results.NotFound());
 
 app.Run();
+
+// The process continues in the background. The client reads its outcome from this address.
+static IResult Accepted(string id) => Results.Accepted($"/rentals/{Uri.EscapeDataString(id)}");
 
 internal sealed record Seat(string Holder);
 

@@ -1,6 +1,7 @@
 using AspireRedis.Coordination.Tests.Support.Processes;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using static AspireRedis.Coordination.ProcessStatus;
 
 namespace AspireRedis.Coordination.Tests.Features.Processes;
@@ -122,18 +123,110 @@ public abstract class ProcessCases : ProcessHosts
     }
 
     [Fact]
-    public async Task Signal_before_the_start_is_kept_and_an_equal_signal_counts_once()
+    public async Task Signal_before_the_start_is_kept_and_its_id_counts_once()
     {
         await DeployAsync("flight wait wait2");
 
-        await ApproveAsync();
-        await ApproveAsync();
+        await ApproveAsync("ann", signalId: "1");
+        await ApproveAsync("eve", signalId: "1");
         await WriteAsync(tx => tx.SendStart(Id, new Trip()));
         await Trips.RetryAsync(await UntilAsync(trip => trip is { Step: "wait2", AwaitedSignal: "approved" }));
-        await ApproveAsync();
-        await ApproveAsync("bob");
+        await ApproveAsync("eve", signalId: "1");
+        await ApproveAsync("bob", signalId: "2");
 
         Assert.Equal("flight ann bob", (await UntilAsync(Completed)).State.Done);
+    }
+
+    [Fact]
+    public async Task Equal_signals_without_an_id_count_separately()
+    {
+        await DeployAsync("wait wait2");
+        await BeginAsync();
+
+        await ApproveAsync();
+        await ApproveAsync();
+
+        Assert.Equal("ann ann", (await UntilAsync(Completed)).State.Done);
+    }
+
+    [Theory]
+    [InlineData(true, Completed)]
+    [InlineData(false, Undone)]
+    public async Task Arrival_in_Redis_decides_whether_a_signal_is_in_time_without_workers(bool isInTime, ProcessStatus end)
+    {
+        var worker = await DeployWaitAsync();
+        await BeginAsync();
+        var deadline = (await UntilAsync(Waiting)).DueAt;
+        await worker.StopAsync();
+        var storage = (await DeployAsync("")).Services.Deployment().Store.Storage;
+
+        await (isInTime ? ApproveAsync() : Task.CompletedTask);
+        await Eventually.TrueAsync(
+            async () => await storage.ReadTimeAsync(Id, CancellationToken.None) > deadline, "the deadline has passed");
+        await (isInTime ? Task.CompletedTask : ApproveAsync());
+        await DeployWaitAsync();
+
+        Assert.Equal(end, (await UntilAsync(trip => trip.HasEnded)).Status);
+
+        Task<IHost> DeployWaitAsync() => DeployAsync("flight", more: trip => trip.WaitFor<Approved>("offer", TimeSpan.FromSeconds(5)));
+    }
+
+    [Fact]
+    public async Task Ignored_start_is_in_the_timeline_and_does_not_disturb_the_running_step()
+    {
+        await DeployAsync("flight hotel");
+        await BeginAndHoldAsync("flight");
+
+        var isStarted = await Store.TransactAsync(tx => tx.TryStartAsync(Id, new Trip("other")));
+        var seen = await Store.TransactAsync(tx => tx.GetProcessAsync<Trip>(Id));
+        _released.SetResult();
+        var trip = await UntilAsync(Completed);
+
+        Assert.False(isStarted);
+        Assert.True(seen is { Status: Running, Step: "flight", State.Done: "" });
+        Assert.Equal("flight, hotel", CallNames);
+        Assert.Single(trip.Timeline, entry => entry.Text == "Ignored another start with this id.");
+    }
+
+    [Fact]
+    public async Task Process_that_has_begun_finishes_before_the_next_one_of_a_burst_begins()
+    {
+        await DeployAsync("flight hotel mail", more: trip => trip.Group(group => group.MaxConcurrency = 1));
+
+        await WriteAsync(tx => Enumerable.Range(1, 3).ToList().ForEach(number => tx.Start($"acme/{number}", new Trip())));
+        await UntilAsync(Completed, "acme/3");
+
+        Assert.Equal("111222333", string.Concat(Calls.Select(call => call.Context.ProcessId[^1])));
+    }
+
+    [Fact]
+    public async Task Endless_loop_leaves_its_worker_to_other_processes_and_can_be_cancelled()
+    {
+        Returns("mail", call => call.Context.ProcessId == Id ? Next.GoTo("mail", new Trip()) : call.Trip);
+        await DeployAsync("mail", more: trip => trip.Group(group => group.MaxConcurrency = 1));
+        await BeginAsync();
+
+        await BeginAsync("acme/2");
+        await UntilAsync(Completed, "acme/2");
+        await CancelAsync();
+
+        await UntilAsync(Undone);
+    }
+
+    [Fact]
+    public async Task Stopping_instance_stores_the_running_step_and_begins_no_other()
+    {
+        var first = await DeployAsync("flight hotel");
+        await BeginAndHoldAsync("flight");
+        first.Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
+
+        _released.SetResult();
+        await first.StopAsync();
+        Assert.Equal("flight", CallNames);
+        await DeployAsync("flight hotel");
+
+        await UntilAsync(Completed);
+        Assert.Equal("flight, hotel", CallNames);
     }
 
     [Fact]
@@ -152,7 +245,7 @@ public abstract class ProcessCases : ProcessHosts
     public async Task Each_visit_of_a_step_has_its_own_key_and_its_own_undo()
     {
         Returns("mail", call => call.Trip.Done == "flight mail" ? Next.GoTo("flight", call.Trip) : Next.Fail("Refused."));
-        await DeployAsync("flight mail");
+        await DeployAsync("flight mail", step => step.UndoesEachRound = true);
 
         await BeginAsync();
         await UntilAsync(Undone);
@@ -275,23 +368,49 @@ public abstract class ProcessCases : ProcessHosts
         await DeployAsync("wait mail");
         await ApproveAsync();
         await UntilAsync(trip => trip.Error == "The service lacks the step 'hotel'.");
-        await Eventually.HoldsAsync(async () => Assert.Contains("'step:hotel'", await ProblemsAsync()), "health names the step");
+        Assert.Contains("1 stuck", await ProblemsAsync());
+        await Latest.StopAsync();
         await DeployAsync("wait hotel mail");
 
         Assert.Equal("ann hotel mail", (await UntilAsync(Completed)).State.Done);
     }
 
+    [Theory]
+    [InlineData(ProcessRepair.Skip, Completed, "flight, mail")]
+    [InlineData(ProcessRepair.Cancel, Undone, "flight, undo flight")]
+    public async Task Operator_repairs_all_processes_at_a_step_that_was_rolled_back(ProcessRepair repair, ProcessStatus end, string calls)
+    {
+        var ids = Enumerable.Range(0, 60).Select(number => $"acme/{number}").ToList();
+        var release = await DeployAsync("flight wait survey mail");
+        await WriteAsync(tx => ids.ForEach(id => tx.Start(id, new Trip())));
+        await Task.WhenAll(ids.Select(id => UntilAsync(Waiting, id)));
+        await release.StopAsync();
+        await DeployAsync("flight wait mail");
+        await WriteAsync(tx => ids.ForEach(id => tx.Signal<Trip>(id, new Approved("ann"))));
+        await Task.WhenAll(ids.Select(id => UntilAsync(Stuck, id)));
+
+        // A retry can move a process in the list while the call reads it, so an operator repeats the call for the rest.
+        await Eventually.TrueAsync(async () => await Trips.RepairAllAsync<Trip>(repair, Stuck, "survey") == 0, "none is left");
+
+        await Task.WhenAll(ids.Select(id => UntilAsync(end, id)));
+        Assert.All(Calls.GroupBy(call => call.Context.ProcessId, call => call.Name), own => Assert.Equal(calls, string.Join(", ", own)));
+    }
+
     [Fact]
     public async Task Process_with_a_dead_letter_is_stuck_and_continues_after_a_requeue()
     {
-        await WaitAndStopAsync("wait hotel");
-        var lacking = await DeployAsync("wait", more: trip => trip.Group(group => group.UnreadableTimeout = TimeSpan.Zero));
+        Returns("hotel", call =>
+        {
+            call.Context.OnCommit(_ => throw new TransactionTimeoutException(TimeSpan.FromSeconds(10)));
+            return call.Trip;
+        });
+        await DeployAsync("wait hotel", more: trip => trip.Group(group => group.MaxDeliveries = 2));
+        await BeginAsync();
         await ApproveAsync();
-        Assert.Contains("the step 'hotel'", (await UntilAsync(Stuck)).Error);
+        Assert.Contains("did not finish", (await UntilAsync(Stuck)).Error);
         await Eventually.HoldsAsync(async () => Assert.Contains("1 dead letters", await ProblemsAsync()), "the dead letter exists");
-        await lacking.StopAsync();
 
-        await DeployAsync("wait hotel");
+        On.Clear();
         await Latest.Services.GetRequiredService<IDeadLetters>().RequeueAllAsync($"process:{Name}");
 
         Assert.Equal("ann hotel", (await UntilAsync(Completed)).State.Done);
@@ -499,12 +618,12 @@ public abstract class ProcessCases : ProcessHosts
     [Fact]
     public async Task Process_with_a_newer_state_waits_for_an_instance_that_can_read_it()
     {
-        // An ordinary retry would come too late for this test.
-        await DeployAsync("flight", more: trip => trip.Group(group => group.RetryDelay = group.MaxRetryDelay));
+        var old = await DeployAsync("flight");
         await DeployAsync("", record: record => record.Version(2));
         await BeginAsync();
-        Assert.Contains("lacks version 2 of the state", (await UntilAsync(trip => trip.Error is not null)).Error);
+        Assert.Contains("It has version 2", (await UntilAsync(Stuck)).Error);
 
+        await old.StopAsync();
         await DeployAsync("flight", record: record => record.Version(2));
 
         Assert.Equal("flight", (await UntilAsync(Completed)).State.Done);

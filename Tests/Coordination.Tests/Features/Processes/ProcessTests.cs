@@ -45,6 +45,59 @@ public sealed class ProcessTests : ProcessHosts
     }
 
     [Fact]
+    public async Task Wait_without_a_deadline_is_never_overdue()
+    {
+        await DeployAsync("", more: trip => trip
+            .WaitFor<Approved>("first", Timeout.InfiniteTimeSpan)
+            .WaitUntil<Approved>("second", _ => null));
+        await BeginAsync();
+
+        Assert.Equal(Waiting, await StatusAfterAsync(TimeSpan.FromDays(30)));
+        await ApproveAsync();
+        Assert.Equal(Waiting, await StatusAfterAsync(TimeSpan.FromDays(30)));
+        Assert.Empty(await ProblemsAsync());
+        await ApproveAsync();
+
+        Assert.Equal(Completed, await StatusAfterAsync(TimeSpan.Zero));
+    }
+
+    [Theory]
+    [InlineData(1, Completed)]
+    [InlineData(3, Undone)]
+    public async Task Deadline_from_the_state_applies_to_a_signal_that_arrives_before_the_wait(int signalDay, ProcessStatus end)
+    {
+        var deadline = _redis.Clock.GetUtcNow().AddDays(2);
+        Returns("flight", call => Next.Continue(call.Trip).After(TimeSpan.FromDays(4)));
+        await DeployAsync("flight", more: trip => trip.WaitUntil<Approved>("wait", _ => deadline));
+        await BeginAsync();
+
+        await _redis.AdvanceAsync(TimeSpan.FromDays(signalDay));
+        await ApproveAsync();
+
+        Assert.Equal(end, await StatusAfterAsync(TimeSpan.FromDays(4)));
+    }
+
+    [Fact]
+    public async Task Signal_without_an_id_counts_once_although_it_is_delivered_twice()
+    {
+        await DeployAsync("wait wait2");
+        await BeginAsync();
+
+        await ApproveAsync();
+
+        Assert.Equal(Waiting, await StatusAfterAsync(TimeSpan.FromHours(1)));
+    }
+
+    [Fact]
+    public async Task Repeatable_write_must_give_a_signal_id()
+    {
+        await DeployAsync("wait");
+
+        await Assert.ThrowsAsync<ArgumentException>(
+            "signalId", () => Store.WriteAsync(tx => tx.Signal<Trip>(Id, new Approved("ann")), new() { IsRepeatable = true }));
+    }
+
+    [Fact]
     public async Task Delay_and_retry_later_postpone_a_step_without_using_its_attempts()
     {
         Returns("flight", call => Next.Continue(call.Trip).After(TimeSpan.FromHours(10)));

@@ -68,8 +68,28 @@ async function list(selection, state, signal) {
       typeTabs(name, state),
       tabs("Status", statuses.map(({ status, count }) => tab(status, { name, status }, status === selection.status, count))),
       tabs("Step", steps.map(at => tab(at.step, { name, status: at.status, step: at.step }, at.step === step, at.count)))),
+    h("div.actions", state.mayAct && page.items.some(process => !process.hasEnded) && actionsForAll(selection, page)),
     table(["Id", "Position", "Last change"], page.items.map(rowOf), "No process has this status."),
     page.next && h("p", h("a", { href: linkTo("processes", { ...selection, cursor: page.next }) }, "Next page"))];
+}
+
+/** Returns the buttons that repair all listed processes. A skip needs a step, because it would pass over different work. */
+function actionsForAll({ name, status, step }, page) {
+  const count = page.counts.find(counted => counted.status === status && (counted.step ?? null) === (step ?? null))?.count ?? 0;
+  const subject = `${number(count)} ${status.toLowerCase()} ${count === 1 ? "process" : "processes"}`;
+  const send = action => act(`processes/${action}-all`, { name, status, step }, `The requests to ${action} are queued.`);
+
+  async function confirmAndSend(action, question, effect, label) {
+    if (await confirmed(question, effect, label)) await send(action);
+  }
+
+  const skip = () => confirmAndSend(
+    "skip", `Skip ${step} in ${subject}?`, "They continue without it. If its work is needed, do it by hand.", "Skip it in all");
+  const cancel = () => confirmAndSend("cancel", `Cancel ${subject}?`, "Their steps are undone in reverse.", "Undo their steps");
+  return [
+    status !== "Waiting" && button("Retry all now", () => send("retry"), { tone: "primary" }),
+    step && button(`Skip ${step} in all`, skip),
+    status !== "Undoing" && button("Cancel all", cancel, { tone: "danger" })];
 }
 
 async function details({ name, id }, overview, signal) {

@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination;
 /// <param name="Key">The key that the change concerns.</param>
 internal abstract record Change(string Key)
 {
-    /// <summary>Replaces a key or a <see cref="HashField"/>. A null value deletes a key.</summary>
+    /// <summary>Replaces a key or a <see cref="HashField"/>. A null value deletes it.</summary>
     public sealed record Write(string Key, StoredValue Stored, TimeSpan? TimeToLive, bool KeepsTimeToLive) : Change(Key);
 
     /// <summary>Appends an event to a stream, and wakes its consumers.</summary>

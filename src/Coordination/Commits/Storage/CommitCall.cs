@@ -86,11 +86,23 @@ internal sealed class CommitCall
         }
     }
 
+    private void AddDeletion(string address)
+    {
+        if (HashField.Parse(address) is { } field)
+        {
+            Add("HDEL", field.Key, field.Name);
+        }
+        else
+        {
+            Add("DEL", address);
+        }
+    }
+
     private void AddWrite(Change.Write write)
     {
         if (write.Stored.Value is not { } value)
         {
-            Add("DEL", write.Key);
+            AddDeletion(write.Key);
             return;
         }
 

@@ -9,6 +9,9 @@ internal interface IStorage
     /// <summary>Returns the time until a key expires; null if it never does, or does not exist.</summary>
     Task<TimeSpan?> TimeToLiveAsync(string key);
 
+    /// <summary>Returns the time on the clock of the server that has a key.</summary>
+    Task<DateTimeOffset> ReadTimeAsync(string key, CancellationToken cancellationToken);
+
     /// <summary>Counts the entries of one partition's index up to a score.</summary>
     Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken);
 

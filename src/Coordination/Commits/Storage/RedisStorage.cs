@@ -54,6 +54,9 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
     public Task<TimeSpan?> TimeToLiveAsync(string key)
         => QueryAsync(key, database => database.KeyTimeToLiveAsync(key, CommandFlags.DemandMaster));
 
+    public Task<DateTimeOffset> ReadTimeAsync(string key, CancellationToken cancellationToken)
+        => QueryAsync(key, ServerClock.ReadAsync, cancellationToken);
+
     public async Task<CommitOutcome> CommitAsync(Commit commit)
     {
         if (await NeedsNoCheckAsync(commit).ConfigureAwait(false))

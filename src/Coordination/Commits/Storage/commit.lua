@@ -23,7 +23,7 @@ end
 
 local types = { XADD = 'stream', ZADD = 'zset', ZREM = 'zset', HSET = 'hash', HDEL = 'hash' }
 -- Commits of one call often use the same keys, so these tables keep the results of earlier checks.
-local versions, holders, allowed = {}, {}, {}
+local versions, holders, allowed, checked_types = {}, {}, {}, {}
 local wake_ups = {}
 
 local function check(command)
@@ -33,10 +33,11 @@ local function check(command)
     error({ err = 'NOPERM the user may not run ' .. name .. ' on ' .. key .. '. See docs/guides/security.md.' })
   end
   local kind = types[name]
-  if kind then
+  if kind and checked_types[key] ~= kind then
     local actual = redis.call('TYPE', key).ok
     if actual ~= kind and actual ~= 'none' then error({ err = 'WRONGTYPE ' .. key .. ' is a ' .. actual .. ', not a ' .. kind }) end
   end
+  checked_types[key] = kind
   allowed[key] = name
   return command
 end

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
@@ -120,7 +121,7 @@ internal sealed partial class RedisStore(
         options.Validate();
         if (KeyTransaction.IsInsideFunction)
         {
-            throw new InvalidOperationException(
+            throw Misuse.Create(
                 "A transaction's function may run again, so it cannot start another transaction or use "
                 + "IEventPublisher. Use the methods of its IRedisTransaction instead.");
         }

@@ -203,8 +203,7 @@ internal sealed class TransactionCall<T>(
         var commit = transaction.Commit;
         if (commit.Writes.Count + commit.Changes.Count > MaxChanges)
         {
-            throw new InvalidOperationException(
-                $"A transaction can make at most {MaxChanges} changes. Divide the work into several.");
+            throw Misuse.Create($"A transaction can make at most {MaxChanges} changes. Divide the work into several.");
         }
 
         if (commit.HasChanges)

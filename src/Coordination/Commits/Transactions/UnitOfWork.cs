@@ -1,4 +1,5 @@
 using System.Runtime.ExceptionServices;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 
@@ -51,7 +52,7 @@ internal class UnitOfWork(string remedy)
     {
         if (commit.Kind == CommitKind.Plain)
         {
-            throw new InvalidOperationException($"Nothing was written. {remedy}");
+            throw Misuse.Create($"Nothing was written. {remedy}");
         }
 
         // Otherwise, an instance that has lost its event could commit it after a later one.

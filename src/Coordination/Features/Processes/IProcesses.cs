@@ -22,7 +22,9 @@ public interface IProcesses
     /// <summary>Returns up to 50 processes with the given status. Those with the latest due time or change come first.</summary>
     /// <typeparam name="T">The state of the process.</typeparam>
     /// <param name="status">The status.</param>
-    /// <param name="stepName">The name of the current step; null for any step.</param>
+    /// <param name="stepName">
+    /// The name of a step; null for any step. With a name, the list omits processes whose attempt is queued or has just begun.
+    /// </param>
     /// <param name="cursor"><see cref="Page{T}.Next"/> of the previous page; null for the first page.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     Task<Page<ProcessInfo>> ListAsync<T>(
@@ -40,4 +42,18 @@ public interface IProcesses
     /// <summary>Requests that a process continues without its current step or undo. A running attempt ends first.</summary>
     /// <inheritdoc cref="RetryAsync" path="/param"/>
     Task SkipAsync(ProcessInfo process, CancellationToken cancellationToken = default);
+
+    /// <summary>Requests a repair of all processes that <see cref="ListAsync"/> returns, and returns their number.</summary>
+    /// <typeparam name="T">The state of the process.</typeparam>
+    /// <param name="repair">The repair.</param>
+    /// <param name="status">The status of the processes.</param>
+    /// <param name="stepName">The name of their step, which no instance needs to have; null for any step.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="ArgumentException">The status is that of an ended process.</exception>
+    Task<int> RepairAllAsync<T>(
+        ProcessRepair repair,
+        ProcessStatus status,
+        string? stepName = null,
+        CancellationToken cancellationToken = default)
+        where T : class;
 }

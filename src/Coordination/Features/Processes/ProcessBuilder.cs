@@ -23,15 +23,21 @@ public sealed class ProcessBuilder<T>
     /// <typeparam name="TStep">The step. It may also implement <see cref="IUndo{T}"/>.</typeparam>
     /// <param name="name">The name of the step. Running processes store it, so it must not change.</param>
     /// <param name="configure">Configures the retries and the timeout; null for the defaults.</param>
+    /// <param name="onFailure">
+    /// A function that gets the state and the error after the step has failed, and returns a result; null to undo the process.
+    /// It must have no side effects. If the process continues and is later undone, the failed step is undone too.
+    /// </param>
     /// <exception cref="ArgumentException">The name is empty or already used, or an option is out of range.</exception>
     public ProcessBuilder<T> Step<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] TStep>(
         string name,
-        Action<StepOptions>? configure = null)
+        Action<StepOptions>? configure = null,
+        Func<T, string, Next<T>>? onFailure = null)
         where TStep : class, IStep<T>
     {
         _services.TryAddScoped<TStep>();
-        var step = new StepDefinition(name, CallAsync<TStep>)
+        var step = new CallDefinition(name, typeof(TStep), CallAsync)
         {
+            OnFailure = onFailure is null ? null : (state, error) => onFailure((T)state, error).Untyped,
             HasUndo = typeof(TStep).IsAssignableTo(typeof(IUndo<T>)),
             IsTransactional = typeof(TStep).IsAssignableTo(typeof(ITransactionalStep<T>)),
         };
@@ -41,10 +47,11 @@ public sealed class ProcessBuilder<T>
     /// <summary>Adds a step that waits for a signal. A signal that has arrived earlier counts too.</summary>
     /// <typeparam name="TSignal">The type of the signal. In a hierarchy, this is the base type.</typeparam>
     /// <param name="name">The name of the step. Running processes store it, so it must not change.</param>
-    /// <param name="timeout">The longest wait, up to ten years.</param>
+    /// <param name="timeout">The longest wait, up to ten years; <see cref="Timeout.InfiniteTimeSpan"/> for no limit.</param>
     /// <param name="onSignal">A function that returns the new state or another step result; null to leave the state unchanged.</param>
     /// <param name="onTimeout">A function that returns the result if no signal arrives in time; null to undo the process.</param>
-    /// <param name="configure">Configures the step; null for the defaults.</param>
+    /// <param name="configure">Sets <c>IsPivot</c> or <c>IsRetired</c>; null for the defaults.</param>
+    /// <remarks>The functions run inside a commit, and must have no side effects. If one throws, the process is stuck.</remarks>
     /// <inheritdoc cref="Step" path="/exception"/>
     public ProcessBuilder<T> WaitFor<TSignal>(
         string name,
@@ -54,16 +61,64 @@ public sealed class ProcessBuilder<T>
         Action<StepOptions>? configure = null)
         where TSignal : class
     {
-        OptionRange.CheckTime(timeout, TimeSpan.FromMilliseconds(1), ProcessDefinition.MaxWait);
-        onSignal ??= (state, _) => state;
-        onTimeout ??= _ => Next.Fail($"The wait for '{name}' has timed out.");
-        return Add(new StepDefinition(name, EndWait) { Signal = typeof(TSignal), SignalTimeout = timeout }, configure);
-
-        Task<Next> EndWait(IServiceProvider scope, object state, StepContext context, CancellationToken token)
+        var wait = CreateWait(name, onSignal, onTimeout);
+        if (timeout == Timeout.InfiniteTimeSpan)
         {
-            var next = context.Signal is TSignal signal ? onSignal((T)state, signal) : onTimeout((T)state);
-            return Task.FromResult(next.Untyped);
+            return Add(wait, configure);
         }
+
+        OptionRange.CheckTime(timeout, TimeSpan.FromMilliseconds(1), ProcessDefinition.MaxWait);
+        return Add(wait with { Timeout = timeout }, configure);
+    }
+
+    /// <summary>Adds a step that waits for a signal until a time that depends on the state.</summary>
+    /// <typeparam name="TSignal">The type of the signal. In a hierarchy, this is the base type.</typeparam>
+    /// <param name="name">The name of the step. Running processes store it, so it must not change.</param>
+    /// <param name="deadline">
+    /// A function that returns the time by which the signal must reach Redis, or null for no limit. It runs when the wait begins.
+    /// </param>
+    /// <param name="onSignal">A function that returns the new state or another step result; null to leave the state unchanged.</param>
+    /// <param name="onTimeout">A function that returns the result if no signal arrives in time; null to undo the process.</param>
+    /// <param name="configure">Sets <c>IsPivot</c> or <c>IsRetired</c>; null for the defaults.</param>
+    /// <remarks>The functions run inside a commit, and must have no side effects. If one throws, the process is stuck.</remarks>
+    /// <inheritdoc cref="Step" path="/exception"/>
+    public ProcessBuilder<T> WaitUntil<TSignal>(
+        string name,
+        Func<T, DateTimeOffset?> deadline,
+        Func<T, TSignal, Next<T>>? onSignal = null,
+        Func<T, Next<T>>? onTimeout = null,
+        Action<StepOptions>? configure = null)
+        where TSignal : class
+    {
+        ArgumentNullException.ThrowIfNull(deadline);
+        var wait = CreateWait(name, onSignal, onTimeout);
+        return Add(wait with { DeadlineOf = state => deadline((T)state) }, configure);
+    }
+
+    /// <summary>Sets changes that are committed with the end of each process, whether it is completed or undone.</summary>
+    /// <param name="changes">A function without side effects. If it throws, the process is stuck, and keeps trying.</param>
+    /// <exception cref="InvalidOperationException">The process already has such a function.</exception>
+    public ProcessBuilder<T> OnEnd(Func<IRedisTransaction, ProcessInfo<T>, Task> changes)
+    {
+        ArgumentNullException.ThrowIfNull(changes);
+        if (Definition.OnEnd is not null)
+        {
+            throw new InvalidOperationException($"OnEnd was called twice for {typeof(T)}. Make all changes in one function.");
+        }
+
+        Definition.OnEnd = (tx, process) => changes(tx, (ProcessInfo<T>)process);
+        return this;
+    }
+
+    /// <inheritdoc cref="OnEnd(Func{IRedisTransaction, ProcessInfo{T}, Task})"/>
+    public ProcessBuilder<T> OnEnd(Action<IRedisTransaction, ProcessInfo<T>> changes)
+    {
+        ArgumentNullException.ThrowIfNull(changes);
+        return OnEnd((tx, process) =>
+        {
+            changes(tx, process);
+            return Task.CompletedTask;
+        });
     }
 
     /// <summary>Names the process and its record. The default is the name of the state's type in kebab case.</summary>
@@ -92,17 +147,22 @@ public sealed class ProcessBuilder<T>
         return this;
     }
 
-    private static async Task<Next> CallAsync<TStep>(
-        IServiceProvider scope,
-        object state,
-        StepContext context,
-        CancellationToken token)
-        where TStep : class, IStep<T>
+    private static WaitDefinition CreateWait<TSignal>(string name, Func<T, TSignal, Next<T>>? onSignal, Func<T, Next<T>>? onTimeout)
     {
-        var step = scope.GetRequiredService<TStep>();
+        onSignal ??= (state, _) => state;
+        onTimeout ??= _ => Next.Fail($"The wait for '{name}' has timed out.");
+        return new WaitDefinition(name, typeof(TSignal))
+        {
+            OnSignal = (state, signal) => onSignal((T)state, (TSignal)signal).Untyped,
+            OnTimeout = state => onTimeout((T)state).Untyped,
+        };
+    }
+
+    private static async Task<Next> CallAsync(object step, object state, StepContext context, CancellationToken token)
+    {
         if (context.UndoReason is null)
         {
-            var next = await step.RunAsync((T)state, context, token).ConfigureAwait(false);
+            var next = await ((IStep<T>)step).RunAsync((T)state, context, token).ConfigureAwait(false);
             return next.Untyped;
         }
 

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 
@@ -24,7 +25,7 @@ internal sealed class ProcessClient : IProcesses
     /// <exception cref="InvalidOperationException">The application has not added the process.</exception>
     public ProcessWriter WriterOf(RecordType state)
         => All.FirstOrDefault(writer => writer.State == state)
-            ?? throw new InvalidOperationException($"{state.Schema.Json.Type} is not the state of a process. Call AddProcess for it.");
+            ?? throw Misuse.Create($"{state.Schema.Json.Type} is not the state of a process. Call AddProcess for it.");
 
     public async Task<ProcessInfo<T>?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class
@@ -64,7 +65,8 @@ internal sealed class ProcessClient : IProcesses
             pause = MinPollMilliseconds;
         }
 
-        static (string?, ProcessEntry?) VersionOf(ProcessInfo? process) => (process?.Record.Tag, process?.Timeline[^1]);
+        static (string?, int?, ProcessEntry?) VersionOf(ProcessInfo? process)
+            => (process?.Record.Tag, process?.Record.Visit, process?.Timeline[^1]);
 
         async Task<ProcessInfo<T>?> ReadAsync()
         {
@@ -88,15 +90,23 @@ internal sealed class ProcessClient : IProcesses
         => WriterOf<T>().Store.ListAsync(status, stepName, cursor, cancellationToken);
 
     public Task RetryAsync(ProcessInfo process, CancellationToken cancellationToken = default)
-        => RepairAsync(process, ProcessCommand.Retry, cancellationToken);
+        => RepairAsync(process, ProcessRepair.Retry, cancellationToken);
 
     public Task SkipAsync(ProcessInfo process, CancellationToken cancellationToken = default)
-        => RepairAsync(process, ProcessCommand.Skip, cancellationToken);
+        => RepairAsync(process, ProcessRepair.Skip, cancellationToken);
 
-    private Task RepairAsync(ProcessInfo process, ProcessCommand command, CancellationToken cancellationToken)
+    public Task<int> RepairAllAsync<T>(
+        ProcessRepair repair,
+        ProcessStatus status,
+        string? stepName = null,
+        CancellationToken cancellationToken = default)
+        where T : class
+        => WriterOf<T>().Store.RepairAllAsync(repair, status, stepName, cancellationToken);
+
+    private Task RepairAsync(ProcessInfo process, ProcessRepair repair, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(process);
         var store = All.First(writer => writer.Definition.Name == process.Name).Store;
-        return store.SendAsync(new ProcessMessage(process.Id, command) { Visit = process.Record.Visit }, cancellationToken);
+        return store.RepairAsync(process.Id, process.Record.Visit, repair, cancellationToken);
     }
 }

@@ -19,11 +19,8 @@ internal sealed class ProcessDefinition(Type state)
 
     public List<StepDefinition> Steps { get; } = [];
 
-    /// <summary>Returns the id of a step or its undo. Redis stores it, so it must never change.</summary>
-    public static string CodeOf(string step, bool isUndo) => isUndo ? $"undo:{step}" : $"step:{step}";
-
-    public bool HasCode(string code)
-        => Steps.Exists(step => code == CodeOf(step.Name, isUndo: false) || code == CodeOf(step.Name, step.HasUndo));
+    /// <summary>Gets or sets the function that runs in the commit that ends a process; null if there is none.</summary>
+    public Func<IRedisTransaction, ProcessInfo, Task>? OnEnd { get; set; }
 
     public StepDefinition? Find(string? name) => Steps.Find(step => step.Name == name);
 

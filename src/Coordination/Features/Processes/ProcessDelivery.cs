@@ -1,295 +1,232 @@
 using System.Diagnostics;
-using AspireRedis.Coordination.Queue;
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Handles one message of a process. The queue delivers the messages of each process one at a time.</summary>
+/// <summary>Obeys one message, and then takes its process as far as it can go.</summary>
 /// <remarks>
-/// A failed attempt ends its delivery, and a timer requests the next one. A retry inside the queue would hold back
-/// cancellations and repairs.
+/// The queue delivers the messages of each process one at a time. A failed attempt ends its delivery, and a timer requests
+/// the next one. A retry inside the queue would hold back cancellations and repairs.
 /// </remarks>
-internal sealed class ProcessDelivery<T>(ProcessWriter writer, Delivery delivery, IServiceProvider scope)
+internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory scopes, ILogger logger)
     where T : class
 {
-    // The tag already makes such a commit take effect once. If it fails, the final commit can still record the failure.
-    private static readonly TransactionOptions s_withoutMark = new() { IsRepeatable = true };
+    private ProcessWriter Writer => turn.Writer;
 
-    private readonly ProcessMessage _message = (ProcessMessage)delivery.Event!;
-    private (string Key, StoredValue Value)[] _earlierReads = [];
+    private ProcessMessage Message => turn.Message;
 
-    private string Id => _message.ProcessId;
+    private CancellationToken Token => turn.Delivery.Token;
 
-    private string Name => writer.Definition.Name;
-
-    private CancellationToken Token => delivery.Token;
-
-    private RedisStore Records => writer.Records;
-
-    public Task HandleAsync()
+    public async Task HandleAsync()
     {
-        Activity.Current?.DisplayName = $"{Name}: {_message.Command}";
-        Activity.Current?.SetTag("redis.process.id", Id);
-        return _message.Command switch
+        Activity.Current?.DisplayName = $"{Writer.Definition.Name}: {Message.Command}";
+        Activity.Current?.SetTag("redis.process.id", turn.Id);
+        if (Message.Command == ProcessCommand.Continue)
         {
-            ProcessCommand.Continue => ContinueAsync(),
-            ProcessCommand.Start => delivery.CommitAsync(tx => writer.StartAsync(tx, _message), options: null, Token),
-            _ => delivery.CommitAsync(ObeyAsync, options: null, Token),
-        };
-    }
-
-    public Task GiveUpAsync() => ChangeAsync(rules => rules.GetStuck("The step became a dead letter", delivery.GiveUpReason!));
-
-    private async Task ObeyAsync(Transaction tx)
-    {
-        var process = await writer.Store.ReadAsync(tx, Id).ConfigureAwait(false);
-        if (process.Status is null && _message.Command is ProcessCommand.Retry or ProcessCommand.Skip)
-        {
-            return;
-        }
-
-        writer.Change(tx, Id, process, _message.Command switch
-        {
-            ProcessCommand.Signal => rules => rules.Signal(_message.Tag!, _message.Payload!),
-            ProcessCommand.Cancel => rules => rules.Cancel(_message.Reason!),
-            ProcessCommand.Retry => rules => rules.Retry(_message.Visit),
-            _ => rules => rules.Skip(_message.Visit),
-        });
-    }
-
-    private async Task ContinueAsync()
-    {
-        string[] keys = [writer.Store.KeyOf(Id), writer.State.KeyOf(Id)];
-        var values = await Task.WhenAll(keys.Select(key => Records.Storage.ReadAsync(key, Token))).ConfigureAwait(false);
-        var process = ProcessRecord.Parse(values[0].Value);
-        if (process.Step is null || process.Tag != _message.Tag)
-        {
-            await CommitAsync(ContinueWithoutStep).ConfigureAwait(false);
-            return;
-        }
-
-        _earlierReads = [.. keys.Zip(values)];
-        try
-        {
-            var stored = StoredRecord.Parse(keys[1], values[1].Value)
-                ?? throw new PermanentFailureException($"The record with the state of '{Id}' was deleted.");
-            var step = FindStep(process, stored.Version);
-            await RunOrWaitAsync(step, process, writer.State.Read<T>(keys[1], stored)!).ConfigureAwait(false);
-        }
-        catch (Exception e)
-            when (e is StreamDecodeException or InvalidDataException or DuplicateValueException && process.Error != e.Message)
-        {
-            await ChangeAsync(rules => rules.NoteError("Waits for another instance or a repair", e.Message)).ConfigureAwait(false);
-            throw;
-        }
-    }
-
-    /// <exception cref="StreamDecodeException">Only another instance can run the step.</exception>
-    private StepDefinition FindStep(ProcessRecord process, int stateVersion)
-    {
-        string missing;
-        if (writer.Definition.Find(process.Step) is not { } step || (process.IsUndoing && !step.HasUndo))
-        {
-            missing = process.IsUndoing ? $"the undo of the step '{process.Step}'" : $"the step '{process.Step}'";
-        }
-        else if (stateVersion > writer.State.Options.Version)
-        {
-            missing = $"version {stateVersion} of the state";
+            await turn.LoadAsync().ConfigureAwait(false);
         }
         else
         {
-            return step;
+            await turn.CommitAnywayAsync(ObeyAsync, Token).ConfigureAwait(false);
         }
 
-        var format = new EventFormat(Name, stateVersion, Code: ProcessDefinition.CodeOf(process.Step!, process.IsUndoing));
-        throw new StreamDecodeException($"The service lacks {missing}.") { UnknownFormat = format };
+        while (turn.IsResponsible)
+        {
+            turn.CountStep();
+            await AdvanceAsync().ConfigureAwait(false);
+        }
     }
 
-    private Task ContinueWithoutStep(Transaction tx, ProcessRecord process)
+    public async Task GiveUpAsync()
     {
-        if (process.Step is not null)
+        await turn.LoadAsync().ConfigureAwait(false);
+        if (turn.IsResponsible)
         {
-            // The message looked obsolete only because a former primary has answered the first read.
-            throw new RetryLaterException(TimeSpan.Zero);
+            await turn.CommitAsync(rules => rules.NoteDeadLetter(turn.Delivery.GiveUpReason!)).ConfigureAwait(false);
         }
-
-        if (process is { Status: not null, HasEnded: false })
-        {
-            writer.Change(tx, Id, process, rules => rules.BeginOrComplete());
-            return Task.CompletedTask;
-        }
-
-        writer.Store.Delete(tx, Id, process);
-        if (process.HasEnded)
-        {
-            tx.Delete<T>(Id);
-        }
-
-        return Task.CompletedTask;
     }
 
-    private Task RunOrWaitAsync(StepDefinition step, ProcessRecord process, T state)
+    /// <summary>Applies the message. Applying it again has no effect, so it needs no mark.</summary>
+    private async Task ObeyAsync(Transaction tx, ProcessRecord process)
     {
-        Activity.Current?.DisplayName = process.IsUndoing ? $"{Name}: undo {step.Name}" : $"{Name}: {step.Name}";
-        object? signal = null;
-        if (step.Signal is not null)
+        if (process.Tag == Message.Tag)
         {
-            var type = Records.Records.Of(step.Signal);
-            if (process.Signals.Find(kept => kept.Type == type.Name) is { } payload)
-            {
-                signal = type.Read(type.Name, payload.ToRecord());
-            }
-            else if (process.AwaitedSignal is null)
-            {
-                return ChangeAsync(rules => rules.BeginWait(type.Name, step.SignalTimeout));
-            }
+            // An earlier delivery has obeyed the message, and has not finished the steps that follow.
+            return;
         }
 
-        return AttemptAsync(step, state, process.CreateContext(Id, signal));
+        switch (Message.Command)
+        {
+            case ProcessCommand.Start:
+                Writer.Start(tx, process, Message, change => turn.Change(tx, process, change));
+                break;
+            case ProcessCommand.Signal:
+                await ReceiveAsync(tx, process).ConfigureAwait(false);
+                break;
+            case ProcessCommand.Cancel:
+                Writer.Store.DeleteCancellation(tx, turn.Id);
+                turn.Change(tx, process, rules => rules.Cancel(Message.Reason!));
+                break;
+            case ProcessCommand.Retry when process.IsAt(Message.Visit):
+                turn.Change(tx, process, rules => rules.Retry());
+                break;
+            case ProcessCommand.Skip when process.IsAt(Message.Visit):
+                turn.Change(tx, process, rules => rules.Skip());
+                break;
+        }
     }
 
-    private async Task AttemptAsync(StepDefinition step, T state, StepContext context)
+    private async Task ReceiveAsync(Transaction tx, ProcessRecord process)
     {
-        var stateBefore = writer.State.Schema.Serialize(state);
-        var started = Records.Clock.GetTimestamp();
-        var outcome = "error";
-        delivery.Run.Limit.StartTimer(step.Options.Timeout, $"The step has exceeded its Timeout of {step.Options.Timeout}.");
-        var call = CallAsync();
+        var signal = new KeptSignal(Message.Payload!, StreamFields.AppendedAt(turn.Delivery.Context.EntryId));
+        var signalId = Message.SignalId ?? Message.Tag;
+        var signals = new SignalQueue(Writer.Store, tx, turn.Id, process);
+        if (await signals.HasReceivedAsync(signalId).ConfigureAwait(false))
+        {
+            Writer.Note(tx, turn.Id, process, $"Ignored a repeated signal '{signal.Payload.Type}'.");
+            return;
+        }
+
+        if (process.HasEnded || process.IsUndoing)
+        {
+            Writer.Note(tx, turn.Id, process, $"The signal '{signal.Payload.Type}' came too late.");
+            return;
+        }
+
+        signals.Add(signalId, signal);
+        turn.Change(tx, process, rules => rules.Receive(signal));
+    }
+
+    /// <summary>Does the next work of the process, with one commit.</summary>
+    private async Task AdvanceAsync()
+    {
+        if (turn.Process is { Status: null } or { HasEnded: true })
+        {
+            await turn.CommitAsync(DeleteAsync, Token).ConfigureAwait(false);
+            return;
+        }
+
+        var scope = scopes.CreateAsyncScope();
+        await using var disposal = scope.ConfigureAwait(false);
+        StepAttempt<T>? attempt;
         try
         {
-            var next = await call.WaitAsync(Token).ConfigureAwait(false);
-            if (next.DecideAsync is null)
-            {
-                // The step has succeeded, so a slow commit must not count as its timeout. The commit has its own.
-                delivery.Run.Limit.StopTimer();
-            }
-
-            await CommitAsync((tx, process) => StoreAsync(tx, process, next)).ConfigureAwait(false);
+            attempt = await CommitOrPrepareAsync(scope.ServiceProvider).ConfigureAwait(false);
         }
-        catch (Exception e)
+        catch (Exception e) when (!IsInterruption(e))
         {
-            // After the time limit, the step's own exception does not matter.
-            var failure = Token.IsCancellationRequested ? new OperationCanceledException(null, e) : e;
-            var retries = step.Options.RetriesOf(isUndo: context.UndoReason is not null);
-            var decision = delivery.Run.Decide(new EntryAttempts { Failures = context.Attempt - 1 }, failure, retries);
-            var isOutcomeOfStep = decision is { BlamesEvent: true } or { Outcome: EntryOutcome.Deferred, Scope: RetryScope.Event };
-            var needsUpgradeOrRepair = e is InvalidDataException or DuplicateValueException { ExistedBefore: true };
-            var mustWait = call.IsCompletedSuccessfully && needsUpgradeOrRepair;
-            if (!isOutcomeOfStep || mustWait)
-            {
-                throw;
-            }
-
-            outcome = decision.BlamesEvent ? "error" : "postponed";
-            await FailAsync(step, context, decision, retries.MaxAttempts).ConfigureAwait(false);
-        }
-        finally
-        {
-            ProcessMetrics.RecordAttempt(Name, step, context, outcome, Records.Clock.GetElapsedTime(started));
-
-            // The next message of the process waits until the call ends, or until the consumer abandons it.
-            await ((Task)call).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            // No step has run, so trying again is harmless. Another instance or a new release may succeed.
+            var obstacle = new Obstacle(e, turn.MayHaveBegun, IsRetried: true);
+            await obstacle.CommitAsync(turn, logger).ConfigureAwait(false);
+            return;
         }
 
-        async Task<Next> CallAsync()
+        if (attempt is not null)
         {
-            // Leave the caller's thread, so that a step that blocks can still time out.
-            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-            return await step.CallAsync(scope, state, context, Token).ConfigureAwait(false);
-        }
-
-        async Task StoreAsync(Transaction tx, ProcessRecord process, Next next)
-        {
-            next = await StoreStateAsync(tx, next, stateBefore).ConfigureAwait(false);
-            foreach (var changeAsync in context.Changes)
-            {
-                await changeAsync(tx).ConfigureAwait(false);
-            }
-
-            if (context.Signal is not null)
-            {
-                var type = Records.Records.Of(step.Signal!);
-                process.Signals.RemoveAt(process.Signals.FindIndex(kept => kept.Type == type.Name));
-            }
-
-            writer.Change(tx, Id, process, rules => rules.Apply(step, next));
-            outcome = next.FailureReason is null ? "done" : "failed";
+            await attempt.RunAsync().ConfigureAwait(false);
         }
     }
 
-    /// <summary>Stores the state that a step has returned, and returns the step's result.</summary>
-    private async Task<Next> StoreStateAsync(Transaction tx, Next next, byte[] stateBefore)
+    /// <summary>Returns the attempt of the current step. Work that needs only a transaction is done at once, and returns null.</summary>
+    private async Task<StepAttempt<T>?> CommitOrPrepareAsync(IServiceProvider scope)
     {
-        var current = await tx.GetAsync<T>(Id).ConfigureAwait(false) ?? throw new RetryLaterException(TimeSpan.Zero);
-        var (key, before) = _earlierReads[1];
-        var stored = await tx.ReadStoredAsync(key).ConfigureAwait(false);
-
-        // A migration changes the key's version even if the value stays the same, so compare the values too.
-        var hasChanged = stored.Version != before.Version && !writer.State.Schema.Serialize(current).SequenceEqual(stateBefore);
-        if (next.DecideAsync is not null)
+        var process = turn.Process;
+        if (process.Step is null)
         {
-            next = await next.DecideAsync(current, tx).ConfigureAwait(false);
-        }
-        else if (next.State is not null && hasChanged)
-        {
-            if (StoredRecord.Parse(key, before.Value)!.Version < writer.State.Options.Version)
-            {
-                // A migration may have run the upcast again and stored a different value, such as a new random id.
-                throw new RetryLaterException(TimeSpan.Zero);
-            }
-
-            // The step's result would overwrite that change.
-            throw new InvalidOperationException("Other code has changed the state during the step. Use a signal instead.");
+            await turn.CommitAsync(BeginOrEndAsync, Token).ConfigureAwait(false);
+            return null;
         }
 
-        if (next.State is T state)
+        var step = Writer.Definition.Find(process.Step);
+        if (step is null || (process.IsUndoing && !step.HasUndo))
         {
-            tx.Set(Id, state);
+            var missing = process.IsUndoing ? "the undo of the step" : "the step";
+            throw Misuse.Create($"The service lacks {missing} '{process.Step}'.");
         }
 
-        return next;
+        if (step is WaitDefinition wait)
+        {
+            await turn.CommitAsync((tx, current) => WaitAsync(tx, current, wait), Token).ConfigureAwait(false);
+            return null;
+        }
+
+        ProcessRules.ThrowIfUndoIsUnclear(process, step);
+        return await StepAttempt<T>.PrepareAsync(turn, (CallDefinition)step, scope, logger).ConfigureAwait(false);
     }
 
-    private Task<bool> FailAsync(StepDefinition step, StepContext context, DeliveryDecision decision, int maxAttempts)
+    /// <summary>Takes a signal that has arrived in time. If there is none, begins the wait, or ends it with a timeout.</summary>
+    private async Task WaitAsync(Transaction tx, ProcessRecord process, WaitDefinition wait)
     {
-        var isUndo = context.UndoReason is not null;
-        if (decision.BlamesEvent)
+        var state = await GetStateAsync(tx).ConfigureAwait(false);
+        var type = Writer.Records.Records.Of(wait.Signal);
+        var isWaiting = process.AwaitedSignal is not null;
+        var deadline = isWaiting ? process.Deadline : await FindDeadlineAsync(wait, state).ConfigureAwait(false);
+        var signals = new SignalQueue(Writer.Store, tx, turn.Id, process);
+        var signal = await signals.TakeAsync(type.Name, deadline).ConfigureAwait(false);
+        if (signal is null && (!isWaiting || deadline is null))
         {
-            Activity.Current.Fail(decision.Cause!);
-            scope.GetRequiredService<ILogger<IProcesses>>().Log(
-                isUndo && decision.Outcome == EntryOutcome.GivenUp ? LogLevel.Error : LogLevel.Warning,
-                decision.Cause,
-                "Process {Process} {ProcessId} failed to {Action} step {Step}, attempt {Attempt} of {MaxAttempts}.",
-                Name, Id, isUndo ? "undo" : "run", step.Name, context.Attempt, maxAttempts);
+            // A deadline in the past gets a timer too, because a signal that was in time may still be in the stream.
+            turn.Change(tx, process, rules => rules.BeginWait(type.Name, deadline));
+            return;
         }
 
-        var write = ToWrite(rules => rules.FailAttempt(decision, maxAttempts));
-        return delivery.CommitAsync(tx => WriteUnlessObsoleteAsync(tx, write), options: null, CancellationToken.None);
+        var next = signal is null ? wait.OnTimeout(state) : wait.OnSignal(state, type.Read(type.Name, signal.Payload.ToRecord()));
+        if (next.State is T changed)
+        {
+            tx.Set(turn.Id, changed);
+        }
+
+        var cancellation = await Writer.Store.ReadCancellationAsync(tx, turn.Id).ConfigureAwait(false);
+        turn.Change(tx, process, rules => rules.EndWait(wait, hasTimedOut: signal is null, next, cancellation));
     }
 
-    private Task ChangeAsync(Action<ProcessRules> change) => CommitAsync(ToWrite(change));
-
-    private Func<Transaction, ProcessRecord, Task> ToWrite(Action<ProcessRules> change) => (tx, process) =>
+    private async Task<DateTimeOffset?> FindDeadlineAsync(WaitDefinition wait, T state)
     {
-        writer.Change(tx, Id, process, change);
+        if (wait.Timeout is not { } timeout)
+        {
+            return wait.DeadlineOf(state);
+        }
+
+        // The arrival of a signal is on Redis's clock, so the deadline must be too.
+        var now = await Writer.Records.Storage.ReadTimeAsync(turn.StateKey, Token).ConfigureAwait(false);
+        return now + timeout;
+    }
+
+    private async Task BeginOrEndAsync(Transaction tx, ProcessRecord process)
+    {
+        turn.Change(tx, process, rules => rules.BeginOrEnd());
+        if (process.HasEnded && Writer.Definition.OnEnd is { } onEndAsync)
+        {
+            var ended = new ProcessInfo(Writer.Definition.Name, turn.Id, process);
+            var state = await GetStateAsync(tx).ConfigureAwait(false);
+            await onEndAsync(tx, new ProcessInfo<T>(ended, state)).ConfigureAwait(false);
+        }
+    }
+
+    private Task DeleteAsync(Transaction tx, ProcessRecord process)
+    {
+        Writer.Store.Delete(tx, turn.Id, process);
+        if (process.HasEnded)
+        {
+            tx.Delete<T>(turn.Id);
+        }
+
         return Task.CompletedTask;
-    };
+    }
 
-    private Task CommitAsync(Func<Transaction, ProcessRecord, Task> writeAsync)
-        => Records.RunAsync(tx => WriteUnlessObsoleteAsync(tx, writeAsync), s_withoutMark, Token);
+    private async Task<T> GetStateAsync(Transaction tx)
+        => await tx.GetAsync<T>(turn.Id).ConfigureAwait(false) ?? throw Obstacle.StateWasDeleted(turn.Id);
 
-    private async Task WriteUnlessObsoleteAsync(Transaction tx, Func<Transaction, ProcessRecord, Task> writeAsync)
+    /// <summary>Returns true if the queue should deliver the message again, because the process is not the cause.</summary>
+    private bool IsInterruption(Exception failure)
     {
-        foreach (var (key, value) in _earlierReads)
+        if (Token.IsCancellationRequested || Writer.Records.Storage.IsOwnOutage(failure))
         {
-            tx.Assume(key, value);
+            return true;
         }
 
-        var process = await writer.Store.ReadAsync(tx, Id).ConfigureAwait(false);
-        if (process.Tag == _message.Tag)
-        {
-            await writeAsync(tx, process).ConfigureAwait(false);
-        }
+        return failure is LeaseLostException or TransactionTimeoutException;
     }
 }

@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 /// <remarks>The type argument is the state of the process. The service must have called <c>AddProcess</c> for it.</remarks>
 public static class ProcessExtensions
 {
-    /// <summary>Starts a process when the transaction commits. If a process with this id exists, the call has no effect.</summary>
+    /// <summary>Starts a process when the transaction commits. If the id is in use, that process only notes the call.</summary>
     /// <param name="tx">The transaction.</param>
     /// <param name="id">The id of the process, and of the record with its state.</param>
     /// <param name="state">The first state.</param>
@@ -15,12 +15,37 @@ public static class ProcessExtensions
         writer.Start(transaction, id, state);
     }
 
+    /// <summary>Does the same as <see cref="Start"/>, and returns false if a process with this id exists.</summary>
+    /// <inheritdoc cref="Start" path="/param"/>
+    public static Task<bool> TryStartAsync<T>(this IRedisTransaction tx, string id, T state)
+        where T : class
+    {
+        var (transaction, writer) = Open<T>(tx);
+        return writer.TryStartAsync(transaction, id, state);
+    }
+
+    /// <summary>Returns a process; null if it has not started, or was deleted. The commit checks that it has not changed.</summary>
+    /// <param name="tx">The transaction.</param>
+    /// <param name="id">The id of the process.</param>
+    public static async Task<ProcessInfo<T>?> GetProcessAsync<T>(this IRedisTransaction tx, string id)
+        where T : class
+    {
+        var (transaction, writer) = Open<T>(tx);
+        var process = await writer.GetAsync(transaction, id).ConfigureAwait(false);
+        var state = await tx.GetAsync<T>(id).ConfigureAwait(false);
+        return process is null || state is null ? null : new ProcessInfo<T>(process, state);
+    }
+
     /// <summary>Sends a signal to a process, which keeps it until a <c>WaitFor</c> step consumes it.</summary>
     /// <param name="tx">The transaction.</param>
     /// <param name="id">The id of the process.</param>
     /// <param name="signal">The signal.</param>
-    /// <param name="signalId">Signals with the same type and id count once. If this is null, equal signals count once.</param>
-    /// <exception cref="ArgumentException">The process has no wait for this type of signal.</exception>
+    /// <param name="signalId">
+    /// Signals with the same type and id count once within 7 days. If this is null, each committed call is a new signal.
+    /// </param>
+    /// <exception cref="ArgumentException">
+    /// The process has no wait for this type of signal. Or the transaction is repeatable, and gives no id.
+    /// </exception>
     public static void Signal<T>(this IRedisTransaction tx, string id, object signal, string? signalId = null)
         where T : class
     {
@@ -29,7 +54,7 @@ public static class ProcessExtensions
         writer.Signal(transaction, id, signal, signalId);
     }
 
-    /// <summary>Undoes a process, unless it has ended by then. An attempt that is running or queued ends first.</summary>
+    /// <summary>Undoes a process, unless it has ended by then. An attempt that is running or queued ends first, and is the last.</summary>
     /// <param name="tx">The transaction.</param>
     /// <param name="id">The id of the process.</param>
     /// <param name="reason">The value for <see cref="ProcessInfo.UndoReason"/>.</param>

@@ -15,13 +15,13 @@ public enum ProcessStatus
     /// <summary>The process has failed or was cancelled, and is undoing its steps.</summary>
     Undoing,
 
-    /// <summary>The process needs an operator, usually because an undo keeps failing.</summary>
+    /// <summary>The process cannot continue, for example because an undo keeps failing, or a step is missing.</summary>
     Stuck,
 
     /// <summary>The process has completed successfully.</summary>
     Completed,
 
-    /// <summary>The process has ended, and its steps are undone.</summary>
+    /// <summary>The process has failed or was cancelled. Its steps since the last pivot are undone.</summary>
     Undone,
 }
 

@@ -17,15 +17,15 @@ internal enum ProcessCommand
 }
 
 /// <summary>The event that makes a process act.</summary>
-internal sealed record ProcessMessage(string ProcessId, ProcessCommand Command)
+/// <param name="ProcessId">The id of the process.</param>
+/// <param name="Command">The kind of the message.</param>
+/// <param name="Tag">A random text. The message continues the process for as long as that has the same tag.</param>
+internal sealed record ProcessMessage(string ProcessId, ProcessCommand Command, string Tag)
 {
     public static Schema Schema { get; } = new(typeof(ProcessMessage), ProcessJson.Default.Options);
 
-    /// <summary>
-    /// Gets the <see cref="ProcessRecord.Tag"/> to continue from, the <see cref="ProcessRecord.Seed"/> of a start, or the
-    /// hashed id of a signal.
-    /// </summary>
-    public string? Tag { get; init; }
+    /// <summary>Gets the hashed id of a signal; null if the sender has given none, so that the tag identifies the signal.</summary>
+    public string? SignalId { get; init; }
 
     /// <summary>Gets the <see cref="ProcessRecord.Visit"/> that an operator wants to retry or skip.</summary>
     public int Visit { get; init; }
@@ -33,6 +33,8 @@ internal sealed record ProcessMessage(string ProcessId, ProcessCommand Command)
     public string? Reason { get; init; }
 
     public ProcessPayload? Payload { get; init; }
+
+    public static ProcessMessage Create(string id, ProcessCommand command) => new(id, command, ProcessRecord.NewTag());
 }
 
 /// <summary>A signal or the first state of a process. It has the rules and versions of a record.</summary>
@@ -43,10 +45,3 @@ internal sealed record ProcessPayload(string Type, string Shape, int Version, Js
 
     public StoredRecord ToRecord() => new(Shape, Version, Memberships: "", JsonMarshal.GetRawUtf8Value(Value).ToArray());
 }
-
-[JsonSourceGenerationOptions(
-    JsonSerializerDefaults.Web,
-    DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]
-[JsonSerializable(typeof(ProcessMessage))]
-[JsonSerializable(typeof(ProcessRecord))]
-internal sealed partial class ProcessJson : JsonSerializerContext;

@@ -8,12 +8,12 @@ internal static class ProcessMetrics
     private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
         "redis.process.step.duration", "Duration of the attempts of steps and their undos, by outcome.");
 
-    public static void RecordAttempt(string process, StepDefinition step, StepContext context, string outcome, TimeSpan duration)
+    public static void RecordAttempt(string process, StepContext context, string outcome, TimeSpan duration)
     {
         var tags = new TagList
         {
             { "redis.process.name", process },
-            { "redis.process.step", step.Name },
+            { "redis.process.step", context.Step },
             { "redis.process.action", context.UndoReason is null ? "run" : "undo" },
             { "redis.process.outcome", outcome },
         };

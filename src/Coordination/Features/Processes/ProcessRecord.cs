@@ -20,7 +20,7 @@ internal sealed class ProcessRecord
     /// <summary>Gets or sets a number that increases each time that the process reaches a step or an undo.</summary>
     public int Visit { get; set; }
 
-    /// <summary>Gets or sets a random text. Only the message with this text may continue the process.</summary>
+    /// <summary>Gets or sets the tag of the one message or timer that continues the process; null if none does.</summary>
     public string? Tag { get; set; }
 
     /// <summary>Gets or sets the random text from which the idempotency keys are derived.</summary>
@@ -28,6 +28,12 @@ internal sealed class ProcessRecord
 
     /// <summary>Gets or sets the number of steps and undos that an operator has skipped.</summary>
     public int Skipped { get; set; }
+
+    /// <summary>Gets or sets a value indicating whether an attempt of the current step or undo has ended without a result.</summary>
+    public bool HasBegun { get; set; }
+
+    /// <summary>Gets or sets the number of times that an <see cref="Obstacle"/> has stopped the current step.</summary>
+    public int Obstacles { get; set; }
 
     public int Failures { get; set; }
 
@@ -43,17 +49,19 @@ internal sealed class ProcessRecord
 
     public string? AwaitedSignal { get; set; }
 
+    /// <summary>Gets or sets the time on Redis's clock by which the awaited signal must arrive; null if there is none.</summary>
+    public DateTimeOffset? Deadline { get; set; }
+
     /// <summary>Gets or sets the names of the steps in the order that applies to this process.</summary>
     public List<string> Plan { get; set; } = [];
 
     /// <summary>Gets or sets the steps to undo, oldest first.</summary>
     public List<PendingUndo> Undos { get; set; } = [];
 
-    /// <summary>Gets or sets the signals that no <c>WaitFor</c> step has consumed yet, oldest first.</summary>
-    public List<ProcessPayload> Signals { get; set; } = [];
+    /// <summary>Gets or sets the signals in the <see cref="SignalQueue"/>, by the name of their type.</summary>
+    public Dictionary<string, SignalRange> Signals { get; set; } = [];
 
-    public List<string> SignalIds { get; set; } = [];
-
+    [JsonConverter(typeof(TimelineConverter))]
     public List<ProcessEntry> Timeline { get; set; } = [];
 
     [JsonIgnore]
@@ -79,7 +87,10 @@ internal sealed class ProcessRecord
 
     public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this, ProcessJson.Default.ProcessRecord);
 
-    public StepContext CreateContext(string id, object? signal)
+    /// <summary>Returns true if the process is still at the step or undo that an operator has seen.</summary>
+    public bool IsAt(int visit) => Visit == visit && Status is not null && !HasEnded;
+
+    public StepContext CreateContext(string id)
     {
         var undo = IsUndoing ? Undos[^1] : null;
         return new StepContext
@@ -90,7 +101,6 @@ internal sealed class ProcessRecord
             Attempt = Failures + 1,
             UndoReason = UndoReason,
             HasStepSucceeded = undo is { HasSucceeded: true },
-            Signal = signal,
         };
     }
 }

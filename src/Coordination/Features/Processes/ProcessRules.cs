@@ -1,117 +1,186 @@
 using System.Diagnostics;
-using AspireRedis.Coordination.Queue;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>Decides what a process does next. The methods change only the record in memory.</summary>
-/// <remarks>A new <see cref="ProcessRecord.Tag"/> requests the next delivery, and makes all earlier requests obsolete.</remarks>
+/// <remarks>
+/// A new <see cref="ProcessRecord.Tag"/> requests that the process continues, and makes all earlier requests obsolete. A
+/// parameter named <c>cancellation</c> is the reason of a cancellation whose message has not arrived yet, or null.
+/// </remarks>
 internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord process, DateTimeOffset now)
 {
     // Each commit writes the whole record, so its size is limited.
     private const int MaxTimeline = 50;
     private const int MaxTextLength = 1000;
-    private const int MaxItems = 1000;
+    private const int MaxUndos = 1000;
+
+    private const int MaxStuckDelaySeconds = 300;
+
+    /// <summary>Refuses to repeat a step in a loop if a later failure could undo more than its author expects.</summary>
+    public static void ThrowIfUndoIsUnclear(ProcessRecord process, StepDefinition step)
+    {
+        if (process.IsUndoing || !step.HasUndo || step.Options.IsPivot)
+        {
+            return;
+        }
+
+        var earlier = process.Undos.FindAll(undo => undo.Visit != process.Visit);
+        if (!step.Options.UndoesEachRound && earlier.Exists(undo => undo.Step == step.Name))
+        {
+            throw Misuse.Create(
+                $"A loop repeats the step '{step.Name}', which has an undo. Set IsPivot in its options if each round is final, "
+                + "or UndoesEachRound if a failure must undo all rounds.");
+        }
+
+        if (earlier.Count >= MaxUndos)
+        {
+            throw Misuse.Create($"The process has reached the limit of {MaxUndos} steps to undo. Set IsPivot on a step of its loop.");
+        }
+    }
 
     public void Start(string seed)
     {
         process.Seed = seed;
         process.Visit = ProcessRecord.FirstVisitOf(seed);
         Note("Started.");
-        if (process.IsUndoing)
-        {
-            End(ProcessStatus.Undone);
-            return;
-        }
-
-        Enter(FindFollowingStep());
+        Enter(process.IsUndoing ? null : FindFollowingStep());
     }
 
-    /// <summary>
-    /// Enters the first step if the process was started by a service that declares no steps. Otherwise, all steps are done, so
-    /// this completes the process.
-    /// </summary>
-    public void BeginOrComplete()
+    /// <summary>Enters the first step if a service without steps has started the process. Otherwise, ends the process.</summary>
+    public void BeginOrEnd()
     {
-        if (process.Plan.Count == 0 && FindFollowingStep() is { } first)
+        if (process.Plan.Count == 0 && !process.IsUndoing && FindFollowingStep() is { } first)
         {
             Enter(first);
             return;
         }
 
-        End(ProcessStatus.Completed);
+        End();
     }
 
-    public void BeginWait(string signal, TimeSpan timeout)
+    public void BeginWait(string signal, DateTimeOffset? deadline)
     {
         process.Status = ProcessStatus.Waiting;
         process.AwaitedSignal = signal;
         process.Error = null;
-        ContinueAfter(timeout);
+        process.Deadline = deadline;
+        process.DueAt = deadline;
+        process.Tag = deadline is null ? null : ProcessRecord.NewTag();
     }
 
-    /// <summary>Applies the result of a step or an undo that has returned.</summary>
-    public void Apply(StepDefinition step, Next next)
+    public void EndWait(StepDefinition wait, bool hasTimedOut, Next next, string? cancellation)
     {
-        if (process.IsUndoing)
-        {
-            Note("Undone.");
-            Leave();
-            return;
-        }
-
-        RememberUndo(hasSucceeded: next.FailureReason is null);
         if (next.FailureReason is { } reason)
         {
             BeginUndo("Failed", reason);
             return;
         }
 
-        Note("Done.");
-        var following = ChooseStep(next);
-
-        // If the last step has an undo, complete the process in a separate delivery, so that a queued cancellation runs first.
-        if (following is null && !step.HasUndo && next.Delay <= TimeSpan.Zero)
+        Note(hasTimedOut ? "Timed out." : "Done.");
+        if (wait.Options.IsPivot && !hasTimedOut)
         {
-            End(ProcessStatus.Completed);
-            return;
+            process.Undos.Clear();
         }
 
-        Enter(following, next.Delay);
+        Proceed(next, cancellation);
     }
 
-    /// <summary>Applies the decision about an attempt that has thrown.</summary>
-    public void FailAttempt(DeliveryDecision decision, int maxAttempts)
+    /// <summary>Applies the result of a step that has succeeded.</summary>
+    public void EndStep(StepDefinition step, Next next, string? cancellation)
+    {
+        Note("Done.");
+        RememberUndo(hasSucceeded: true);
+        if (step.Options.IsPivot)
+        {
+            process.Undos.Clear();
+        }
+
+        // If the last step cannot be taken back, undoing the others would leave half of the work.
+        var isFinal = !step.HasUndo || step.Options.IsPivot;
+        var isLast = next.Delay <= TimeSpan.Zero && ChooseStep(next) is null;
+        Proceed(next, isFinal && isLast ? null : cancellation);
+    }
+
+    public void EndUndo()
+    {
+        Note("Undone.");
+        Leave();
+    }
+
+    /// <summary>Undoes the process after the last attempt of a step.</summary>
+    public void Fail(string heading, string error)
     {
         RememberUndo(hasSucceeded: false);
-        if (decision.Outcome == EntryOutcome.Deferred)
+        BeginUndo(heading, error);
+    }
+
+    /// <summary>Applies the result of a step's <c>onFailure</c>.</summary>
+    public void Recover(string heading, string error, Next next, string? cancellation)
+    {
+        RememberUndo(hasSucceeded: false);
+        Note($"{heading}: {error}");
+        if (next.FailureReason is { } reason)
         {
-            RunAfter(decision.Delay);
+            BeginUndo("Failed", reason);
             return;
         }
 
-        var failure = decision.Cause!;
-        var error = failure is PermanentFailureException ? failure.Message : $"{failure.GetType().Name}: {failure.Message}";
-        var attempt = $"{(process.IsUndoing ? "Undo attempt" : "Attempt")} {process.Failures + 1} of {maxAttempts} failed";
+        Proceed(next, cancellation);
+    }
+
+    /// <summary>Repeats a step that has asked for it. Only consecutive failures use up the attempts.</summary>
+    public void Postpone(TimeSpan delay)
+    {
+        RememberUndo(hasSucceeded: false);
+        process.Failures = 0;
+        process.MaxAttempts = 0;
+        process.Error = null;
+        RunAfter(delay);
+    }
+
+    public void RetryAfterFailure(string heading, string error, int maxAttempts, TimeSpan delay)
+    {
+        RememberUndo(hasSucceeded: false);
+        Note($"{heading}: {error}");
+        process.Error = Shorten(error);
         process.MaxAttempts = maxAttempts;
-        if (decision.Outcome == EntryOutcome.Failed)
+        process.Failures++;
+        RunAfter(delay);
+    }
+
+    /// <summary>Shows an undo as stuck after its last attempt, and repeats that attempt at a slow rate.</summary>
+    public void KeepTryingUndo(string heading, string error, StepOptions options)
+    {
+        RememberUndo(hasSucceeded: false);
+        NoteStuck(heading, error, isRetried: true);
+        process.MaxAttempts = options.MaxUndoAttempts;
+        ContinueAfter(WithJitter(options.MaxRetryDelay));
+    }
+
+    public void GetStuck(Obstacle obstacle)
+    {
+        if (obstacle.MayHaveBegun)
         {
-            NoteError(attempt, error);
-            process.Failures++;
-            RunAfter(RetryPolicy.DelayWithJitter(decision));
+            RememberUndo(hasSucceeded: false);
         }
-        else if (process.IsUndoing)
+
+        NoteStuck("Cannot continue", obstacle.Cause.Message, obstacle.IsRetried);
+        if (!obstacle.IsRetried)
         {
-            GetStuck(attempt, error);
             process.Tag = null;
+            process.DueAt = null;
+            return;
         }
-        else
-        {
-            BeginUndo(attempt, error);
-        }
+
+        // The first retries come soon, because another instance can often continue during a rolling update.
+        var seconds = Math.Min(Math.Pow(2, process.Obstacles), MaxStuckDelaySeconds);
+        process.Obstacles++;
+        ContinueAfter(WithJitter(TimeSpan.FromSeconds(seconds)));
     }
 
     /// <summary>Stops the process. It keeps its tag, so a requeued dead letter continues it.</summary>
-    public void GetStuck(string heading, string error)
+    public void NoteDeadLetter(string reason)
     {
         if (process.Status is null || process.HasEnded)
         {
@@ -119,45 +188,27 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         }
 
         RememberUndo(hasSucceeded: false);
-        NoteError(heading, error);
-        Note("Stuck. An operator must retry or skip.");
-        process.Status = ProcessStatus.Stuck;
+        NoteStuck("The step became a dead letter", reason, isRetried: false);
         process.DueAt = null;
     }
 
-    public void NoteError(string heading, string error)
+    /// <summary>Notes a signal that the process now keeps, and wakes the process if it waits for that signal.</summary>
+    public void Receive(KeptSignal signal)
     {
-        Note($"{heading}: {error}");
-        process.Error = Shorten(error);
-    }
-
-    public void Signal(string id, ProcessPayload signal)
-    {
-        if (process.SignalIds.Contains(id))
+        var isAwaited = process.Status == ProcessStatus.Waiting && process.AwaitedSignal == signal.Payload.Type;
+        if (isAwaited && signal.ArrivedAt > process.Deadline)
         {
-            Note($"Ignored a repeated signal '{signal.Type}'.");
+            // The timer of the deadline is due, and follows.
+            Note($"Received the signal '{signal.Payload.Type}' after the deadline.");
             return;
         }
 
-        if (process.HasEnded || process.IsUndoing)
-        {
-            Note($"The signal '{signal.Type}' came too late.");
-            return;
-        }
-
-        if (process.Signals.Count == MaxItems)
-        {
-            throw new PermanentFailureException($"The process already has {MaxItems} signals that no wait has taken.");
-        }
-
-        Note($"Received the signal '{signal.Type}'.");
-        process.SignalIds = [.. process.SignalIds.Append(id).TakeLast(MaxItems)];
-        process.Signals.Add(signal);
+        Note($"Received the signal '{signal.Payload.Type}'.");
         if (process.Status is null)
         {
             ContinueAfter(definition.RetentionPeriod);
         }
-        else if (process.AwaitedSignal == signal.Type)
+        else if (isAwaited)
         {
             RunAfter(TimeSpan.Zero);
         }
@@ -165,27 +216,35 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
 
     public void Cancel(string reason)
     {
-        if (process.HasEnded || process.IsUndoing)
+        if (process.IsUndoing)
         {
-            Note($"A cancellation came too late: {reason}");
+            // Usually, the commit of a step has already found this cancellation.
+            return;
         }
-        else if (process.Status is null)
+
+        if (process.Status is null)
         {
             Note($"Cancelled before the start: {reason}");
             process.UndoReason = Shorten(reason);
             ContinueAfter(definition.RetentionPeriod);
+            return;
         }
-        else
+
+        var awaitsOnEnd = process is { Step: null, Plan.Count: > 0, Status: not ProcessStatus.Waiting };
+        if (process.HasEnded || awaitsOnEnd)
         {
-            BeginUndo("Cancelled", reason);
+            Note($"A cancellation came too late: {reason}");
+            return;
         }
+
+        BeginUndo("Cancelled", reason);
     }
 
-    public void Retry(int visit)
+    public void Retry()
     {
-        // Do not retry a wait for a signal, because the new delivery would be treated as a timeout.
-        var awaitsSignal = process is { Status: ProcessStatus.Waiting, AwaitedSignal: not null } && process.DueAt > now;
-        if (!IsAt(visit) || awaitsSignal)
+        // Before its deadline, a wait would take the new delivery for its timeout.
+        var isOverdue = process.Deadline <= now;
+        if (process is { Status: ProcessStatus.Waiting, AwaitedSignal: not null } && !isOverdue)
         {
             return;
         }
@@ -193,25 +252,58 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         if (process.Status == ProcessStatus.Stuck)
         {
             process.Failures = 0;
+            process.Obstacles = 0;
         }
 
         Note("An operator has requested a retry.");
         RunAfter(TimeSpan.Zero);
     }
 
-    public void Skip(int visit)
+    public void Skip()
     {
-        if (IsAt(visit) && process.Step is not null)
+        if (process.Step is null)
         {
-            Note(process.IsUndoing ? "An operator has skipped the undo." : "An operator has skipped the step.");
-            process.Skipped++;
-            Leave();
+            return;
         }
+
+        Note(process.IsUndoing ? "An operator has skipped the undo." : "An operator has skipped the step.");
+        process.Skipped++;
+        Leave();
+    }
+
+    public void Note(string text)
+    {
+        var entry = new ProcessEntry(now, process.Step, Shorten(text), Activity.Current?.TraceId.ToString());
+        process.Timeline = [.. process.Timeline.Append(entry).TakeLast(MaxTimeline)];
     }
 
     private static string Shorten(string text) => text[..Math.Min(text.Length, MaxTextLength)];
 
-    private bool IsAt(int visit) => process.Visit == visit && process is { Status: not null, HasEnded: false };
+    private static TimeSpan WithJitter(TimeSpan delay) => delay * (1 - (Random.Shared.NextDouble() / 2));
+
+    private void NoteStuck(string heading, string error, bool isRetried)
+    {
+        // The slow retries must not push the history out of the timeline.
+        if (process.Status != ProcessStatus.Stuck || !isRetried)
+        {
+            Note($"{heading}: {error}");
+            Note(isRetried ? "Stuck. The process keeps trying at a slow rate." : "Stuck. An operator must retry, skip or cancel.");
+        }
+
+        process.Status = ProcessStatus.Stuck;
+        process.Error = Shorten(error);
+    }
+
+    private void Proceed(Next next, string? cancellation)
+    {
+        if (cancellation is not null)
+        {
+            BeginUndo("Cancelled", cancellation);
+            return;
+        }
+
+        Enter(ChooseStep(next), next.Delay);
+    }
 
     private string? ChooseStep(Next next)
     {
@@ -223,12 +315,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         AddNewSteps();
         if (!process.Plan.Contains(next.Step))
         {
-            throw new InvalidOperationException($"The process has no step '{next.Step}' to go to, or that step is retired.");
-        }
-
-        if (process.Undos.Count >= MaxItems)
-        {
-            throw new PermanentFailureException($"The process has reached the limit of {MaxItems} steps with an undo.");
+            throw Misuse.Create($"The process has no step '{next.Step}' to go to, or that step is retired.");
         }
 
         return next.Step;
@@ -264,6 +351,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
     /// <summary>Notes that the current step may have had an effect. An unknown step may have run on another instance.</summary>
     private void RememberUndo(bool hasSucceeded)
     {
+        process.HasBegun = true;
         if (process.IsUndoing || process.Step is null)
         {
             return;
@@ -281,7 +369,11 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
     {
         Note($"{heading}: {reason}");
         process.UndoReason = Shorten(reason);
-        EnterLastUndo();
+
+        // A release may have made a step a pivot after it has succeeded.
+        var pivot = process.Undos.FindLastIndex(undo => undo.HasSucceeded && definition.Find(undo.Step) is { Options.IsPivot: true });
+        process.Undos.RemoveRange(0, pivot + 1);
+        Enter(process.Undos.LastOrDefault()?.Step);
     }
 
     private void Leave()
@@ -293,42 +385,49 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         }
 
         process.Undos.RemoveAt(process.Undos.Count - 1);
-        EnterLastUndo();
+        Enter(process.Undos.LastOrDefault()?.Step);
     }
 
-    private void EnterLastUndo()
+    /// <summary>Moves to a step, or to the end if the step is null.</summary>
+    private void Enter(string? step, TimeSpan delay = default)
     {
-        if (process.Undos.Count == 0)
+        // The hook gets a commit of its own, so that its exception cannot discard the result of the last step.
+        var endsNow = step is null && delay <= TimeSpan.Zero && definition is { OnEnd: null, Steps.Count: > 0 };
+        if (endsNow)
         {
-            End(ProcessStatus.Undone);
+            End();
             return;
         }
 
-        Enter(process.Undos[^1].Step);
-    }
-
-    private void End(ProcessStatus status)
-    {
-        Enter(step: null, definition.RetentionPeriod);
-        Note($"{status}.");
-        process.Status = status;
-        process.Undos.Clear();
-        process.Signals.Clear();
-    }
-
-    private void Enter(string? step, TimeSpan delay = default)
-    {
-        process.Step = step;
-        process.Visit++;
-        process.Failures = 0;
-        process.MaxAttempts = 0;
-        process.Error = null;
-        process.AwaitedSignal = null;
+        MoveTo(step);
         RunAfter(delay);
         if (delay > TimeSpan.Zero)
         {
             process.Status = ProcessStatus.Waiting;
         }
+    }
+
+    private void End()
+    {
+        MoveTo(step: null);
+        process.Status = process.IsUndoing ? ProcessStatus.Undone : ProcessStatus.Completed;
+        process.Plan.Clear();
+        process.Undos.Clear();
+        Note($"{process.Status}.");
+        ContinueAfter(definition.RetentionPeriod);
+    }
+
+    private void MoveTo(string? step)
+    {
+        process.Step = step;
+        process.Visit++;
+        process.HasBegun = false;
+        process.Failures = 0;
+        process.MaxAttempts = 0;
+        process.Obstacles = 0;
+        process.Error = null;
+        process.AwaitedSignal = null;
+        process.Deadline = null;
     }
 
     private void RunAfter(TimeSpan delay)
@@ -341,11 +440,5 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
     {
         process.Tag = ProcessRecord.NewTag();
         process.DueAt = delay > TimeSpan.Zero ? now + delay : null;
-    }
-
-    private void Note(string text)
-    {
-        var entry = new ProcessEntry(now, process.Step, Shorten(text), Activity.Current?.TraceId.ToString());
-        process.Timeline = [.. process.Timeline.Append(entry).TakeLast(MaxTimeline)];
     }
 }

@@ -1,10 +1,19 @@
+using System.Text;
+using AspireRedis.Coordination.Common;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>Stores the processes of one type. It needs none of the application's classes. Safe for concurrent use.</summary>
-/// <remarks>Each process is in two sorted sets: one for its status, and one for its status and step.</remarks>
+/// <remarks>
+/// Each process is in a sorted set for its status. While it rests at a step, it is also in one for its status and that step.
+/// </remarks>
 internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
 {
     private const int PageSize = 50;
+    private const string CancelledByOperator = "An operator has cancelled the process.";
+
+    // The message of a cancellation deletes its flag. This time matters only if someone deletes the message.
+    private static readonly TimeSpan s_maxFlagAge = TimeSpan.FromDays(30);
 
     private readonly EventType _messages = new(
         typeof(ProcessMessage),
@@ -16,12 +25,80 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
 
     private PartitionLayout Layout => _messages.Stream.Layout;
 
-    public string KeyOf(string id) => $"{Layout.Name}:progress:{TagOf(id)}:{id}";
+    public string KeyOf(string id, string kind = "progress") => $"{Layout.Name}:{kind}:{TagOf(id)}:{id}";
 
     public void Send(Transaction tx, ProcessMessage message) => tx.PublishEntry(_messages, message);
 
-    public Task SendAsync(ProcessMessage message, CancellationToken cancellationToken)
-        => store.WriteAsync(tx => Send((Transaction)tx, message), options: null, cancellationToken);
+    /// <summary>Sends a cancellation, and sets a flag. A delivery that is running finds the flag in its next commit.</summary>
+    public void Cancel(Transaction tx, string id, string reason)
+    {
+        Send(tx, ProcessMessage.Create(id, ProcessCommand.Cancel) with { Reason = reason });
+        SetCancellation(tx, KeyOf(id, "cancellation"), Encoding.UTF8.GetBytes(reason));
+    }
+
+    public static void SetCancellation(Transaction tx, string key, byte[] reason) => tx.Write(key, reason, s_maxFlagAge);
+
+    /// <summary>Returns the reason of a cancellation whose message has not been delivered yet; null if there is none.</summary>
+    public async Task<string?> ReadCancellationAsync(Transaction tx, string id)
+    {
+        var key = KeyOf(id, "cancellation");
+        tx.Assume(key, StoredValue.Missing);
+        var reason = await tx.ReadAsync(key).ConfigureAwait(false);
+        return reason is { } text ? Encoding.UTF8.GetString(text.Span) : null;
+    }
+
+    public void DeleteCancellation(Transaction tx, string id) => tx.Write(KeyOf(id, "cancellation"), value: null);
+
+    /// <summary>Requests a repair. A retry or a skip applies only while the process is at the given visit.</summary>
+    public Task RepairAsync(string id, int visit, ProcessRepair repair, CancellationToken cancellationToken)
+    {
+        return store.WriteAsync(tx => Write((Transaction)tx), options: null, cancellationToken);
+
+        void Write(Transaction tx)
+        {
+            if (repair == ProcessRepair.Cancel)
+            {
+                Cancel(tx, id, CancelledByOperator);
+                return;
+            }
+
+            var command = repair == ProcessRepair.Retry ? ProcessCommand.Retry : ProcessCommand.Skip;
+            Send(tx, ProcessMessage.Create(id, command) with { Visit = visit });
+        }
+    }
+
+    /// <inheritdoc cref="IProcesses.RepairAllAsync"/>
+    public async Task<int> RepairAllAsync(ProcessRepair repair, ProcessStatus status, string? step, CancellationToken cancellationToken)
+    {
+        OptionRange.CheckDefined<ProcessRepair>(repair);
+        if (status is ProcessStatus.Completed or ProcessStatus.Undone)
+        {
+            throw new ArgumentException("A process that has ended cannot be repaired.", nameof(status));
+        }
+
+        // All are listed first. A repaired process moves in the list, and could be skipped at two steps.
+        Dictionary<string, int> visits = [];
+        string? cursor = null;
+        do
+        {
+            var page = await ListAsync(status, step, cursor, cancellationToken).ConfigureAwait(false);
+            foreach (var process in page.Items)
+            {
+                visits.TryAdd(process.Id, process.Record.Visit);
+            }
+
+            cursor = page.Next;
+        }
+        while (cursor is not null);
+
+        foreach (var chunk in visits.Chunk(PageSize))
+        {
+            var requests = chunk.Select(process => RepairAsync(process.Key, process.Value, repair, cancellationToken));
+            await Task.WhenAll(requests).ConfigureAwait(false);
+        }
+
+        return visits.Count;
+    }
 
     /// <summary>Returns a process; null if it has not started, or was deleted.</summary>
     public async Task<ProcessInfo?> GetAsync(string id, CancellationToken cancellationToken)
@@ -38,8 +115,13 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
         return ProcessRecord.Parse(await tx.ReadAsync(key).ConfigureAwait(false));
     }
 
-    /// <summary>Changes a process that the transaction has read, and requests its next delivery.</summary>
-    public void Change(Transaction tx, string id, ProcessRecord process, Action<DateTimeOffset> change)
+    /// <summary>Changes a process that the transaction has read, and makes sure that a message or a timer continues it.</summary>
+    /// <param name="tx">The transaction.</param>
+    /// <param name="id">The id of the process.</param>
+    /// <param name="process">The record.</param>
+    /// <param name="change">The function that changes the record. It gets the current time.</param>
+    /// <param name="pendingTag">The tag of a delivery that will continue the process itself; null if there is none.</param>
+    public void Change(Transaction tx, string id, ProcessRecord process, Action<DateTimeOffset> change, string? pendingTag)
     {
         var now = store.Clock.GetUtcNow();
         var earlierLists = ListsOf(id, process);
@@ -47,34 +129,47 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
         var hadTimer = process.DueAt is not null;
         change(now);
 
+        var hasNewTag = process.Tag != earlierTag;
+        var continuesHere = hasNewTag && pendingTag is not null && process is { Tag: not null, DueAt: null };
+        if (continuesHere)
+        {
+            process.Tag = pendingTag;
+        }
+
+        if (process.HasEnded)
+        {
+            new SignalQueue(this, tx, id, process).Clear();
+        }
+
         process.ChangedAt = now;
-        tx.Write(KeyOf(id), process.ToBytes(), timeToLive: null);
+        Write(tx, id, process);
+
+        // A turn is short, so its steps need not renew the time in a list.
         var lists = ListsOf(id, process);
         Index(tx, earlierLists.Except(lists), id, time: null);
-        Index(tx, lists, id, process.DueAt ?? now);
-        if (process.Tag is null || process.Tag == earlierTag)
+        if (!continuesHere || hadTimer || !lists.SetEquals(earlierLists))
         {
-            return;
+            Index(tx, lists, id, ListTimeOf(process, now));
         }
 
-        var message = new ProcessMessage(id, ProcessCommand.Continue) { Tag = process.Tag };
-        if (process.DueAt is { } dueAt)
-        {
-            tx.Schedule(_messages, message, dueAt, dueAt - now, key: id);
-            return;
-        }
-
-        if (hadTimer)
+        if (hasNewTag && hadTimer && process.DueAt is null)
         {
             tx.CancelScheduled(_messages, id);
         }
 
-        Send(tx, message);
+        if (hasNewTag && !continuesHere)
+        {
+            RequestDelivery(tx, id, process, now);
+        }
     }
+
+    /// <summary>Stores a record whose status, step and tag have not changed.</summary>
+    public void Write(Transaction tx, string id, ProcessRecord process) => tx.Write(KeyOf(id), process.ToBytes());
 
     public void Delete(Transaction tx, string id, ProcessRecord process)
     {
-        tx.Write(KeyOf(id), value: null, timeToLive: null);
+        tx.Write(KeyOf(id), value: null);
+        new SignalQueue(this, tx, id, process).Clear();
         Index(tx, ListsOf(id, process), id, time: null);
     }
 
@@ -119,10 +214,42 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
         }
     }
 
+    /// <summary>Returns the time by which a list sorts a process. A wait without a deadline is never overdue.</summary>
+    private static DateTimeOffset ListTimeOf(ProcessRecord process, DateTimeOffset now)
+        => process.DueAt ?? (process.Status == ProcessStatus.Waiting ? now + ProcessDefinition.MaxWait : now);
+
+    private void RequestDelivery(Transaction tx, string id, ProcessRecord process, DateTimeOffset now)
+    {
+        if (process.Tag is null)
+        {
+            return;
+        }
+
+        var message = new ProcessMessage(id, ProcessCommand.Continue, process.Tag);
+        if (process.DueAt is not { } dueAt)
+        {
+            Send(tx, message);
+            return;
+        }
+
+        // A deadline is already on Redis's clock. Other times come from this instance's clock, so Redis gets them as delays.
+        TimeSpan? delay = process.Deadline == dueAt ? null : dueAt - now;
+        tx.Schedule(_messages, message, dueAt, delay, key: id);
+    }
+
     private string TagOf(string id) => Layout.Tags[Layout.NumberOf(id)];
 
     private string ListOf(string tag, ProcessStatus status, string? step) => $"{Layout.Name}:list:{tag}:{status}/{step}";
 
     private HashSet<string> ListsOf(string id, ProcessRecord process)
-        => process.Status is { } status ? [ListOf(TagOf(id), status, step: null), ListOf(TagOf(id), status, process.Step)] : [];
+    {
+        if (process.Status is not { } status)
+        {
+            return [];
+        }
+
+        var isMoving = process is { DueAt: null, Status: ProcessStatus.Running or ProcessStatus.Undoing };
+        var tag = TagOf(id);
+        return [ListOf(tag, status, step: null), ListOf(tag, status, isMoving ? null : process.Step)];
+    }
 }

@@ -1,3 +1,5 @@
+using AspireRedis.Coordination.Common;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>Starts and changes the processes of one type by its definition. Safe for concurrent use.</summary>
@@ -19,7 +21,7 @@ internal sealed class ProcessWriter : IProcessWriter
                 $"{definition.State} is the state of a process. Set its Name only in AddProcess, and declare no history.");
         }
 
-        foreach (var signal in definition.Steps.Select(step => step.Signal).OfType<Type>())
+        foreach (var signal in definition.Steps.OfType<WaitDefinition>().Select(wait => wait.Signal))
         {
             TypeName.ThrowIfNotRoot(signal, records.Records.Of(signal).Schema.Json.Type);
         }
@@ -36,7 +38,19 @@ internal sealed class ProcessWriter : IProcessWriter
     public void Start(Transaction tx, string id, object state)
     {
         var start = CreateStart(id, state);
-        tx.Defer(Store.KeyOf(id), () => StartAsync(tx, start));
+
+        // Most ids are new, so the reads are left to the checks of the commit.
+        tx.Assume(Store.KeyOf(id), StoredValue.Missing);
+        tx.Defer(Store.KeyOf(id), () => TryStartAsync(tx, start));
+    }
+
+    public Task<bool> TryStartAsync(Transaction tx, string id, object state) => TryStartAsync(tx, CreateStart(id, state));
+
+    public async Task<ProcessInfo?> GetAsync(Transaction tx, string id)
+    {
+        _ = State.TagOf(id);
+        var process = await Store.ReadAsync(tx, id).ConfigureAwait(false);
+        return process.Status is null ? null : new ProcessInfo(Definition.Name, id, process);
     }
 
     public void SendStart(Transaction tx, string id, object state) => Store.Send(tx, CreateStart(id, state));
@@ -45,26 +59,48 @@ internal sealed class ProcessWriter : IProcessWriter
     {
         var type = Records.Records.Of(signal.GetType());
         var steps = Definition.Steps;
-        if (steps.Count > 0 && !steps.Exists(step => step.Signal == type.Schema.Json.Type))
+        if (steps.Count > 0 && !steps.OfType<WaitDefinition>().Any(wait => wait.Signal == type.Schema.Json.Type))
         {
-            throw new ArgumentException($"The process {Definition.State} has no WaitFor for a {signal.GetType()}.", nameof(signal));
+            throw Misuse.Mark(
+                new ArgumentException($"The process {Definition.State} has no WaitFor for a {signal.GetType()}.", nameof(signal)));
         }
 
-        var payload = ProcessPayload.Of(type, signal);
-        var hash = ProcessRecord.HashOf($"{type.Name} {signalId ?? payload.Value.GetRawText()}");
-        Store.Send(tx, CreateMessage(id, ProcessCommand.Signal) with { Tag = hash, Payload = payload });
+        if (signalId is null && tx.Commit.Kind == CommitKind.Repeatable)
+        {
+            throw Misuse.Mark(
+                new ArgumentException("A repeatable write must give a signalId, or each repetition would count.", nameof(signalId)));
+        }
+
+        var message = CreateMessage(id, ProcessCommand.Signal) with
+        {
+            SignalId = signalId is null ? null : ProcessRecord.HashOf($"{type.Name} {signalId}"),
+            Payload = ProcessPayload.Of(type, signal),
+        };
+        Store.Send(tx, message);
     }
 
     public void Cancel(Transaction tx, string id, string reason)
-        => Store.Send(tx, CreateMessage(id, ProcessCommand.Cancel) with { Reason = reason });
+    {
+        _ = State.TagOf(id);
+        Store.Cancel(tx, id, reason);
+    }
 
-    /// <summary>Stores the first state and requests the first step, unless the process exists.</summary>
-    public async Task StartAsync(Transaction tx, ProcessMessage start)
+    /// <summary>Stores the first state and enters the first step. If the process exists, only notes that in its timeline.</summary>
+    /// <param name="tx">The transaction.</param>
+    /// <param name="process">The record, which the transaction has read.</param>
+    /// <param name="start">The request. Its tag becomes the seed of the process.</param>
+    /// <param name="apply">The function that applies rules to the record.</param>
+    public void Start(Transaction tx, ProcessRecord process, ProcessMessage start, Action<Action<ProcessRules>> apply)
     {
         var id = start.ProcessId;
-        var process = await Store.ReadAsync(tx, id).ConfigureAwait(false);
+        if (process.Seed == start.Tag)
+        {
+            return;
+        }
+
         if (process.Status is not null)
         {
+            Note(tx, id, process, "Ignored another start with this id.");
             return;
         }
 
@@ -76,23 +112,43 @@ internal sealed class ProcessWriter : IProcessWriter
         }
 
         tx.Records.Write(new RecordWrite(State, id, State.Serialize(state), Timeout.InfiniteTimeSpan));
-        Change(tx, id, process, rules => rules.Start(start.Tag!));
+        apply(rules => rules.Start(start.Tag));
     }
 
-    public void Change(Transaction tx, string id, ProcessRecord process, Action<ProcessRules> change)
-        => Store.Change(tx, id, process, now => change(new ProcessRules(Definition, process, now)));
+    /// <inheritdoc cref="ProcessStore.Change"/>
+    public void Change(Transaction tx, string id, ProcessRecord process, Action<ProcessRules> change, string? pendingTag = null)
+        => Store.Change(tx, id, process, now => change(new ProcessRules(Definition, process, now)), pendingTag);
+
+    /// <summary>Adds an entry to the timeline, unless it repeats the last one.</summary>
+    public void Note(Transaction tx, string id, ProcessRecord process, string text)
+    {
+        // A record without a timeline does not exist, and no timer would delete it.
+        if (process.Timeline.Count > 0 && process.Timeline[^1].Text != text)
+        {
+            new ProcessRules(Definition, process, Records.Clock.GetUtcNow()).Note(text);
+            Store.Write(tx, id, process);
+        }
+    }
+
+    private async Task<bool> TryStartAsync(Transaction tx, ProcessMessage start)
+    {
+        var process = await Store.ReadAsync(tx, start.ProcessId).ConfigureAwait(false);
+        var isNew = process.Status is null;
+        Start(tx, process, start, change => Change(tx, start.ProcessId, process, change));
+        return isNew;
+    }
 
     /// <exception cref="ArgumentException">The id is not valid for a record.</exception>
     private ProcessMessage CreateMessage(string id, ProcessCommand command)
     {
         _ = State.TagOf(id);
-        return new ProcessMessage(id, command);
+        return ProcessMessage.Create(id, command);
     }
 
     private ProcessMessage CreateStart(string id, object state)
     {
         ArgumentNullException.ThrowIfNull(state);
         var payload = ProcessPayload.Of(State, state);
-        return CreateMessage(id, ProcessCommand.Start) with { Tag = ProcessRecord.NewTag(), Payload = payload };
+        return CreateMessage(id, ProcessCommand.Start) with { Payload = payload };
     }
 }

@@ -1,3 +1,5 @@
+using AspireRedis.Coordination.Common;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>Describes one attempt of a step or of its undo. Not safe for concurrent use.</summary>
@@ -24,8 +26,6 @@ public sealed class StepContext
     /// <summary>Gets a value indicating whether the step that is being undone had succeeded and stored its state.</summary>
     public bool HasStepSucceeded { get; init; }
 
-    internal object? Signal { get; init; }
-
     internal List<Func<IRedisTransaction, Task>> Changes { get; } = [];
 
     /// <summary>Adds changes to the commit that follows when the step or the undo returns. They take effect once.</summary>
@@ -36,7 +36,7 @@ public sealed class StepContext
         ArgumentNullException.ThrowIfNull(changes);
         if (KeyTransaction.IsInsideFunction)
         {
-            throw new InvalidOperationException("This code is already in a transaction. Use that instead of OnCommit.");
+            throw Misuse.Create("This code is already in a transaction. Use that instead of OnCommit.");
         }
 
         Changes.Add(changes);

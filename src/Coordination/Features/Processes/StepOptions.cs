@@ -7,12 +7,15 @@ namespace AspireRedis.Coordination;
 public sealed class StepOptions
 {
     /// <summary>
-    /// Gets or sets the number of failed attempts after which the process is undone. A crash, an outage of Redis and a
-    /// <see cref="RetryLaterException"/> do not count. Default 10.
+    /// Gets or sets the number of consecutive failures after which the step has failed. A crash and an outage of Redis do not
+    /// count, and a <see cref="RetryLaterException"/> resets the count. Default 10.
     /// </summary>
     public int MaxAttempts { get; set; } = 10;
 
-    /// <summary>Gets or sets how many times the undo may fail before the process is stuck. Default 10.</summary>
+    /// <summary>
+    /// Gets or sets how many times the undo may fail before the process is stuck. It then keeps trying after each
+    /// <see cref="MaxRetryDelay"/>. Default 10.
+    /// </summary>
     public int MaxUndoAttempts { get; set; } = 10;
 
     /// <summary>Gets or sets the time after which an attempt has failed, and its token is cancelled. Default 5 min.</summary>
@@ -30,6 +33,19 @@ public sealed class StepOptions
     /// </summary>
     public bool IsRetired { get; set; }
 
+    /// <summary>
+    /// Gets or sets a value indicating whether the work so far is final when this step has succeeded. A later failure or
+    /// cancellation then undoes only the steps after it. A wait succeeds when it takes its signal. Default false.
+    /// </summary>
+    /// <remarks>This is the pivot transaction of a saga; see Chris Richardson, "Microservices Patterns", chapter 4.</remarks>
+    public bool IsPivot { get; set; }
+
+    /// <summary>
+    /// Gets or sets a value indicating whether a loop may repeat this step although its earlier rounds can still be undone.
+    /// A failure then undoes each round, for up to 1,000 steps. Default false: the first repetition makes the process stuck.
+    /// </summary>
+    public bool UndoesEachRound { get; set; }
+
     internal RetryPolicy RetriesOf(bool isUndo) => new(isUndo ? MaxUndoAttempts : MaxAttempts, RetryDelay, MaxRetryDelay);
 
     internal void Validate()
@@ -39,5 +55,9 @@ public sealed class StepOptions
         OptionRange.CheckTime(Timeout, TimeSpan.FromMilliseconds(1));
         OptionRange.CheckTime(RetryDelay, TimeSpan.FromMilliseconds(1));
         OptionRange.CheckTime(MaxRetryDelay, RetryDelay);
+        if (IsPivot && UndoesEachRound)
+        {
+            throw new ArgumentException("A step cannot have both IsPivot and UndoesEachRound, because a pivot is final.");
+        }
     }
 }

@@ -76,6 +76,7 @@ internal sealed class Consumer
     /// <exception cref="PartitionException">The stream is partitioned differently in Redis.</exception>
     public Task RunAsync(CancellationToken stopping, CancellationToken outOfTime) => Background.Run(async () =>
     {
+        _group.Stopping = stopping;
         using var stopped = new CancellationTokenSource();
         using var registration = stopping.Register(Wake);
         var watching = _queue.WatchAsync(number => _partitions[number].Notify(), stopped.Token);

@@ -257,7 +257,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
             {
                 StreamMetrics.DeadLettered.Add(1, StreamTelemetry.Tags(part, group.Name));
                 group.Logger.LogError(
-                    "Entry {EntryId} of {Stream} was moved to {DeadLetters}: {Reason}.",
+                    "Entry {EntryId} of {Stream} was moved to {DeadLetters}: {Reason}",
                     id, part.Key, StreamKeys.DeadLettersOf(part.Key), decision.Attempts!.GivenUp!.Text);
             }
 
@@ -274,11 +274,9 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
             return;
         }
 
-        var remedy = waiting.Format.Code.Length > 0
-            ? "Deploy an instance that has it."
-            : "Deploy an instance that can read them, or add their type to SkippedEvents.";
         var reason = new StreamDecodeException(
-            $"{waiting.Count} events {waiting.Format} wait for up to {group.Options.UnreadableTimeout}. {remedy}");
+            $"{waiting.Count} events {waiting.Format} wait for up to {group.Options.UnreadableTimeout}. "
+            + "Deploy an instance that can read them, or add their type to SkippedEvents.");
         group.Failures.Report(part, Decoding, reason, LogLevel.Warning);
     }
 

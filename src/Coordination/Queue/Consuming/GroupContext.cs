@@ -26,6 +26,9 @@ internal sealed record GroupContext(
     /// <summary>Gets or sets a value indicating whether this instance leaves all new events to the others.</summary>
     public bool IsSuspended { get; set; }
 
+    /// <summary>Gets or sets the token after which no new work may begin, because the instance is shutting down.</summary>
+    public CancellationToken Stopping { get; set; }
+
     /// <summary>Gets the callback with which a test learns that the queue has stored an outcome.</summary>
     public Action<EntryOutcome>? OnSettled { get; init; }
 }

@@ -78,7 +78,8 @@ public abstract class ProcessHosts : TestHosts
 
     protected Task BeginAsync(string id = Id) => WriteAsync(tx => tx.Start(id, new Trip()));
 
-    protected Task ApproveAsync(string by = "ann") => WriteAsync(tx => tx.Signal<Trip>(Id, new Approved(by)));
+    protected Task ApproveAsync(string by = "ann", string? signalId = null)
+        => WriteAsync(tx => tx.Signal<Trip>(Id, new Approved(by), signalId));
 
     protected Task CancelAsync() => WriteAsync(tx => tx.Cancel<Trip>(Id, "No longer needed."));
 

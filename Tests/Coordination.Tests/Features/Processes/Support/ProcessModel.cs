@@ -16,8 +16,12 @@ internal enum SignalTime
 {
     BeforeStart,
     Later,
+    AfterDeadline,
     Never,
 }
+
+/// <summary>One of the signals that a process collects.</summary>
+internal sealed record Vote(int Number, int Count);
 
 /// <summary>The idempotency keys of the undos that have committed, in order.</summary>
 internal sealed record UndoJournal(string[] Keys);
@@ -30,14 +34,25 @@ internal sealed record UndoJournal(string[] Keys);
 /// </remarks>
 internal sealed class ProcessModel(string id, string[] order, Random random)
 {
-    public static readonly string[] CommonSteps = ["flight", "hotel", "payment", "mail", "wait"];
+    public const string Pivot = "ship";
+
+    /// <summary>The text that the wait adds to the state if a signal is missing or repeated.</summary>
+    public const string Disorder = "disorder";
+
+    public static readonly string[] CommonSteps = ["flight", "hotel", "payment", Pivot, "mail", "wait"];
 
     private readonly Dictionary<string, Behaviour> _runs = order.ToDictionary(step => step, _ => Choose(random, 6));
     private readonly Dictionary<string, Behaviour> _undos = order.ToDictionary(step => step, _ => Choose(random, 3));
 
     public string Id => id;
 
-    public SignalTime SignalTime { get; } = (SignalTime)(random.Next(5) / 2);
+    public SignalTime SignalTime { get; } = random.Next(2) == 0 ? SignalTime.BeforeStart : (SignalTime)random.Next(4);
+
+    /// <summary>Gets the number of signals that the wait collects. Some processes need more than one turn for them.</summary>
+    public int Signals { get; } = random.Next(4) == 0 ? random.Next(2, 30) : 1;
+
+    /// <summary>Gets the number of times that a step with <see cref="Behaviour.Repeats"/> runs.</summary>
+    public int Rounds { get; } = random.Next(4) == 0 ? 22 : 2;
 
     public bool IsCancelled { get; } = random.Next(5) == 0;
 
@@ -54,7 +69,12 @@ internal sealed class ProcessModel(string id, string[] order, Random random)
     {
         var all = end.State.Done.Split(' ', StringSplitOptions.RemoveEmptyEntries);
         var done = all.Where(CommonSteps.Contains).ToList();
-        var planned = order.SelectMany(step => Enumerable.Repeat(step, RunOf(step) == Behaviour.Repeats ? 2 : 1)).ToList();
+        var planned = order.SelectMany(step => Enumerable.Repeat(step, VisitsOf(step))).ToList();
+        if (all.Contains(Disorder))
+        {
+            return "Wrong signals";
+        }
+
         var possible = planned.TakeWhile(step => !MustFail(step));
         if (!possible.Take(done.Count).SequenceEqual(done) || all.Except(CommonSteps).Count() != all.Length - done.Count)
         {
@@ -77,15 +97,35 @@ internal sealed class ProcessModel(string id, string[] order, Random random)
             return "Wrong number of idempotency keys";
         }
 
-        var byFailure = visits.Where(visit => !isCompleted && visit.Step != "mail").Reverse()
+        var lastPivot = visits.Where(visit => visit.Step == Pivot).Take(done.Count(step => step == Pivot)).LastOrDefault();
+        var afterPivot = visits.Skip(visits.IndexOf(lastPivot) + 1);
+        var byFailure = afterPivot.Where(visit => !isCompleted && visit.Step != "mail").Reverse()
             .ToLookup(visit => UndoOf(visit.Step) == Behaviour.ThrowsAlways);
-        var areUndosRight = byFailure[false].Select(visit => visit.Key).SequenceEqual(journal?.Keys ?? [])
+
+        // After a crash, an instance that lacks a step must assume that it has begun. A cancellation then undoes it.
+        var undone = journal?.Keys ?? [];
+        if (IsCancelled && undone is [var first, .. var rest] && !visits.Exists(visit => visit.Key == first))
+        {
+            undone = rest;
+        }
+
+        var areUndosRight = byFailure[false].Select(visit => visit.Key).SequenceEqual(undone)
             && byFailure[true].Select(visit => visit.Step).SequenceEqual(StuckAt);
         return areUndosRight ? null : "Wrong undos";
+    }
+
+    public int VisitsOf(string step)
+    {
+        if (step == "wait")
+        {
+            return Signals;
+        }
+
+        return RunOf(step) == Behaviour.Repeats ? Rounds : 1;
     }
 
     private static Behaviour Choose(Random random, int kinds) => random.Next(2) == 0 ? Behaviour.Succeeds : (Behaviour)random.Next(kinds);
 
     private bool MustFail(string step)
-        => step == "wait" ? SignalTime == SignalTime.Never : RunOf(step) is Behaviour.ThrowsAlways or Behaviour.Fails;
+        => step == "wait" ? SignalTime >= SignalTime.AfterDeadline : RunOf(step) is Behaviour.ThrowsAlways or Behaviour.Fails;
 }

@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Support.Processes;
 
-/// <summary>Runs generated processes while releases overlap, instances crash, and commits or replies get lost.</summary>
+/// <summary>Runs generated processes while releases overlap, some or all instances crash, and commits or replies get lost.</summary>
 internal sealed class ProcessScenario(
     int seed,
     Func<Action<RedisCoordinationBuilder>, Task<IHost>> startHostAsync,
@@ -18,6 +18,7 @@ internal sealed class ProcessScenario(
     private const int ProcessesInRelease = 30;
 
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(3);
+    private static readonly TimeSpan s_signalTimeout = TimeSpan.FromMilliseconds(100);
 
     private readonly Random _random = new(seed);
     private readonly ConcurrentDictionary<string, ProcessModel> _models = [];
@@ -40,6 +41,13 @@ internal sealed class ProcessScenario(
 
             await Eventually.TrueAsync(() => models.Sum(model => model.Calls.Count) >= 20, "the processes are under way", s_bound);
             _crashes.ElementAtOrDefault(release - 1)?.Invoke();
+            if (release == 1)
+            {
+                // No worker runs for so long that each wait passes its deadline.
+                _crashes[release]();
+                await Task.Delay(s_signalTimeout * 5, stopping.Token);
+            }
+
             if (release == 2)
             {
                 failOver();
@@ -83,16 +91,24 @@ internal sealed class ProcessScenario(
         await WriteIfAsync(true, tx => tx.Start(model.Id, new Trip()));
 
         var skipped = 0;
+        var owesLateSignal = model.SignalTime == SignalTime.AfterDeadline;
         await foreach (var trip in root.Processes.WatchAsync<Trip>(model.Id, token))
         {
             if (trip.Record.Visit - ProcessRecord.FirstVisitOf(trip.Record.Seed!) >= eventfulVisit)
             {
                 eventfulVisit = int.MaxValue;
-                await WriteIfAsync(model.SignalTime != SignalTime.Never, Signal);
+                await WriteIfAsync(model.SignalTime <= SignalTime.Later, Signal);
                 await WriteIfAsync(model.IsCancelled, tx => tx.Cancel<Trip>(model.Id, "No longer needed."));
                 await RepeatAsync(() => root.Processes.RetryAsync(trip, token));
             }
-            if (trip.Status == ProcessStatus.Stuck)
+            if (owesLateSignal && trip.AwaitedSignal is not null && await TryPassDeadlineAsync())
+            {
+                owesLateSignal = false;
+                await WriteIfAsync(true, Signal);
+            }
+
+            // A process at a step that an old instance lacks is stuck too, but continues by itself.
+            if (trip is { Status: ProcessStatus.Stuck, Error: "IOException: No reply." })
             {
                 if (trip.Record.Visit > skipped)
                 {
@@ -116,7 +132,26 @@ internal sealed class ProcessScenario(
             return model.Check(durable, await tx.GetAsync<UndoJournal>(model.Id));
         }
 
-        void Signal(IRedisTransaction tx) => tx.Signal<Trip>(model.Id, new Approved("wait"));
+        async Task<bool> TryPassDeadlineAsync()
+        {
+            ProcessInfo? durable = null;
+            await RepeatAsync(async () => durable = await root.Store.TransactAsync(tx => tx.GetProcessAsync<Trip>(model.Id), null, token));
+            if (durable?.Record.Deadline is not { } deadline)
+            {
+                return false;
+            }
+
+            await RepeatAsync(async () => Assert.True(await root.Store.Storage.ReadTimeAsync(model.Id, token) > deadline));
+            return true;
+        }
+
+        void Signal(IRedisTransaction tx)
+        {
+            foreach (var number in Enumerable.Range(0, model.Signals))
+            {
+                tx.Signal<Trip>(model.Id, new Vote(number, model.Signals), signalId: $"{number}");
+            }
+        }
 
         Task WriteIfAsync(bool condition, Action<IRedisTransaction> write)
             => condition ? RepeatAsync(() => root.Store.WriteAsync(write, null, token)) : Task.CompletedTask;
@@ -163,6 +198,14 @@ internal sealed class ProcessScenario(
         return root;
     }
 
+    private static int CountVisits(Trip trip, string step) => trip.Done.Split(' ').Count(done => done == step);
+
+    private static Next<Trip> Collect(Trip trip, Vote vote)
+    {
+        var after = trip.After(vote.Number == CountVisits(trip, "wait") ? "wait" : ProcessModel.Disorder);
+        return vote.Number + 1 < vote.Count ? Next.GoTo("wait", after) : Next.Continue(after);
+    }
+
     // Every fifth process has no tenant.
     private static string IdOf(int release, int number)
         => number % 5 == 0 ? $"{release}-{number}" : $"tenant{number % 5}/{release}-{number}";
@@ -173,7 +216,7 @@ internal sealed class ProcessScenario(
         {
             _ = name switch
             {
-                "wait" => trip.WaitFor<Approved>(name, TimeSpan.FromMilliseconds(100), (state, signal) => state.After(signal.By)),
+                "wait" => trip.WaitFor<Vote>(name, s_signalTimeout, Collect),
                 "mail" => trip.Step<StepWithoutUndo>(name, Configure),
                 _ => trip.Step<StepWithUndo>(name, Configure),
             };
@@ -187,6 +230,8 @@ internal sealed class ProcessScenario(
                 step.MaxUndoAttempts = 3;
                 step.RetryDelay = TimeSpan.FromMilliseconds(5);
                 step.IsRetired = name == retired;
+                step.IsPivot = name == ProcessModel.Pivot;
+                step.UndoesEachRound = !step.IsPivot;
             }
         }
     }
@@ -202,7 +247,7 @@ internal sealed class ProcessScenario(
             return model.RunOf(context.Step) switch
             {
                 Behaviour.Fails => Next.Fail("Sold out."),
-                Behaviour.Repeats when !state.Done.Contains(context.Step, StringComparison.Ordinal) => Next.GoTo(context.Step, after),
+                Behaviour.Repeats when CountVisits(after, context.Step) < model.Rounds => Next.GoTo(context.Step, after),
                 Behaviour.Delays => Next.Continue(after).After(TimeSpan.FromMilliseconds(20)),
                 _ => Next.Continue(after),
             };

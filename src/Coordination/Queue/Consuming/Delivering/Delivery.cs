@@ -48,6 +48,11 @@ internal sealed class Delivery : UnitOfWork
 
     public EventRun Run { get; }
 
+    public GroupContext Group => _group;
+
+    /// <inheritdoc cref="QueuedEvent.IsRepeated"/>
+    public bool IsRepeated => _queued.IsRepeated;
+
     public EntryAttempts Attempts => _queued.Attempts;
 
     /// <summary>Gets the handler's token.</summary>

@@ -16,9 +16,6 @@ internal abstract class EventRoute(EventType type)
 
     /// <summary>Runs after the last delivery has failed.</summary>
     public abstract Task<DeliveryDecision> GiveUpAsync(Delivery delivery);
-
-    /// <summary>Returns true if this instance can handle the events of a format.</summary>
-    public virtual bool CanHandle(EventFormat format) => type.CanRead(format);
 }
 
 /// <summary>A route that can handle several events with one commit.</summary>

@@ -46,6 +46,6 @@ internal sealed class EventRoutes(EventRoute[] routes, ConsumerGroupOptions opti
     public bool Knows(EventFormat format)
     {
         var route = Array.Find(routes, candidate => candidate.Type.Name == format.Type);
-        return route is null ? Skips(format.Type) : route.CanHandle(format);
+        return route is null ? Skips(format.Type) : route.Type.CanRead(format);
     }
 }

@@ -67,11 +67,6 @@ internal sealed class Worker(GroupContext group, Action wake)
             decision = run.Decide(queued.Attempts, e);
         }
 
-        if (decision.UnknownFormat is { } format && IsExpired(format, unreadable))
-        {
-            decision = run.Decide(queued.Attempts, decision.Cause!);
-        }
-
         Report(run, queued, decision, activity);
         _telemetry.Record(run.Part, decision.Outcome, count: 1, started, activity);
         run.Finish(index, decision);
@@ -114,7 +109,7 @@ internal sealed class Worker(GroupContext group, Action wake)
         var attempts = queued.Attempts;
         if (attempts.IsAfterLastTry)
         {
-            var reason = $"not handled in {attempts.Counted} deliveries";
+            var reason = $"not handled in {attempts.Counted} deliveries, because its instance kept crashing";
             return new DeliveryDecision(EntryOutcome.GivenUp, attempts.GiveUp(reason, cause: null));
         }
 

@@ -1,0 +1,52 @@
+using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace Workflows;
+
+/// <summary>Runs each recipe of docs/guides/process-recipes.md once.</summary>
+/// <remarks>Run: dotnet run --project samples/Workflows [connection string]</remarks>
+internal static class Demo
+{
+    public static async Task Main(string[] args)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(settings: null);
+        builder.Logging.AddConsole().SetMinimumLevel(LogLevel.Warning);
+        builder.Configuration["ConnectionStrings:redis"] = await SampleServer.FindAsync(args);
+        builder.Services.AddSingleton<Bank>();
+        var redis = builder.AddRedisCoordination();
+        Approval.AddTo(redis);
+        Billing.AddTo(redis);
+        FanOut.AddTo(redis);
+        RemoteStep.AddToShop(redis);
+        RemoteStep.AddToWarehouse(redis);
+        using var host = builder.Build();
+        await host.StartAsync();
+
+        var id = Guid.NewGuid().ToString();
+        await host.Services.GetRequiredService<IRedisStore>().WriteAsync(tx =>
+        {
+            tx.Start(id, new Expense(Amount: 80));
+            tx.Signal<Expense>(id, new ExpenseReviewed(IsApproved: true));
+            tx.Start(id, new Subscription(Price: 9));
+            tx.Cancel<Subscription>(id, "The customer has left.");
+            tx.Start(id, new Book(Chapters: 20, Deadline: DateTimeOffset.UtcNow.AddMinutes(1)));
+            tx.Start(id, new Shipment(Sku: "sofa"));
+        });
+
+        var processes = host.Services.GetRequiredService<IProcesses>();
+        await PrintEndAsync<Expense>(processes, id);
+        await PrintEndAsync<Subscription>(processes, id);
+        await PrintEndAsync<Book>(processes, id);
+        await PrintEndAsync<Shipment>(processes, id);
+        await host.StopAsync();
+    }
+
+    private static async Task PrintEndAsync<T>(IProcesses processes, string id)
+        where T : class
+    {
+        var end = await processes.WatchAsync<T>(id).LastAsync();
+        Console.WriteLine($"{end.Name}: {end.Status}");
+    }
+}

@@ -1,0 +1,144 @@
+using AspireRedis.Coordination.Queue;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Changes the record of a process in a transaction that has read it.</summary>
+internal delegate Task ProcessWrite(Transaction tx, ProcessRecord process);
+
+/// <summary>The commits of one delivery. It remembers what they have written, so that the next step needs no read.</summary>
+/// <remarks>
+/// A commit that lets the process continue gives it the tag of this delivery's message. That message stays pending, and
+/// resumes the process after a crash. When the turn is over, the commit sends a new message instead.
+/// </remarks>
+internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery)
+{
+    // These limits keep a loop from occupying its worker, and from delaying the signals of its process.
+    private const int MaxSteps = 20;
+    private static readonly TimeSpan s_maxDuration = TimeSpan.FromMinutes(1);
+
+    private readonly long _startedAt = writer.Records.Clock.GetTimestamp();
+    private StoredValue? _progress;
+    private StoredValue? _state;
+    private int _steps;
+
+    public ProcessWriter Writer => writer;
+
+    public Delivery Delivery => delivery;
+
+    public ProcessMessage Message { get; } = (ProcessMessage)delivery.Event!;
+
+    public string Id => Message.ProcessId;
+
+    public string StateKey => field ??= writer.State.KeyOf(Id);
+
+    /// <summary>Gets the process, as this delivery has last read or written it.</summary>
+    public ProcessRecord Process { get; private set; } = new();
+
+    /// <summary>Gets a value indicating whether this delivery must continue the process.</summary>
+    public bool IsResponsible => Process.Tag == Message.Tag;
+
+    /// <summary>Gets a value indicating whether an earlier attempt of the current step or undo may have had an effect.</summary>
+    public bool MayHaveBegun => Process.HasBegun || (delivery.IsRepeated && _steps <= 1);
+
+    private string ProgressKey => field ??= writer.Store.KeyOf(Id);
+
+    private bool IsOver
+    {
+        get
+        {
+            // The rate limits of a group count deliveries.
+            var maxSteps = delivery.Group.Options.HasRateLimit ? 1 : MaxSteps;
+            if (_steps >= maxSteps || writer.Records.Clock.GetElapsedTime(_startedAt) >= s_maxDuration)
+            {
+                return true;
+            }
+
+            return delivery.Group.Stopping.IsCancellationRequested || delivery.Token.IsCancellationRequested;
+        }
+    }
+
+    public void CountStep() => _steps++;
+
+    /// <summary>Reads the process and its state.</summary>
+    public async Task LoadAsync()
+    {
+        var values = await Task.WhenAll(ReadAsync(ProgressKey), ReadAsync(StateKey)).ConfigureAwait(false);
+        _progress = values[0];
+        _state = values[1];
+        Process = ProcessRecord.Parse(values[0].Value);
+        if (!IsResponsible)
+        {
+            // A former primary may have answered. A commit checks the read before the message is dropped.
+            await CommitAnywayAsync((_, _) => Task.CompletedTask, delivery.Token).ConfigureAwait(false);
+        }
+    }
+
+    public async ValueTask<StoredValue> ReadStateAsync()
+    {
+        _state ??= await ReadAsync(StateKey).ConfigureAwait(false);
+        return _state.Value;
+    }
+
+    /// <summary>Commits a change, unless the process has moved on from where this delivery has seen it.</summary>
+    public Task CommitAsync(ProcessWrite writeAsync, CancellationToken cancellationToken)
+    {
+        var seen = Process;
+        return CommitAnywayAsync(WriteIfCurrentAsync, cancellationToken);
+
+        Task WriteIfCurrentAsync(Transaction tx, ProcessRecord process)
+        {
+            var isCurrent = process.Tag == seen.Tag && process.Visit == seen.Visit;
+            return isCurrent ? writeAsync(tx, process) : Task.CompletedTask;
+        }
+    }
+
+    /// <summary>Commits a change that reads nothing, even if the step's time limit has cancelled the delivery.</summary>
+    public Task CommitAsync(Action<ProcessRules> change)
+    {
+        return CommitAsync(WriteAsync, CancellationToken.None);
+
+        Task WriteAsync(Transaction tx, ProcessRecord process)
+        {
+            Change(tx, process, change);
+            return Task.CompletedTask;
+        }
+    }
+
+    /// <summary>Commits a change, wherever the process is.</summary>
+    public async Task CommitAnywayAsync(ProcessWrite writeAsync, CancellationToken cancellationToken)
+    {
+        var commit = await writer.Records.RunFinalAsync(delivery, RunAsync, options: null, cancellationToken).ConfigureAwait(false);
+        _state = commit.Writes.GetValueOrDefault(StateKey)?.Stored;
+        if (commit.Writes.TryGetValue(ProgressKey, out var written))
+        {
+            _progress = written.Stored;
+        }
+
+        Process = ProcessRecord.Parse(_progress!.Value.Value);
+
+        async Task<Commit> RunAsync(Transaction tx)
+        {
+            Assume(tx, ProgressKey, _progress);
+            Assume(tx, StateKey, _state);
+            tx.Use(ProgressKey, "A step commits in the partition of its process. Give its records the same partitions and key.");
+            var stored = await tx.ReadStoredAsync(ProgressKey).ConfigureAwait(false);
+            _progress = stored;
+            await writeAsync(tx, ProcessRecord.Parse(stored.Value)).ConfigureAwait(false);
+            return tx.Commit;
+        }
+    }
+
+    /// <summary>Applies rules to a process that the transaction has read.</summary>
+    public void Change(Transaction tx, ProcessRecord process, Action<ProcessRules> change)
+        => writer.Change(tx, Id, process, change, pendingTag: IsOver ? null : Message.Tag);
+
+    private static void Assume(Transaction tx, string key, StoredValue? known)
+    {
+        if (known is { } value)
+        {
+            tx.Assume(key, value);
+        }
+    }
+
+    private Task<StoredValue> ReadAsync(string key) => writer.Records.Storage.ReadAsync(key, delivery.Token);
+}

@@ -1,0 +1,286 @@
+using System.Diagnostics;
+using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Queue;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>One call of a step or its undo, and the commit of its result or failure.</summary>
+internal sealed class StepAttempt<T>
+    where T : class
+{
+    private const string RemedyForWrite = "A step can run again, so its changes are committed with its result. "
+        + "Move this write to context.OnCommit(...), or set IsRepeatable in its options if it may happen in each attempt.";
+
+    private readonly ProcessTurn _turn;
+    private readonly CallDefinition _step;
+    private readonly ILogger _logger;
+    private readonly object _instance;
+    private readonly StoredValue _stored;
+    private readonly T _state;
+    private readonly byte[] _stateBefore;
+    private readonly StepContext _context;
+    private bool _hasReturned;
+    private string _outcome = "error";
+
+    private StepAttempt(ProcessTurn turn, CallDefinition step, IServiceProvider scope, ILogger logger, StoredValue stored)
+    {
+        _turn = turn;
+        _step = step;
+        _logger = logger;
+        _stored = stored;
+        var record = StoredRecord.Parse(turn.StateKey, stored.Value) ?? throw Obstacle.StateWasDeleted(turn.Id);
+        _state = Writer.State.Read<T>(turn.StateKey, record)!;
+        _stateBefore = Writer.State.Schema.Serialize(_state);
+        _context = turn.Process.CreateContext(turn.Id);
+        _instance = scope.GetRequiredService(step.Class);
+    }
+
+    private ProcessWriter Writer => _turn.Writer;
+
+    private Delivery Delivery => _turn.Delivery;
+
+    private bool IsUndo => _context.UndoReason is not null;
+
+    /// <summary>Reads the state, and creates the step. If this throws, the step has not run.</summary>
+    public static async Task<StepAttempt<T>> PrepareAsync(ProcessTurn turn, CallDefinition step, IServiceProvider scope, ILogger logger)
+    {
+        var stored = await turn.ReadStateAsync().ConfigureAwait(false);
+        return new StepAttempt<T>(turn, step, scope, logger, stored);
+    }
+
+    /// <summary>Runs the attempt. Throws if the queue must deliver the message again.</summary>
+    public async Task RunAsync()
+    {
+        Delivery.Token.ThrowIfCancellationRequested();
+        using var span = StartSpan();
+        var started = Writer.Records.Clock.GetTimestamp();
+        Delivery.Run.Limit.StartTimer(_step.Options.Timeout, $"The step has exceeded its Timeout of {_step.Options.Timeout}.");
+        var call = CallAsync();
+        try
+        {
+            await CommitOutcomeAsync(call).ConfigureAwait(false);
+        }
+        catch (Exception e) when (FindObstacle(e) is { } obstacle)
+        {
+            await obstacle.CommitAsync(_turn, _logger).ConfigureAwait(false);
+        }
+        finally
+        {
+            ProcessMetrics.RecordAttempt(Writer.Definition.Name, _context, _outcome, Writer.Records.Clock.GetElapsedTime(started));
+
+            // The next message of the process waits until the call ends, or until the consumer abandons it.
+            await ((Task)call).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            Delivery.Run.Limit.StopTimer();
+        }
+    }
+
+    private Activity? StartSpan()
+    {
+        var process = Writer.Definition.Name;
+        var name = IsUndo ? $"{process}: undo {_step.Name}" : $"{process}: {_step.Name}";
+        return CoordinationDiagnostics.ActivitySource.StartActivity(name)?.SetTag("redis.process.id", _turn.Id);
+    }
+
+    private async Task<Next> CallAsync()
+    {
+        // Leave the caller's thread, so that a step that blocks can still time out.
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        var work = new UnitOfWork(RemedyForWrite) { Fence = Delivery.Fence, MayExceedMemory = Delivery.MayExceedMemory };
+        work.Enter();
+        try
+        {
+            return await _step.CallAsync(_instance, _state, _context, Delivery.Token).ConfigureAwait(false);
+        }
+        finally
+        {
+            await work.EndAsync().ConfigureAwait(false);
+        }
+    }
+
+    private async Task CommitOutcomeAsync(Task<Next> call)
+    {
+        try
+        {
+            var next = await call.WaitAsync(Delivery.Token).ConfigureAwait(false);
+            _hasReturned = true;
+            if (next.DecideAsync is null)
+            {
+                // The step has succeeded, so a slow commit must not count as its timeout. The commit has its own.
+                Delivery.Run.Limit.StopTimer();
+            }
+
+            await _turn.CommitAsync((tx, process) => StoreResultAsync(tx, process, next), Delivery.Token).ConfigureAwait(false);
+        }
+        catch (Exception e) when (FindObstacle(e) is null)
+        {
+            var decision = Decide(e);
+            var isOutcomeOfStep = decision is { BlamesEvent: true } or { Outcome: EntryOutcome.Deferred, Scope: RetryScope.Event };
+            var isFaultOfCommit = _hasReturned && e is TransactionTimeoutException && !_step.IsTransactional;
+            if (!isOutcomeOfStep || isFaultOfCommit)
+            {
+                throw;
+            }
+
+            await CommitFailureAsync(decision).ConfigureAwait(false);
+        }
+    }
+
+    private Obstacle? FindObstacle(Exception failure)
+    {
+        if (Misuse.IsCauseOf(failure))
+        {
+            // Each retry would repeat the step's effects, and then meet the same error.
+            return new Obstacle(failure, MayHaveBegun: true, IsRetried: false);
+        }
+
+        // A rolling update, a migration or a new permission can remove these causes.
+        var isRefused = failure is InvalidDataException
+            or DuplicateValueException { ExistedBefore: true }
+            or TransactionRejectedException { Cause: FailureCause.Caller };
+        return _hasReturned && isRefused ? new Obstacle(failure, MayHaveBegun: true, IsRetried: true) : null;
+    }
+
+    private DeliveryDecision Decide(Exception failure)
+    {
+        if (Delivery.Token.IsCancellationRequested)
+        {
+            // After the time limit, the step's own exception does not matter.
+            failure = new OperationCanceledException(null, failure);
+        }
+        else if (failure is RetryLaterException { Scope: RetryScope.FairnessKey } later && Delivery.Context.FairnessKey is "")
+        {
+            // The process has no tenant, so only it waits.
+            failure = new RetryLaterException(later.Delay);
+        }
+
+        var attempts = new EntryAttempts { Failures = _context.Attempt - 1 };
+        return Delivery.Run.Decide(attempts, failure, _step.Options.RetriesOf(IsUndo));
+    }
+
+    private async Task StoreResultAsync(Transaction tx, ProcessRecord process, Next next)
+    {
+        var current = await tx.GetAsync<T>(_turn.Id).ConfigureAwait(false) ?? throw Obstacle.StateWasDeleted(_turn.Id);
+        if (next.DecideAsync is not null)
+        {
+            next = await next.DecideAsync(current, tx).ConfigureAwait(false);
+        }
+        else if (next.State is not null)
+        {
+            await ThrowIfStateHasChangedAsync(tx, current).ConfigureAwait(false);
+        }
+
+        if (next.State is T state)
+        {
+            tx.Set(_turn.Id, state);
+        }
+
+        foreach (var changeAsync in _context.Changes)
+        {
+            await changeAsync(tx).ConfigureAwait(false);
+        }
+
+        _outcome = next.FailureReason is null ? "done" : "failed";
+        if (IsUndo)
+        {
+            _turn.Change(tx, process, rules => rules.EndUndo());
+        }
+        else if (next.FailureReason is { } reason)
+        {
+            await StoreFailureAsync(tx, process, "Failed", reason).ConfigureAwait(false);
+        }
+        else
+        {
+            var cancellation = await Writer.Store.ReadCancellationAsync(tx, _turn.Id).ConfigureAwait(false);
+            _turn.Change(tx, process, rules => rules.EndStep(_step, next, cancellation));
+        }
+    }
+
+    /// <summary>Keeps the step's result from overwriting a change that other code has made.</summary>
+    private async Task ThrowIfStateHasChangedAsync(Transaction tx, T current)
+    {
+        // A migration changes the key's version even if the value stays the same, so compare the values too.
+        var stored = await tx.ReadStoredAsync(_turn.StateKey).ConfigureAwait(false);
+        if (stored.Version == _stored.Version || Writer.State.Schema.Serialize(current).SequenceEqual(_stateBefore))
+        {
+            return;
+        }
+
+        if (StoredRecord.Parse(_turn.StateKey, _stored.Value)!.Version < Writer.State.Options.Version)
+        {
+            // A migration may have run the upcast again and stored a different value, such as a new random id.
+            throw new RetryLaterException(TimeSpan.Zero);
+        }
+
+        throw new InvalidDataException("Other code has changed the state during the step. Use a signal instead.");
+    }
+
+    private Task CommitFailureAsync(DeliveryDecision decision)
+    {
+        if (!decision.BlamesEvent)
+        {
+            _outcome = "postponed";
+            return _turn.CommitAsync(rules => rules.Postpone(decision.Delay));
+        }
+
+        _outcome = "error";
+        var maxAttempts = _step.Options.RetriesOf(IsUndo).MaxAttempts;
+        Log(decision, maxAttempts);
+
+        var failure = decision.Cause!;
+        var error = failure is PermanentFailureException ? failure.Message : $"{failure.GetType().Name}: {failure.Message}";
+        var heading = $"{(IsUndo ? "Undo attempt" : "Attempt")} {_context.Attempt} of {maxAttempts} failed";
+        if (decision.Outcome == EntryOutcome.Failed)
+        {
+            return _turn.CommitAsync(rules => rules.RetryAfterFailure(heading, error, maxAttempts, RetryPolicy.DelayWithJitter(decision)));
+        }
+
+        if (IsUndo)
+        {
+            return _turn.CommitAsync(rules => rules.KeepTryingUndo(heading, error, _step.Options));
+        }
+
+        return _turn.CommitAsync((tx, process) => StoreFailureAsync(tx, process, heading, error), CancellationToken.None);
+    }
+
+    /// <summary>Undoes the process after the last attempt, unless the step's <c>onFailure</c> chooses another result.</summary>
+    private async Task StoreFailureAsync(Transaction tx, ProcessRecord process, string heading, string error)
+    {
+        if (_step.OnFailure is not { } onFailure)
+        {
+            _turn.Change(tx, process, rules => rules.Fail(heading, error));
+            return;
+        }
+
+        var state = await tx.GetAsync<T>(_turn.Id).ConfigureAwait(false) ?? throw Obstacle.StateWasDeleted(_turn.Id);
+        Next next;
+        try
+        {
+            next = onFailure(state, error);
+        }
+        catch (Exception e)
+        {
+            throw Misuse.Create($"The onFailure of the step '{_step.Name}' has thrown: {e.Message}", e);
+        }
+
+        if (next.State is T changed)
+        {
+            tx.Set(_turn.Id, changed);
+        }
+
+        var cancellation = await Writer.Store.ReadCancellationAsync(tx, _turn.Id).ConfigureAwait(false);
+        _turn.Change(tx, process, rules => rules.Recover(heading, error, next, cancellation));
+    }
+
+    private void Log(DeliveryDecision decision, int maxAttempts)
+    {
+        var getsStuck = IsUndo && decision.Outcome == EntryOutcome.GivenUp && _turn.Process.Status != ProcessStatus.Stuck;
+        Activity.Current.Fail(decision.Cause!);
+        _logger.Log(
+            getsStuck ? LogLevel.Error : LogLevel.Warning,
+            decision.Cause,
+            "Process {Process} {ProcessId} failed to {Action} step {Step}, attempt {Attempt} of {MaxAttempts}.",
+            Writer.Definition.Name, _turn.Id, IsUndo ? "undo" : "run", _step.Name, _context.Attempt, maxAttempts);
+    }
+}
