@@ -14,3 +14,6 @@ public sealed class CustomSettingsInboxTests(PostgresFixture postgres)
 
 public sealed class PostgresUnsavedEventTests(PostgresFixture postgres)
     : UnsavedEventCases(TestDatabase.On(postgres)), IClassFixture<PostgresFixture>;
+
+public sealed class PostgresStepTests(PostgresFixture postgres)
+    : StepCases(TestDatabase.On(postgres)), IClassFixture<PostgresFixture>;

@@ -28,3 +28,5 @@ public sealed class SqliteInboxTests() : InboxCases(TestDatabase.Sqlite());
 
 [Trait("Speed", "Fast")]
 public sealed class SqliteUnsavedEventTests() : UnsavedEventCases(TestDatabase.Sqlite());
+
+public sealed class SqliteStepTests() : StepCases(TestDatabase.Sqlite());

@@ -38,6 +38,72 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
             new(HttpMethod.Post, "/seats/A1/hold?buyer=ann") { Headers = { { "Idempotency-Key", IdempotencyKey.Of(key) } } })).StatusCode;
     }
 
+    [Theory]
+    [InlineData("lowest")]
+    [InlineData("aspire13")]
+    public async Task Outbox_works_in_an_application_that_pins_older_versions(string name)
+    {
+        const string Lowest = """
+            <PackageVersion Include="Microsoft.Extensions.Diagnostics.HealthChecks" Version="10.0.0" />
+            <PackageVersion Include="Microsoft.Extensions.Hosting.Abstractions" Version="10.0.0" />
+            <PackageVersion Include="Microsoft.Extensions.Logging" Version="10.0.0" />
+            <PackageVersion Include="Microsoft.Extensions.Options" Version="10.0.0" />
+            <PackageVersion Include="OpenTelemetry.Api.ProviderBuilderExtensions" Version="1.15.3" />
+            """;
+        const string Aspire13 = """<PackageVersion Include="Aspire.StackExchange.Redis" Version="13.6.5" />""";
+        var project = Directory.CreateDirectory(Path.Combine(packages.Projects, name)).FullName;
+        await File.WriteAllTextAsync(Path.Combine(project, "Directory.Packages.props"),
+            $"""
+            <Project>
+              <PropertyGroup>
+                <ManagePackageVersionsCentrally>true</ManagePackageVersionsCentrally>
+                <CentralPackageTransitivePinningEnabled>true</CentralPackageTransitivePinningEnabled>
+              </PropertyGroup>
+              <ItemGroup>
+                <PackageVersion Include="AspireRedis.AspNetCore;AspireRedis.EntityFrameworkCore" Version="{packages.Version}" />
+                <PackageVersion Include="MediatR" Version="12.5.0" />
+                <PackageVersion Include="Microsoft.EntityFrameworkCore.Sqlite" Version="10.0.0" />
+                {(name == "lowest" ? Lowest : Aspire13)}
+              </ItemGroup>
+            </Project>
+            """);
+        await File.WriteAllTextAsync(Path.Combine(project, "App.csproj"),
+            $"""
+            <Project Sdk="Microsoft.NET.Sdk.Web">
+              <PropertyGroup>
+                <TargetFramework>net10.0</TargetFramework>
+                <ImplicitUsings>enable</ImplicitUsings>
+                <Nullable>enable</Nullable>
+              </PropertyGroup>
+              <ItemGroup>
+                <Compile Include="{Path.Combine(Repository.Root, "samples", "MovedApp", "*.cs")}" />
+                <PackageReference Include="AspireRedis.AspNetCore;AspireRedis.EntityFrameworkCore" />
+                <PackageReference Include="MediatR;Microsoft.EntityFrameworkCore.Sqlite" />
+                <PackageReference Include="Aspire.StackExchange.Redis" Condition="{name != "lowest"}" />
+              </ItemGroup>
+            </Project>
+            """);
+        await DotNet.RunAsync(project, "build", "-c", "Release", "--nologo", "-o", Path.Combine(project, "out"));
+
+        await using var servers = await OwnServers.StartAsync(new());
+        var url = $"http://127.0.0.1:{PortAllocator.Next()}";
+        await using var app = ServiceProcess.StartDotNet(Path.Combine(project, "out", "App.dll"), new Dictionary<string, string?>
+        {
+            ["ConnectionStrings__redis"] = servers.ConnectionString,
+            ["ConnectionStrings__shop"] = $"Data Source={Path.Combine(project, "shop.db")}",
+            ["ASPNETCORE_URLS"] = url,
+        });
+        using var http = new HttpClient { BaseAddress = new Uri(url) };
+        await Eventually.HoldsAsync(async () => Assert.Equal("100", await http.GetStringAsync("/stock")), "the service answers");
+        (await http.PostAsync("/orders?quantity=3", content: null)).EnsureSuccessStatusCode();
+        await Eventually.HoldsAsync(async () => Assert.Equal("97", await http.GetStringAsync("/stock")), "the event is handled");
+
+        servers.Server.Kill();
+
+        await Eventually.HoldsAsync(async () => Assert.Equal("Degraded", await http.GetStringAsync("/health")), "it stays ready");
+        (await http.PostAsync("/orders?quantity=3", content: null)).EnsureSuccessStatusCode();
+    }
+
     [Fact]
     public async Task AppHost_from_the_getting_started_guide_builds()
     {

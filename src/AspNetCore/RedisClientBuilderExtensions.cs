@@ -98,7 +98,8 @@ public static class RedisClientBuilderExtensions
         AddTelemetry(builder.Services, settings);
         if (!settings.DisableHealthChecks)
         {
-            DeploymentHealthCheck.AddTo(builder.Services.AddHealthChecks(), builder.Services.IdOf(connectionName));
+            var id = builder.Services.IdOf(connectionName);
+            DeploymentHealthCheck.AddTo(builder.Services.AddHealthChecks(), id, settings.StaysReadyWithoutRedis);
         }
 
         return redis;

@@ -10,6 +10,12 @@ public sealed class RedisCoordinationSettings
     public bool DisableHealthChecks { get; set; }
 
     /// <summary>
+    /// Gets or sets a value indicating whether an outage of Redis makes the health degraded instead of unhealthy. Set it in a
+    /// service that accepts requests through its SQL outbox, so that a load balancer keeps its instances. Default false.
+    /// </summary>
+    public bool StaysReadyWithoutRedis { get; set; }
+
+    /// <summary>
     /// Gets or sets a value indicating whether the library's spans are left out of OpenTelemetry. With several
     /// deployments, this must be set for all of them. Default false.
     /// </summary>

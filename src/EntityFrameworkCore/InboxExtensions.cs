@@ -1,141 +1,191 @@
-using System.Data.Common;
+using System.Data;
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Queue;
 using AspireRedis.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Lets a handler commit its work in a SQL database, once for each event. See docs/guides/sql.md.</summary>
+/// <summary>Lets a handler, a job or a step commit its work in a SQL database, once. See docs/guides/sql.md.</summary>
+/// <remarks>
+/// The default isolation level is <see cref="IsolationLevel.RepeatableRead"/> on PostgreSQL, and otherwise
+/// <see cref="IsolationLevel.Serializable"/>. Neither loses an update to a row that the function has read.
+/// </remarks>
 public static class InboxExtensions
 {
-    // Only used to detect misuse: publishing outside CommitAsync, or committing inside its function.
-    private static readonly AsyncLocal<DbConnection?> s_committing = new();
-
     /// <summary>
-    /// Makes the handler's final commit as one SQL transaction. It runs the function, calls <c>SaveChanges</c>, and
-    /// records in the inbox that the event is handled.
+    /// Makes the final commit of a handler or a job as one SQL transaction. It runs the function, calls <c>SaveChanges</c>,
+    /// and records in the inbox that the event or the job's occurrence is handled.
     /// </summary>
     /// <remarks>
-    /// The function runs again for a duplicate event, and if the execution strategy retries, but only one run is
-    /// committed. Each run starts without tracked entities. When the call has returned, the event is not retried, even
-    /// if the handler throws. If the call throws, the delivery has failed, even if you catch the exception.
+    /// The function runs again after a conflict, for a duplicate, and if the execution strategy retries. Only one run is
+    /// committed, and each starts without tracked entities. When the call has returned, the work is not retried, even
+    /// if your code then throws. If the call throws, the attempt has ended, even if you catch the exception.
     /// </remarks>
-    /// <param name="context">The context of the delivery.</param>
+    /// <param name="context">The context of the attempt.</param>
     /// <param name="database">The EF Core context. It must have no tracked entities and no transaction.</param>
     /// <param name="transaction">The function that makes the changes. If it throws, nothing is committed.</param>
     /// <param name="cancellationToken">
     /// The token to monitor for cancellation requests. A cancelled call may still take effect.
     /// </param>
-    /// <returns>true if this call committed; false if the event was already handled, so that nothing changed.</returns>
+    /// <returns>true if this call committed; false if the work was already handled, so that nothing changed.</returns>
     /// <exception cref="InvalidOperationException">
-    /// The database has no inbox, tracks entities, or has a transaction. Or the delivery belongs to a batch, has ended,
+    /// The database has no inbox, tracks entities, or has a transaction. Or the attempt belongs to a batch, has ended,
     /// or has already made its final commit.
     /// </exception>
+    /// <exception cref="RetryLaterException">Eight runs have had a conflict. The work is retried, and no failure is counted.</exception>
     public static Task<bool> CommitAsync(
-        this EventContext context,
+        this AttemptContext context,
         DbContext database,
         Func<Task> transaction,
         CancellationToken cancellationToken = default)
+        => CommitAttemptAsync(context, database, transaction, level: null, cancellationToken);
+
+    /// <summary>Makes the final commit of a handler or a job at the given isolation level.</summary>
+    /// <inheritdoc cref="CommitAsync(AttemptContext, DbContext, Func{Task}, CancellationToken)"/>
+    public static Task<bool> CommitAsync(
+        this AttemptContext context,
+        DbContext database,
+        Func<Task> transaction,
+        IsolationLevel isolationLevel,
+        CancellationToken cancellationToken = default)
+        => CommitAttemptAsync(context, database, transaction, isolationLevel, cancellationToken);
+
+    /// <summary>Commits the work of a step in one SQL transaction, together with the result that the function returns.</summary>
+    /// <remarks>
+    /// Once the transaction has committed, its result is the step's result, and the step does not run again. This is also
+    /// true of <see cref="Next.Fail"/>. The function runs again after a conflict, without tracked entities.
+    /// </remarks>
+    /// <typeparam name="T">The state of the process.</typeparam>
+    /// <param name="context">The context of the step.</param>
+    /// <param name="database">The EF Core context. It must have no tracked entities and no transaction.</param>
+    /// <param name="transaction">The function that makes the changes. If it throws, nothing is committed.</param>
+    /// <param name="cancellationToken">
+    /// The token to monitor for cancellation requests. A cancelled call may still take effect.
+    /// </param>
+    /// <exception cref="InvalidOperationException">
+    /// The database has no inbox, tracks entities, or has a transaction. Or the step also calls <c>OnCommit</c>.
+    /// </exception>
+    /// <exception cref="RetryLaterException">Eight runs have had a conflict. The step is retried, and no failure is counted.</exception>
+    public static Task<Next<T>> CommitAsync<T>(
+        this StepContext context,
+        DbContext database,
+        Func<Task<Next<T>>> transaction,
+        CancellationToken cancellationToken = default)
+        where T : class
+        => CommitStepAsync(context, database, transaction, level: null, cancellationToken);
+
+    /// <summary>Commits the work and the result of a step at the given isolation level.</summary>
+    /// <inheritdoc cref="CommitAsync{T}(StepContext, DbContext, Func{Task{Next{T}}}, CancellationToken)"/>
+    public static Task<Next<T>> CommitAsync<T>(
+        this StepContext context,
+        DbContext database,
+        Func<Task<Next<T>>> transaction,
+        IsolationLevel isolationLevel,
+        CancellationToken cancellationToken = default)
+        where T : class
+        => CommitStepAsync(context, database, transaction, isolationLevel, cancellationToken);
+
+    /// <summary>Commits the work of an undo in one SQL transaction. Once that has committed, the undo does not run again.</summary>
+    /// <inheritdoc cref="CommitAsync{T}(StepContext, DbContext, Func{Task{Next{T}}}, CancellationToken)" path="/param|/exception"/>
+    public static Task CommitAsync(
+        this StepContext context,
+        DbContext database,
+        Func<Task> transaction,
+        CancellationToken cancellationToken = default)
+        => CommitUndoAsync(context, database, transaction, level: null, cancellationToken);
+
+    /// <summary>Commits the work of an undo at the given isolation level.</summary>
+    /// <inheritdoc cref="CommitAsync{T}(StepContext, DbContext, Func{Task{Next{T}}}, CancellationToken)" path="/param|/exception"/>
+    public static Task CommitAsync(
+        this StepContext context,
+        DbContext database,
+        Func<Task> transaction,
+        IsolationLevel isolationLevel,
+        CancellationToken cancellationToken = default)
+        => CommitUndoAsync(context, database, transaction, isolationLevel, cancellationToken);
+
+    private static Task<bool> CommitAttemptAsync(
+        AttemptContext context, DbContext database, Func<Task> function, IsolationLevel? level, CancellationToken token)
     {
         ArgumentNullException.ThrowIfNull(context);
-        ArgumentNullException.ThrowIfNull(transaction);
+        ArgumentNullException.ThrowIfNull(function);
+        if (context is not (EventContext or RecurringJobContext))
+        {
+            throw new InvalidOperationException("A batch cannot commit in SQL. Implement IEventHandler instead of IBatchHandler.");
+        }
+
         var delivery = context.Attempt;
         return delivery.RunFinalCommitAsync(async () =>
         {
-            var outbox = PendingEvents.Of(database).Outbox;
-            ThrowIfInUse(database);
+            var id = InboxMark.IdOf(delivery.Mark.DeliveryId, delivery.IsGivingUp);
+            var commit = new SqlCommit(database, id, level, delivery.Token);
 
-            // An earlier release of the handler may have made its final commit in Redis.
-            if (await delivery.TryResumeAsync().WaitAsync(cancellationToken).ConfigureAwait(false))
+            // An earlier release may have made its final commit in Redis.
+            if (await delivery.TryResumeAsync().WaitAsync(token).ConfigureAwait(false))
             {
                 return false;
             }
 
-            var mark = new InboxMark
-            {
-                Id = InboxMark.IdOf(delivery.Mark.DeliveryId, delivery.IsGivingUp),
-                CommitId = Guid.NewGuid(),
-                HandledAt = outbox.Now,
-            };
-            return await database.Database.CreateExecutionStrategy()
-                .ExecuteAsync(token => CommitOnceAsync(delivery, database, transaction, mark, token), cancellationToken)
-                .ConfigureAwait(false);
+            var mark = await commit.RunAsync(ChangeAsync, token).ConfigureAwait(false);
+            return mark.CommitId == commit.CommitId;
         });
-    }
 
-    internal static bool IsCommitting(DbContext database)
-        => s_committing.Value == database.Database.GetDbConnection() && database.Database.CurrentTransaction is not null;
-
-    private static void ThrowIfInUse(DbContext database)
-    {
-        if (database.Database.CurrentTransaction is not null || System.Transactions.Transaction.Current is not null)
+        async Task<string?> ChangeAsync()
         {
-            throw new InvalidOperationException("CommitAsync starts its own SQL transaction, but one is already open.");
-        }
-
-        if (database.ChangeTracker.Entries().FirstOrDefault() is { } entry)
-        {
-            throw new InvalidOperationException(
-                $"The context already tracks a {entry.Metadata.DisplayName()}, whose changes a retry would lose. Load "
-                + "and change entities in the function passed to CommitAsync. Before it, use AsNoTracking.");
+            await function().ConfigureAwait(false);
+            return null;
         }
     }
 
-    private static async Task<bool> CommitOnceAsync(
-        Delivery delivery, DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
+    private static async Task<Next<T>> CommitStepAsync<T>(
+        StepContext context, DbContext database, Func<Task<Next<T>>> function, IsolationLevel? level, CancellationToken token)
+        where T : class
     {
-        try
-        {
-            await RunAsync(delivery, database, function, mark, cancellationToken).ConfigureAwait(false);
-            return true;
-        }
-        catch (Exception)
-        {
-            // The event may be handled despite the exception. A duplicate conflicts with the inbox row or the data that
-            // the first delivery wrote. Or this commit succeeded, and only its reply was lost.
-            PendingEvents.Of(database).DiscardChanges();
-            var winner = await database.FindMarkAsync(mark.Id, cancellationToken).ConfigureAwait(false);
-            if (winner is null)
-            {
-                throw;
-            }
+        ArgumentNullException.ThrowIfNull(context);
+        ArgumentNullException.ThrowIfNull(function);
+        return await CommitResultAsync(context.BeginInboxCommit(), database, ChangeAsync, level, token).ConfigureAwait(false);
 
-            return winner.CommitId == mark.CommitId;
+        async Task<Next> ChangeAsync()
+        {
+            var next = await function().ConfigureAwait(false);
+            return next.Untyped;
         }
     }
 
-    private static async Task RunAsync(
-        Delivery delivery, DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
+    private static Task<Next> CommitUndoAsync(
+        StepContext context, DbContext database, Func<Task> function, IsolationLevel? level, CancellationToken token)
     {
-        var facade = database.Database;
-        var transaction = await facade.BeginTransactionAsync(cancellationToken).ConfigureAwait(false);
-        await using var disposal = transaction.ConfigureAwait(false);
-        s_committing.Value = facade.GetDbConnection();
-        await function().ConfigureAwait(false);
-        if (facade.CurrentTransaction != transaction)
+        ArgumentNullException.ThrowIfNull(context);
+        ArgumentNullException.ThrowIfNull(function);
+        var step = context.BeginInboxCommit();
+        if (!step.IsUndo)
         {
-            throw new InvalidOperationException("The function passed to CommitAsync must not commit or roll back.");
+            throw Misuse.Create(
+                "A step's result must be committed with its work. Let the function passed to CommitAsync return "
+                + "Next.Continue(state), and return the result of CommitAsync.");
         }
 
-        // The inbox row is added last, so that the function can neither clear it nor roll it back to a savepoint.
-        database.Add(mark);
-        var usesSavepoints = facade.AutoSavepointsEnabled;
-        try
-        {
-            // Any failure rolls back the whole transaction, so a savepoint would only cost round trips.
-            facade.AutoSavepointsEnabled = false;
-            await database.SaveChangesAsync(cancellationToken).ConfigureAwait(false);
-        }
-        finally
-        {
-            facade.AutoSavepointsEnabled = usesSavepoints;
-        }
+        return CommitResultAsync(step, database, ChangeAsync, level, token);
 
-        // Until here, the application's interceptors could also publish events during SaveChanges.
-        s_committing.Value = null;
+        async Task<Next> ChangeAsync()
+        {
+            await function().ConfigureAwait(false);
+            return new Next();
+        }
+    }
 
-        // The database cannot check whether this instance has lost the event.
-        delivery.Token.ThrowIfCancellationRequested();
-        await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
+    private static Task<Next> CommitResultAsync(
+        StepCommit step, DbContext database, Func<Task<Next>> function, IsolationLevel? level, CancellationToken token)
+    {
+        return step.Work.RunFinalCommitAsync(async () =>
+        {
+            var commit = new SqlCommit(database, InboxMark.IdOf(step.Id), level, step.Token);
+            var mark = await commit.RunAsync(ChangeAsync, token).ConfigureAwait(false);
+            step.Accept(new InboxEntry(mark.Result));
+            return step.Decode();
+        });
+
+        async Task<string?> ChangeAsync() => step.Encode(await function().ConfigureAwait(false));
     }
 }

@@ -51,7 +51,7 @@ internal static class KeyLocks
         var values = string.Join(", ", keys.Select(key => $"({key}{otherValues})"));
         var insert = $"INSERT INTO {table} ({columns}) VALUES {values}";
         var remove = $"DELETE FROM {table} WHERE {id} IN ({string.Join(", ", keys)})";
-        if (isSerializable && database.Database.ProviderName == "Npgsql.EntityFrameworkCore.PostgreSQL")
+        if (isSerializable && database.IsPostgreSql())
         {
             // DELETE reads the table, so PostgreSQL would abort concurrent transactions with other keys. An upsert does
             // not count as a read. It gives the rows random ids, and the relay deletes them later.

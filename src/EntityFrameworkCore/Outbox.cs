@@ -16,8 +16,13 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
 {
     private const long LogIntervalMilliseconds = 60_000;
 
+    private static readonly AsyncLocal<bool> s_isInOwnWork = new();
+
     private readonly ConcurrentDictionary<(string Stream, Partitions? Partitions), PartitionLayout> _layouts = new();
     private readonly Dictionary<string, long> _nextLogTimes = [];
+
+    /// <summary>Gets a value indicating whether the calling code is inside <see cref="UseAsync"/>.</summary>
+    public static bool IsInOwnWork => s_isInOwnWork.Value;
 
     public string Name => name;
 
@@ -113,6 +118,7 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
 
         async Task<T> RunAsync()
         {
+            s_isInOwnWork.Value = true;
             using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
             timeout.CancelAfter(options.DatabaseTimeout);
             var scope = services.CreateAsyncScope();

@@ -13,7 +13,7 @@ namespace AspireRedis.Coordination;
 public static class OutboxBuilderExtensions
 {
     /// <summary>
-    /// Lets a <see cref="DbContext"/> publish events and store a handler's final commit. Adds the relay, which runs on
+    /// Lets a <see cref="DbContext"/> publish events and store final commits. Adds the relay, which runs on
     /// one instance at a time, and the health check <c>outbox:NAME</c> with the tag <c>ready</c>.
     /// </summary>
     /// <typeparam name="TContext">The context. Register it as a service, before or after this call.</typeparam>
@@ -83,7 +83,9 @@ public static class OutboxBuilderExtensions
         }
 
         AddTable<OutboxLock>(model, "redis_outbox_locks").Property(row => row.Id).ValueGeneratedNever();
-        AddTable<InboxMark>(model, "redis_inbox").HasIndex(mark => mark.HandledAt);
+        var marks = AddTable<InboxMark>(model, "redis_inbox");
+        marks.HasIndex(mark => mark.HandledAt);
+        marks.Property(mark => mark.Result).HasMaxLength(Unlimited).HasColumnType(null);
         return model;
     }
 

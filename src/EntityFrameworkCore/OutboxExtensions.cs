@@ -19,8 +19,8 @@ public static class OutboxExtensions
     /// <param name="headers">The values for <see cref="EventContext.Headers"/>; null if there are none.</param>
     /// <param name="eventId">The id of the event; null for a new UUID.</param>
     /// <param name="isRepeatable">
-    /// true if each attempt of a handler, a job or an idempotent request may make this call again. Otherwise, such code
-    /// may make it only in a handler's final commit on this context.
+    /// true if each attempt of a handler, a job, a step or an idempotent request may make this call again. Otherwise, such
+    /// code may make it only in a final commit on this context.
     /// </param>
     /// <exception cref="ArgumentException">A key or the id is invalid.</exception>
     /// <exception cref="InvalidOperationException">
@@ -116,13 +116,12 @@ public static class OutboxExtensions
         string? processId = null)
     {
         var events = PendingEvents.Of(database);
-        var isDeclared = isRepeatable || InboxExtensions.IsCommitting(database);
+        var isDeclared = isRepeatable || SqlCommit.Includes(database);
         if (UnitOfWork.Current is not null && !isDeclared)
         {
             throw Misuse.Create(
-                "A handler, a job or an idempotent request can run again, and would then publish twice. In a handler, "
-                + "use the outbox inside context.CommitAsync(database, ...). Otherwise, pass isRepeatable: true and a "
-                + "fixed eventId.");
+                "This code can run again, and would then publish twice. In a handler, a job or a step, publish inside "
+                + "context.CommitAsync(database, ...). In an idempotent request, pass isRepeatable: true and a fixed eventId.");
         }
 
         events.Add(events.Outbox.CreateRow(write, published, processId, isRepeatable));

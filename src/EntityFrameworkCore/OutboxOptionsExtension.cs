@@ -13,6 +13,7 @@ internal sealed class OutboxOptionsExtension(Outbox outbox) : IDbContextOptionsE
 
     public void ApplyServices(IServiceCollection services)
     {
+        services.AddScoped(QuietLoggerFactory.Create);
         services.AddScoped<PendingEvents>();
         services.AddScoped<IResettableService, PendingEvents>(provider => provider.GetRequiredService<PendingEvents>());
 

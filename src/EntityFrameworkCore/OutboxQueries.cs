@@ -34,6 +34,8 @@ internal static class OutboxQueries
         return database.AllRows<OutboxEvent>().Where(row => ids.Contains(row.Id) && row.EnqueuedAt <= latest);
     }
 
+    public static bool IsPostgreSql(this DbContext database) => database.Database.ProviderName == "Npgsql.EntityFrameworkCore.PostgreSQL";
+
     public static Task<InboxMark?> FindMarkAsync(this DbContext database, Guid id, CancellationToken cancellationToken)
         => database.AllRows<InboxMark>().SingleOrDefaultAsync(mark => mark.Id == id, cancellationToken);
 }

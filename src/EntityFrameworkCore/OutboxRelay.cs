@@ -229,9 +229,12 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
     private async Task CleanAsync(CancellationToken stopping)
     {
         var limit = outbox.Now - (long)outbox.Options.InboxRetentionPeriod.TotalMilliseconds;
-        await DeleteAllAsync<InboxMark>(marks => marks.Where(mark => mark.HandledAt < limit).OrderBy(mark => mark.HandledAt))
-            .ConfigureAwait(false);
+        await DeleteAllAsync<InboxMark>(Expired).ConfigureAwait(false);
         await DeleteAllAsync<OutboxLock>(locks => locks.OrderBy(row => row.Id)).ConfigureAwait(false);
+        await new Inbox(outbox).DeleteResultsAsync(limit, stopping).ConfigureAwait(false);
+
+        IQueryable<InboxMark> Expired(IQueryable<InboxMark> marks)
+            => marks.Where(mark => mark.HandledAt < limit && mark.Result == null).OrderBy(mark => mark.HandledAt);
 
         async Task DeleteAllAsync<T>(Func<IQueryable<T>, IQueryable<T>> select)
             where T : class

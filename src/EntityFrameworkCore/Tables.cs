@@ -48,21 +48,24 @@ public class OutboxLock
 }
 
 /// <summary>
-/// A row of the inbox, which marks an event as handled by one consumer group. Not safe for concurrent use.
+/// A row of the inbox, which records the final commit of a handler, a job or a step. Not safe for concurrent use.
 /// </summary>
 public class InboxMark
 {
     /// <summary>
-    /// Gets a hash computed from the stream, the group, the event's type and id, and the group's generation. The generation
-    /// changes when the group is restarted.
+    /// Gets a hash that identifies the work: an event in one generation of a group, an occurrence of a job, or one visit
+    /// of a step or its undo. A restart of a group begins a new generation.
     /// </summary>
     public Guid Id { get; internal set; }
 
     /// <summary>Gets a random id by which a caller recognizes its own commit after a lost reply.</summary>
     public Guid CommitId { get; internal set; }
 
-    /// <summary>Gets the time when the event was handled, in Unix milliseconds.</summary>
+    /// <summary>Gets the time from which the retention period counts, in Unix milliseconds.</summary>
     public long HandledAt { get; internal set; }
+
+    /// <summary>Gets the result of a step, including its state; null for other rows. Its format is not a public contract.</summary>
+    public string? Result { get; internal set; }
 
     // The commit of an IGiveUpHandler gets a different id. Otherwise, the event would look handled if an operator later
     // requeues its dead letter.

@@ -36,11 +36,7 @@ internal sealed class TransactionInterceptor<TContext> : IDbTransactionIntercept
     public InterceptionResult TransactionCommitting(
         DbTransaction transaction, TransactionEventData eventData, InterceptionResult result)
     {
-        if (InboxExtensions.IsCommitting(eventData.Context!))
-        {
-            throw new InvalidOperationException("The function passed to CommitAsync must not commit or roll back.");
-        }
-
+        SqlCommit.ThrowIfCommittedByFunction(eventData.Context!);
         var connection = ConnectionEvents.Of(eventData.Context!);
         var hasLostEvents = connection.IncompleteTransaction == eventData.TransactionId;
         if (hasLostEvents || connection.ContextsIn(transaction).Any(events => events.HasUnsaved || events.IsPartlySaved))

@@ -32,7 +32,7 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     {
         state.Change(() =>
         {
-            state.EnsureLayout(group.Stream.Layout, store: true);
+            state.EnsureLayout(group.Stream.Layout, store: false);
             Stream.CreateGroup(group.Name, group.Options.StartAt);
             Stored.Consumers.Add(this);
         });

@@ -19,7 +19,7 @@ internal sealed class Worker(IDbContextFactory<Ledger> ledgers, IConfiguration s
     {
         var builder = Host.CreateApplicationBuilder(args);
         builder.Logging.SetMinimumLevel(LogLevel.Warning).AddFilter("Microsoft.EntityFrameworkCore", LogLevel.None);
-        builder.Services.AddHostedService<Worker>().AddPooledDbContextFactory<Ledger>(options => options.UseNpgsql(
+        builder.Services.AddPooledDbContextFactory<Ledger>(options => options.UseNpgsql(
             builder.Configuration.GetConnectionString("ledger"),
             npgsql => npgsql.EnableRetryOnFailure(3, TimeSpan.FromSeconds(1), null)));
         var redis = builder.Services.AddRedisCoordinationCore()
@@ -27,6 +27,15 @@ internal sealed class Worker(IDbContextFactory<Ledger> ledgers, IConfiguration s
             .AddHandler<Numbered, Handler>(Handled, Hurry)
             .AddHandler<Noted, Handler>(Followed, Hurry);
         redis.Partition("keys", 4).Event<Numbered>(numbered => numbered.Key).Event<Noted>(noted => noted.Key);
+        if (builder.Configuration["RunsSteps"] is null)
+        {
+            builder.Services.AddHostedService<Worker>();
+        }
+        else
+        {
+            redis.AddProcess<Said>(process => process.Group(Hurry).Step<FatalStep>("fatal"));
+        }
+
         builder.Build().Run();
 
         static void Hurry(ConsumerGroupOptions options)
@@ -73,6 +82,24 @@ internal sealed class Worker(IDbContextFactory<Ledger> ledgers, IConfiguration s
     }
 
     private sealed record Noted(string Key, long Number);
+
+    /// <summary>Kills its process after each commit in SQL.</summary>
+    private sealed class FatalStep(Ledger ledger) : IStep<Said>
+    {
+        public async Task<Next<Said>> RunAsync(Said state, StepContext context, CancellationToken cancellationToken)
+        {
+            var next = await context.CommitAsync(ledger, AddNoteAsync, cancellationToken);
+            System.Diagnostics.Process.GetCurrentProcess().Kill();
+            return next;
+
+            async Task<Next<Said>> AddNoteAsync()
+            {
+                var note = new Note { Number = Random.Shared.NextInt64() };
+                await ledger.AddAsync(note, cancellationToken);
+                return new Said($"{note.Number}");
+            }
+        }
+    }
 
     private sealed class Handler(Ledger ledger) : IEventHandler<Numbered>, IEventHandler<Noted>
     {

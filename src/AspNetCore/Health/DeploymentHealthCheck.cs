@@ -20,7 +20,7 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
     private RedisBackend Redis => services.GetRequiredKeyedService<RedisBackend>(root.Id.Name);
 
     /// <summary>Adds the checks of a deployment.</summary>
-    public static void AddTo(IHealthChecksBuilder health, DeploymentId id)
+    public static void AddTo(IHealthChecksBuilder health, DeploymentId id, bool staysReadyWithoutRedis)
     {
         foreach (var name in s_names)
         {
@@ -28,7 +28,7 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
             health.Add(new HealthCheckRegistration(
                 id.IsFirst ? name : $"{name}:{id.Name}",
                 services => new DeploymentHealthCheck(services.Deployment(id.Name), services, name),
-                name == "redis" ? HealthStatus.Unhealthy : HealthStatus.Degraded,
+                name == "redis" && !staysReadyWithoutRedis ? HealthStatus.Unhealthy : HealthStatus.Degraded,
                 tags: ["ready"]));
         }
     }
@@ -52,7 +52,9 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
         try
         {
-            return await CheckAsync(deadline.Token).ConfigureAwait(false);
+            var result = await CheckAsync(deadline.Token).ConfigureAwait(false);
+            var isOutage = name == "redis" && result.Status == HealthStatus.Unhealthy;
+            return isOutage ? new HealthCheckResult(context.Registration.FailureStatus, result.Description) : result;
         }
         catch (Exception e) when (e.IsRedisError() || timeout.IsCancellationRequested)
         {

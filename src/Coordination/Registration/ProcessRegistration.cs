@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Queue;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
@@ -39,7 +40,8 @@ internal sealed class ProcessRegistration<T>(RedisCoordinationBuilder redis, Pro
         }
 
         var logger = scope.ServiceProvider.GetRequiredService<ILogger<IProcesses>>();
-        return new ProcessRoute<T>(type, scopes, processes.WriterOf<T>(), logger);
+        IInbox[] inboxes = [.. scope.ServiceProvider.GetServices<IInbox>()];
+        return new ProcessRoute<T>(type, scopes, processes.WriterOf<T>(), inboxes, logger);
     }
 
     /// <summary>Stops the host's start if the container cannot call a step's constructor. No constructor runs here.</summary>

@@ -126,7 +126,7 @@ public sealed class BookkeepingTests(ITestOutputHelper output)
     {
         await using var servers = await StartServerAsync("maxmemory 100mb");
         await using var client = await TestClient.ConnectAsync(servers.ConnectionString);
-        await using var leases = new RedisLeaseProvider(client.Deployment);
+        var leases = client.Leases;
         var topic = Numbered.Topic("{full}");
         await client.Groups.CreateAsync(topic.Name, "g", StartPosition.Beginning);
         await client.PublishAsync(topic, new Numbered(1));

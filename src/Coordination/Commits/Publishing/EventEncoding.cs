@@ -132,7 +132,9 @@ internal sealed partial class EventEncoding
         }
         catch (Exception e) when (IsInvalidData(e))
         {
-            throw new StreamDecodeException($"'{_eventType}' cannot be read: {e.Message}")
+            var lacksProperty = e.Message.Contains("missing required properties", StringComparison.Ordinal);
+            var remedy = lacksProperty ? " If the publisher omits a property, give its parameter a default value, such as '= null'." : "";
+            throw new StreamDecodeException($"'{_eventType}' cannot be read: {e.Message}{remedy}")
             {
                 UnknownFormat = FormatIfUnknown(UnrecognizedSubtype().Match(e.Message).Groups[1].Value),
             };

@@ -5,10 +5,10 @@ internal sealed class EventStream
 {
     private volatile bool _isOwned;
 
-    public EventStream(string name, Partitions? partitions, Type? type = null, bool isNamed = false)
+    public EventStream(string name, Partitions? partitions)
     {
         Name = name;
-        Layout = new PartitionLayout(name, partitions, type, isNamed);
+        Layout = new PartitionLayout(name, partitions);
         if (partitions is null)
         {
             Parts = [new StreamPart(HashTag.OrDefault(name), name, null)];

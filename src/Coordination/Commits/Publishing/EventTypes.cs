@@ -11,6 +11,7 @@ internal sealed class EventTypes
     private readonly ConcurrentDictionary<Type, EventType> _types = new();
     private readonly ConcurrentDictionary<string, EventStream> _streams = new(StringComparer.Ordinal);
     private readonly IReadOnlyDictionary<Type, EventOptions> _configured;
+    private readonly HashSet<Type> _handled;
     private readonly JsonSerializerOptions _json;
     private readonly TimeSpan _retentionPeriod;
 
@@ -22,6 +23,7 @@ internal sealed class EventTypes
         IEnumerable<Type> handled)
     {
         _configured = configured;
+        _handled = [.. handled];
         _json = StoredJson.From(json);
         _retentionPeriod = retentionPeriod;
         foreach (var type in configured.Keys)
@@ -29,7 +31,7 @@ internal sealed class EventTypes
             TypeName.ThrowIfNotRoot(type, Of(type).Type);
         }
 
-        foreach (var type in handled)
+        foreach (var type in _handled)
         {
             Of(type).Stream.IsHandled = true;
         }
@@ -97,12 +99,13 @@ internal sealed class EventTypes
         lock (_lock)
         {
             var declared = StoredJson.RootOf(type, _json);
-            var concreteBase = Reflected.AncestorsOf(declared).FirstOrDefault(ancestor => !ancestor.IsAbstract);
-            if (concreteBase is not null && !_configured.ContainsKey(declared))
+            var handledBase = Reflected.AncestorsOf(declared).FirstOrDefault(_handled.Contains);
+            if (handledBase is not null && !_configured.ContainsKey(declared))
             {
                 throw new InvalidOperationException(
-                    $"Handlers of {concreteBase} would never get the event {declared}. List it there "
-                    + "with [JsonDerivedType], or give it a stream of its own with ConfigureEvent.");
+                    $"The handler of {handledBase.Name} would never get the event {declared}. To deliver it there, add "
+                    + $"[JsonDerivedType(typeof({declared.Name}), \"{declared.Name}\")] to {handledBase.Name}. "
+                    + $"To keep it in a stream of its own, call ConfigureEvent<{declared.Name}>.");
             }
 
             if (!_types.TryGetValue(declared, out var added))
@@ -153,8 +156,7 @@ internal sealed class EventTypes
             .Where(other => StreamNameOf(other.Key, other.Value) == name)
             .Select(other => other.Value)
             .ToList();
-        var isNamed = (options.Name ?? options.Stream) is not null;
-        var stream = _streams.GetOrAdd(name, _ => new EventStream(name, options.Partitions, type, isNamed)
+        var stream = _streams.GetOrAdd(name, _ => new EventStream(name, options.Partitions)
         {
             IsOwned = sharing.Exists(other => other.RetentionPeriod is not null),
             RetentionPeriod = sharing.Max(other => other.RetentionPeriod) ?? _retentionPeriod,

@@ -41,7 +41,15 @@ internal sealed class JobHandler : EventRoute
         => GuardAsync(delivery, token => FinishAsync(delivery, RecurringJobOutcome.Succeeded, token));
 
     public override Task<DeliveryDecision> GiveUpAsync(Delivery delivery)
-        => GuardAsync(delivery, token => FinishAsync(delivery, RecurringJobOutcome.GivenUp, token));
+    {
+        return GuardAsync(delivery, async token =>
+        {
+            // The last attempt may have committed in SQL although it has failed.
+            var hasCommitted = await delivery.IsInInboxAsync(_environment.Scopes).ConfigureAwait(false);
+            var outcome = hasCommitted ? RecurringJobOutcome.Succeeded : RecurringJobOutcome.GivenUp;
+            return await FinishAsync(delivery, outcome, token).ConfigureAwait(false);
+        });
+    }
 
     public override Task<DeliveryDecision> HandleAsync(Delivery delivery)
         => GuardAsync(delivery, token => RunAsync(delivery, token));

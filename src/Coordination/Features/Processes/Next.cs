@@ -10,13 +10,13 @@ public sealed record Next
     {
     }
 
-    internal object? State { get; private init; }
+    internal object? State { get; init; }
 
-    internal string? Step { get; private init; }
+    internal string? Step { get; init; }
 
-    internal string? FailureReason { get; private init; }
+    internal string? FailureReason { get; init; }
 
-    internal bool IsFinish { get; private init; }
+    internal bool IsFinish { get; init; }
 
     internal TimeSpan Delay { get; init; }
 

@@ -29,6 +29,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
         }
         else
         {
+            await StoreResultFromInboxAsync().ConfigureAwait(false);
             await turn.CommitAnywayAsync(ObeyAsync, Token).ConfigureAwait(false);
         }
 
@@ -48,10 +49,27 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
         }
     }
 
+    /// <summary>Stores the result of a failed attempt that has committed in SQL, before a cancellation or a skip leaves its step.</summary>
+    private async Task StoreResultFromInboxAsync()
+    {
+        if (turn.Inboxes.Count == 0 || Message.Command is not (ProcessCommand.Cancel or ProcessCommand.Skip))
+        {
+            return;
+        }
+
+        await turn.LoadAsync().ConfigureAwait(false);
+        var process = turn.Process;
+        var leavesStep = Message.Command == ProcessCommand.Cancel ? !process.IsUndoing : process.IsAt(Message.Visit);
+        if (process.HasBegun && leavesStep && !await new StepCommit(turn).TryCloseAsync().ConfigureAwait(false))
+        {
+            await AdvanceAsync().ConfigureAwait(false);
+        }
+    }
+
     /// <summary>Applies the message. Applying it again has no effect, so it needs no mark.</summary>
     private async Task ObeyAsync(Transaction tx, ProcessRecord process)
     {
-        if (process.Tag == Message.Tag)
+        if (process.Tag == Message.Tag && Message.Command != ProcessCommand.Cancel)
         {
             // An earlier delivery has obeyed the message, and has not finished the steps that follow.
             return;

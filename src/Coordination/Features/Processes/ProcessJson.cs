@@ -9,6 +9,7 @@ namespace AspireRedis.Coordination;
 [JsonSerializable(typeof(ProcessMessage))]
 [JsonSerializable(typeof(ProcessRecord))]
 [JsonSerializable(typeof(KeptSignal))]
+[JsonSerializable(typeof(StoredResult))]
 internal sealed partial class ProcessJson : JsonSerializerContext;
 
 /// <summary>Stores each entry of a timeline as an array, because each commit of a process writes all entries again.</summary>

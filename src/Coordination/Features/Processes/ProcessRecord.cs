@@ -90,7 +90,7 @@ internal sealed class ProcessRecord
     /// <summary>Returns true if the process is still at the step or undo that an operator has seen.</summary>
     public bool IsAt(int visit) => Visit == visit && Status is not null && !HasEnded;
 
-    public StepContext CreateContext(string id)
+    public StepContext CreateContext(string id, StepCommit? commit = null)
     {
         var undo = IsUndoing ? Undos[^1] : null;
         return new StepContext
@@ -101,6 +101,7 @@ internal sealed class ProcessRecord
             Attempt = Failures + 1,
             UndoReason = UndoReason,
             HasStepSucceeded = undo is { HasSucceeded: true },
+            Commit = commit,
         };
     }
 }

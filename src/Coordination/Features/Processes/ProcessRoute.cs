@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>Passes each message of a process to a <see cref="ProcessDelivery{T}"/>.</summary>
-internal sealed class ProcessRoute<T>(EventType type, IServiceScopeFactory scopes, ProcessWriter writer, ILogger logger)
+internal sealed class ProcessRoute<T>(EventType type, IServiceScopeFactory scopes, ProcessWriter writer, IInbox[] inboxes, ILogger logger)
     : EventRoute(type)
     where T : class
 {
@@ -27,5 +27,5 @@ internal sealed class ProcessRoute<T>(EventType type, IServiceScopeFactory scope
         return delivery.DeadLettered(delivery.Attempts);
     }
 
-    private ProcessDelivery<T> Open(Delivery delivery) => new(new ProcessTurn(writer, delivery), scopes, logger);
+    private ProcessDelivery<T> Open(Delivery delivery) => new(new ProcessTurn(writer, delivery, inboxes), scopes, logger);
 }

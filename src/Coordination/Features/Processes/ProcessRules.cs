@@ -39,6 +39,9 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         }
     }
 
+    public static InvalidOperationException UnknownStep(string step)
+        => Misuse.Create($"The process has no step '{step}' to go to, or that step is retired.");
+
     public void Start(string seed)
     {
         process.Seed = seed;
@@ -315,7 +318,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         AddNewSteps();
         if (!process.Plan.Contains(next.Step))
         {
-            throw Misuse.Create($"The process has no step '{next.Step}' to go to, or that step is retired.");
+            throw UnknownStep(next.Step);
         }
 
         return next.Step;

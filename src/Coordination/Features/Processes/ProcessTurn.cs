@@ -10,7 +10,7 @@ internal delegate Task ProcessWrite(Transaction tx, ProcessRecord process);
 /// A commit that lets the process continue gives it the tag of this delivery's message. That message stays pending, and
 /// resumes the process after a crash. When the turn is over, the commit sends a new message instead.
 /// </remarks>
-internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery)
+internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, IReadOnlyList<IInbox> inboxes)
 {
     // These limits keep a loop from occupying its worker, and from delaying the signals of its process.
     private const int MaxSteps = 20;
@@ -24,6 +24,8 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery)
     public ProcessWriter Writer => writer;
 
     public Delivery Delivery => delivery;
+
+    public IReadOnlyList<IInbox> Inboxes => inboxes;
 
     public ProcessMessage Message { get; } = (ProcessMessage)delivery.Event!;
 

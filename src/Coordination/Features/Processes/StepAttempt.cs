@@ -10,9 +10,6 @@ namespace AspireRedis.Coordination;
 internal sealed class StepAttempt<T>
     where T : class
 {
-    private const string RemedyForWrite = "A step can run again, so its changes are committed with its result. "
-        + "Move this write to context.OnCommit(...), or set IsRepeatable in its options if it may happen in each attempt.";
-
     private readonly ProcessTurn _turn;
     private readonly CallDefinition _step;
     private readonly ILogger _logger;
@@ -20,6 +17,7 @@ internal sealed class StepAttempt<T>
     private readonly StoredValue _stored;
     private readonly T _state;
     private readonly byte[] _stateBefore;
+    private readonly StepCommit _inbox;
     private readonly StepContext _context;
     private bool _hasReturned;
     private string _outcome = "error";
@@ -33,7 +31,8 @@ internal sealed class StepAttempt<T>
         var record = StoredRecord.Parse(turn.StateKey, stored.Value) ?? throw Obstacle.StateWasDeleted(turn.Id);
         _state = Writer.State.Read<T>(turn.StateKey, record)!;
         _stateBefore = Writer.State.Schema.Serialize(_state);
-        _context = turn.Process.CreateContext(turn.Id);
+        _inbox = new StepCommit(turn);
+        _context = turn.Process.CreateContext(turn.Id, _inbox);
         _instance = scope.GetRequiredService(step.Class);
     }
 
@@ -87,16 +86,53 @@ internal sealed class StepAttempt<T>
     {
         // Leave the caller's thread, so that a step that blocks can still time out.
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        var work = new UnitOfWork(RemedyForWrite) { Fence = Delivery.Fence, MayExceedMemory = Delivery.MayExceedMemory };
-        work.Enter();
+        if (_turn.MayHaveBegun)
+        {
+            await _inbox.FindAsync().ConfigureAwait(false);
+        }
+
+        if (_inbox.Result is not null)
+        {
+            return _inbox.Decode();
+        }
+
         try
         {
-            return await _step.CallAsync(_instance, _state, _context, Delivery.Token).ConfigureAwait(false);
+            return await CallStepAsync().ConfigureAwait(false);
+        }
+        catch (Exception e) when (_inbox.Result is not null && !Misuse.IsCauseOf(e))
+        {
+            _logger.LogWarning(e, "Step {Step} of process {ProcessId} failed after its commit in SQL, which counts.", _step.Name, _turn.Id);
+            return _inbox.Decode();
+        }
+        catch (Exception e)
+        {
+            foreach (var inbox in _turn.Inboxes)
+            {
+                await inbox.ThrowIfOutageAsync(e, Delivery.Token).ConfigureAwait(false);
+            }
+
+            throw;
+        }
+    }
+
+    private async Task<Next> CallStepAsync()
+    {
+        var work = _inbox.Work;
+        work.Enter();
+        Next next;
+        try
+        {
+            next = await _step.CallAsync(_instance, _state, _context, Delivery.Token).ConfigureAwait(false);
         }
         finally
         {
             await work.EndAsync().ConfigureAwait(false);
         }
+
+        // A retry would take the result from the inbox, so this attempt must not have another one.
+        work.CommitFailure?.Throw();
+        return _inbox.Result is null ? next : _inbox.Decode();
     }
 
     private async Task CommitOutcomeAsync(Task<Next> call)
@@ -111,7 +147,13 @@ internal sealed class StepAttempt<T>
                 Delivery.Run.Limit.StopTimer();
             }
 
-            await _turn.CommitAsync((tx, process) => StoreResultAsync(tx, process, next), Delivery.Token).ConfigureAwait(false);
+            var leavesEarlierAttempt = next.FailureReason is not null && _turn.MayHaveBegun && _inbox.Result is null;
+            if (leavesEarlierAttempt && !await _inbox.TryCloseAsync().ConfigureAwait(false))
+            {
+                next = _inbox.Decode();
+            }
+
+            await CommitResultAsync(next, Delivery.Token).ConfigureAwait(false);
         }
         catch (Exception e) when (FindObstacle(e) is null)
         {
@@ -123,9 +165,20 @@ internal sealed class StepAttempt<T>
                 throw;
             }
 
+            // The last attempt may have committed in SQL although it has failed, for example after its timeout.
+            var isLastAttempt = decision.Outcome == EntryOutcome.GivenUp && !IsUndo;
+            if (isLastAttempt && !await _inbox.TryCloseAsync().ConfigureAwait(false))
+            {
+                await CommitResultAsync(_inbox.Decode(), CancellationToken.None).ConfigureAwait(false);
+                return;
+            }
+
             await CommitFailureAsync(decision).ConfigureAwait(false);
         }
     }
+
+    private Task CommitResultAsync(Next next, CancellationToken cancellationToken)
+        => _turn.CommitAsync((tx, process) => StoreResultAsync(tx, process, next), cancellationToken);
 
     private Obstacle? FindObstacle(Exception failure)
     {
@@ -139,7 +192,8 @@ internal sealed class StepAttempt<T>
         var isRefused = failure is InvalidDataException
             or DuplicateValueException { ExistedBefore: true }
             or TransactionRejectedException { Cause: FailureCause.Caller };
-        return _hasReturned && isRefused ? new Obstacle(failure, MayHaveBegun: true, IsRetried: true) : null;
+        var hasResult = _hasReturned || _inbox.Result is not null;
+        return hasResult && isRefused ? new Obstacle(failure, MayHaveBegun: true, IsRetried: true) : null;
     }
 
     private DeliveryDecision Decide(Exception failure)

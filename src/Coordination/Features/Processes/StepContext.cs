@@ -28,9 +28,11 @@ public sealed class StepContext
 
     internal List<Func<IRedisTransaction, Task>> Changes { get; } = [];
 
+    internal StepCommit? Commit { private get; init; }
+
     /// <summary>Adds changes to the commit that follows when the step or the undo returns. They take effect once.</summary>
     /// <param name="changes">A function without side effects. If it throws, the attempt has failed.</param>
-    /// <exception cref="InvalidOperationException">The caller is already inside a transaction.</exception>
+    /// <exception cref="InvalidOperationException">The caller is already inside a transaction, or the step commits in SQL.</exception>
     public void OnCommit(Func<IRedisTransaction, Task> changes)
     {
         ArgumentNullException.ThrowIfNull(changes);
@@ -39,9 +41,35 @@ public sealed class StepContext
             throw Misuse.Create("This code is already in a transaction. Use that instead of OnCommit.");
         }
 
+        if (Commit is { HasBegun: true })
+        {
+            throw CreateTwoCommitsException();
+        }
+
         Changes.Add(changes);
     }
 
     /// <inheritdoc cref="OnCommit(Func{IRedisTransaction, Task})"/>
     public void OnCommit(Action<IRedisTransaction> changes) => OnCommit(TransactionFunction.From(changes));
+
+    /// <summary>Returns the step's commit in an inbox, and refuses <c>OnCommit</c> from now on.</summary>
+    internal StepCommit BeginInboxCommit()
+    {
+        if (Commit is null)
+        {
+            throw new InvalidOperationException("The library has not created this context. To test a step, use UseInMemoryRedis.");
+        }
+
+        if (Changes.Count > 0 || KeyTransaction.IsInsideFunction)
+        {
+            throw CreateTwoCommitsException();
+        }
+
+        Commit.HasBegun = true;
+        return Commit;
+    }
+
+    private static InvalidOperationException CreateTwoCommitsException() => Misuse.Create(
+        "A step that commits in SQL cannot also change Redis with OnCommit or as an ITransactionalStep, because a crash could "
+        + "separate the two. Publish through the outbox, or use another step.");
 }

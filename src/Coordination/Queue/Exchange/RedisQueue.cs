@@ -47,7 +47,8 @@ internal sealed class RedisQueue(
         timeout.CancelAfter(s_startupWait);
         try
         {
-            await group.Stream.Layout.EnsureAsync(deployment, store: true, timeout.Token).ConfigureAwait(false);
+            // Only a publisher stores the partitions. Otherwise, a consumer with wrong ones could block it.
+            await group.Stream.Layout.EnsureAsync(deployment, store: false, timeout.Token).ConfigureAwait(false);
             if (startsAtEnd)
             {
                 var creating = group.Stream.Parts.Select(part => CreateGroupAsync(part, StartPosition.End, timeout.Token));
@@ -85,7 +86,7 @@ internal sealed class RedisQueue(
     private async Task CheckAsync(Partition partition, CancellationToken cancellationToken)
     {
         await deployment.WaitUntilActiveAsync(cancellationToken).ConfigureAwait(false);
-        await group.Stream.Layout.EnsureAsync(deployment, store: true, cancellationToken).ConfigureAwait(false);
+        await group.Stream.Layout.EnsureAsync(deployment, store: false, cancellationToken).ConfigureAwait(false);
         if (await RestoreHold.IsActiveAsync(deployment, cancellationToken).ConfigureAwait(false))
         {
             throw new InvalidOperationException(RestoreHold.Reason);

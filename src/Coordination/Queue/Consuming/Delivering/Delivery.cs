@@ -188,6 +188,25 @@ internal sealed class Delivery : UnitOfWork
         return mark == Mark.Handled;
     }
 
+    /// <summary>Returns true if an earlier delivery has made its final commit in an inbox.</summary>
+    public async Task<bool> IsInInboxAsync(IServiceScopeFactory scopes)
+    {
+        // A database that does not respond must not use up the attempts of the give-up handler.
+        // The query of the SQL inbox has its own timeout.
+        Run.Limit.StopTimer();
+        using var scope = scopes.CreateScope();
+        foreach (var inbox in scope.ServiceProvider.GetServices<IInbox>())
+        {
+            if (await inbox.FindAsync(Mark.DeliveryId, Token).ConfigureAwait(false) is not null)
+            {
+                return true;
+            }
+        }
+
+        Run.Limit.RestartTimer();
+        return false;
+    }
+
     private async Task CallInScopeAsync(IServiceScopeFactory scopes, Func<IServiceProvider, Task> handlerAsync)
     {
         Enter();
@@ -202,7 +221,7 @@ internal sealed class Delivery : UnitOfWork
         {
             foreach (var inbox in scope.ServiceProvider.GetServices<IInbox>())
             {
-                await inbox.ThrowIfOutageAsync(this, e).ConfigureAwait(false);
+                await inbox.ThrowIfOutageAsync(e, Token).ConfigureAwait(false);
             }
 
             throw;

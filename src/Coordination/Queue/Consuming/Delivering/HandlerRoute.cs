@@ -10,7 +10,7 @@ internal abstract class HandlerRoute<T, THandler>(EventType type, IServiceScopeF
     public override async Task<DeliveryDecision> GiveUpAsync(Delivery delivery)
     {
         var hasGiveUpHandler = typeof(THandler).IsAssignableTo(typeof(IGiveUpHandler<T>));
-        if (hasGiveUpHandler && await IsInInboxAsync(delivery).ConfigureAwait(false))
+        if (hasGiveUpHandler && await delivery.IsInInboxAsync(scopes).ConfigureAwait(false))
         {
             return delivery.Handled();
         }
@@ -30,24 +30,6 @@ internal abstract class HandlerRoute<T, THandler>(EventType type, IServiceScopeF
     {
         delivery.Run.CurrentHandler = delivery;
         return delivery.CallAsync(scopes, scope => callAsync(scope.GetRequiredService<THandler>()));
-    }
-
-    private async Task<bool> IsInInboxAsync(Delivery delivery)
-    {
-        // A database that does not respond must not use up the attempts of the give-up handler.
-        // The query of the SQL inbox has its own timeout.
-        delivery.Run.Limit.StopTimer();
-        using var scope = scopes.CreateScope();
-        foreach (var inbox in scope.ServiceProvider.GetServices<IInbox>())
-        {
-            if (await inbox.HasHandledAsync(delivery).ConfigureAwait(false))
-            {
-                return true;
-            }
-        }
-
-        delivery.Run.Limit.RestartTimer();
-        return false;
     }
 }
 

@@ -1,13 +1,19 @@
 namespace AspireRedis.Coordination.Queue;
 
-/// <summary>A store outside Redis in which handlers make their final commits. Redis has no mark of such a commit.</summary>
+/// <summary>A store outside Redis in which handlers, jobs and steps make their final commits. Redis has no mark of them.</summary>
+/// <remarks>Each method throws an <see cref="InboxUnavailableException"/> if the store cannot be used.</remarks>
 internal interface IInbox
 {
-    /// <summary>Returns true if the store records the event as handled.</summary>
-    /// <exception cref="InboxUnavailableException">The store cannot be read.</exception>
-    Task<bool> HasHandledAsync(Delivery delivery);
+    /// <summary>Returns the entry of a final commit; null if there is none.</summary>
+    Task<InboxEntry?> FindAsync(string id, CancellationToken cancellationToken);
 
-    /// <summary>Throws if an outage of the store explains a handler's failure, which then does not count.</summary>
-    /// <exception cref="InboxUnavailableException">The store cannot be read.</exception>
-    Task ThrowIfOutageAsync(Delivery delivery, Exception failure);
+    /// <summary>Refuses all later commits with an id, unless one has already happened. Returns the entry that the id now has.</summary>
+    Task<InboxEntry> CloseAsync(string id);
+
+    /// <summary>Throws if an outage of the store explains a failure, which then does not count.</summary>
+    Task ThrowIfOutageAsync(Exception failure, CancellationToken cancellationToken);
 }
+
+/// <summary>An entry of an inbox.</summary>
+/// <param name="Result">The text of a <see cref="StepCommit"/>; null for a handler, a job, or an id that is closed.</param>
+internal sealed record InboxEntry(string? Result);

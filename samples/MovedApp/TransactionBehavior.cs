@@ -1,0 +1,23 @@
+using MediatR;
+
+namespace MovedApp;
+
+#region behavior
+internal sealed class TransactionBehavior<TRequest, TResponse>(ShopDb db) : IPipelineBehavior<TRequest, TResponse>
+    where TRequest : notnull
+{
+    public async Task<TResponse> Handle(TRequest request, RequestHandlerDelegate<TResponse> next, CancellationToken cancellationToken)
+    {
+        // New: a handler's final commit has already begun a transaction, and commits it.
+        if (db.Database.CurrentTransaction is not null)
+        {
+            return await next(cancellationToken);
+        }
+
+        await using var transaction = await db.Database.BeginTransactionAsync(cancellationToken);
+        var response = await next(cancellationToken);
+        await transaction.CommitAsync(cancellationToken);
+        return response;
+    }
+}
+#endregion

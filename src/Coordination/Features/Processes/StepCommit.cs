@@ -1,0 +1,129 @@
+using System.Text.Json;
+using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Queue;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The result of a step or an undo, as an inbox stores it.</summary>
+/// <param name="Key">The key of the process's record.</param>
+/// <param name="Visit">The <see cref="ProcessRecord.Visit"/> that has this result.</param>
+/// <param name="State">The new state; null if the result has none.</param>
+/// <param name="Step">The step to go to; null for the following one.</param>
+/// <param name="FailureReason">The argument of <see cref="Next.Fail"/>; null if the step has succeeded.</param>
+/// <param name="IsFinish">true if the result completes the process.</param>
+/// <param name="Delay">The time to wait before the process continues.</param>
+internal sealed record StoredResult(
+    string Key,
+    int Visit,
+    ProcessPayload? State,
+    string? Step,
+    string? FailureReason,
+    bool IsFinish,
+    TimeSpan Delay);
+
+/// <summary>The final commit that a step or an undo may make in an inbox. All attempts of a visit have the same.</summary>
+/// <remarks>
+/// The entry of the inbox has the step's result, because Redis stores that later, in another commit. Before a process leaves a
+/// step that has no result, it closes the entry. A late attempt can then no longer commit.
+/// </remarks>
+internal sealed class StepCommit(ProcessTurn turn)
+{
+    private const string RemedyForWrite = "A step can run again, so its changes are committed with its result. "
+        + "Move this write to context.OnCommit(...), or set IsRepeatable in its options if it may happen in each attempt.";
+
+    private readonly ProcessRecord _process = turn.Process;
+
+    public string Id => $"process:{turn.Writer.Definition.Name}:{_process.Seed}:{_process.Visit}:{(IsUndo ? "undo" : "run")}";
+
+    public bool IsUndo => _process.IsUndoing;
+
+    public CancellationToken Token => turn.Delivery.Token;
+
+    /// <summary>Gets the attempt in which the application's code runs.</summary>
+    public UnitOfWork Work { get; } = new(RemedyForWrite) { Fence = turn.Delivery.Fence, MayExceedMemory = turn.Delivery.MayExceedMemory };
+
+    /// <summary>Gets or sets a value indicating whether this attempt has begun to commit in an inbox.</summary>
+    public bool HasBegun { get; set; }
+
+    /// <summary>Gets the text that an inbox has committed, in this attempt or an earlier one; null if none is known.</summary>
+    public string? Result { get; private set; }
+
+    /// <summary>Returns true if the process of a <see cref="Result"/> has not stored it in Redis yet.</summary>
+    public static async Task<bool> IsNeededAsync(string result, IStorage storage, CancellationToken cancellationToken)
+    {
+        var stored = Parse(result);
+        var value = await storage.ReadAsync(stored.Key, cancellationToken).ConfigureAwait(false);
+        return ProcessRecord.Parse(value.Value).IsAt(stored.Visit);
+    }
+
+    /// <summary>Returns the text for an inbox. It refuses a result that Redis would refuse, because a commit in SQL is final.</summary>
+    public string Encode(Next next)
+    {
+        if (next.Step is { } step && !_process.Plan.Contains(step) && turn.Writer.Definition.Find(step) is not { Options.IsRetired: false })
+        {
+            throw ProcessRules.UnknownStep(step);
+        }
+
+        if (next.State is not null && !turn.Writer.Definition.State.IsInstanceOfType(next.State))
+        {
+            throw Misuse.Create($"The step returns a {next.State.GetType()}, but its process has a {turn.Writer.Definition.State}.");
+        }
+
+        var state = next.State is null ? null : ProcessPayload.Of(turn.Writer.State, next.State);
+        var key = turn.Writer.Store.KeyOf(turn.Id);
+        var stored = new StoredResult(key, _process.Visit, state, next.Step, next.FailureReason, next.IsFinish, next.Delay);
+        return JsonSerializer.Serialize(stored, ProcessJson.Default.StoredResult);
+    }
+
+    /// <summary>Returns the <see cref="Result"/> as the step has returned it.</summary>
+    /// <exception cref="InvalidDataException">This instance cannot read the state.</exception>
+    public Next Decode()
+    {
+        var stored = Parse(Result!);
+        return new Next
+        {
+            State = stored.State is null ? null : turn.Writer.State.Read(turn.Id, stored.State.ToRecord()),
+            Step = stored.Step,
+            FailureReason = stored.FailureReason,
+            IsFinish = stored.IsFinish,
+            Delay = stored.Delay,
+        };
+    }
+
+    /// <summary>Takes the result from an inbox's entry.</summary>
+    /// <exception cref="PermanentFailureException">The entry is closed.</exception>
+    public void Accept(InboxEntry entry)
+        => Result = entry.Result ?? throw new PermanentFailureException("An earlier attempt has given the step up.");
+
+    /// <summary>Looks for the commit of an earlier attempt.</summary>
+    /// <inheritdoc cref="Accept" path="/exception"/>
+    public async Task FindAsync()
+    {
+        foreach (var inbox in turn.Inboxes)
+        {
+            if (await inbox.FindAsync(Id, Token).ConfigureAwait(false) is { } entry)
+            {
+                Accept(entry);
+                return;
+            }
+        }
+    }
+
+    /// <summary>Refuses all later commits. Returns false if an attempt has already committed, which sets <see cref="Result"/>.</summary>
+    public async Task<bool> TryCloseAsync()
+    {
+        foreach (var inbox in turn.Inboxes)
+        {
+            var entry = await inbox.CloseAsync(Id).ConfigureAwait(false);
+            if (entry.Result is not null)
+            {
+                Accept(entry);
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    private static StoredResult Parse(string result) => JsonSerializer.Deserialize(result, ProcessJson.Default.StoredResult)!;
+}
