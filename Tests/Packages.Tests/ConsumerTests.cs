@@ -16,8 +16,7 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
         await DotNet.RunAsync(packages.Projects, "new", "web", "-n", "Api", "--no-restore");
         var project = Path.Combine(packages.Projects, "Api");
         await DotNet.RunAsync(project, "add", "package", "AspireRedis.AspNetCore", "--version", packages.Version, "--no-restore");
-        await File.WriteAllTextAsync(
-            Path.Combine(project, "Program.cs"), Block(await File.ReadAllTextAsync(Path.Combine(Repository.Root, "README.md")), "csharp"));
+        await File.WriteAllTextAsync(Path.Combine(project, "Program.cs"), Block(Section("## Use the library"), "csharp"));
 
         await DotNet.RunAsync(project, "build", "-c", "Release", "-warnaserror", "--nologo", "-o", Path.Combine(project, "out"));
 

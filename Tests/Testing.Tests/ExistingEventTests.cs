@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -24,14 +25,15 @@ public sealed class ExistingEventTests : TestHosts
     [Fact]
     public async Task Consumer_with_other_partitions_does_not_block_the_publisher()
     {
-        await StartAsync(redis => redis
+        var consumer = await StartAsync(redis => redis
             .AddHandler<Mail.Shipped, Collector<Mail.Shipped>>("mail")
             .Partition("wrong", 2).Event<Mail.Shipped>(shipped => $"{shipped.Order}"));
         var publisher = await StartAsync();
 
         await publisher.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Shop.Shipped(7, "Oslo"));
 
-        await Assert.ThrowsAsync<PartitionException>(() => Events.PublishAsync(new Mail.Shipped(7)));
+        var lifetime = consumer.Services.GetRequiredService<IHostApplicationLifetime>();
+        await Eventually.TrueAsync(() => lifetime.ApplicationStopping.IsCancellationRequested, "the consumer finds its mistake");
     }
 
     [Fact]

@@ -252,7 +252,8 @@ public abstract class ProductionLimitCases : TestHosts
     public async Task Host_cannot_inspect_a_stream_without_its_partition_configuration()
     {
         await StartAsync();
-        await StartAsync(redis => redis.ConfigureEvent<Credited>(Partition).AddHandler<Credited, Handler>("bank"));
+        var store = await StoreAsync(redis => redis.ConfigureEvent<Credited>(Partition).AddHandler<Credited, Handler>("bank"));
+        await store.WriteAsync(tx => tx.Publish(new Credited("ann")));
 
         await Assert.ThrowsAsync<PartitionException>(() => DeadLetters.CountAsync(Stream));
         await Assert.ThrowsAsync<PartitionException>(() => Groups.DescribeAsync(Stream, "bank"));

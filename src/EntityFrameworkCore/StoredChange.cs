@@ -17,7 +17,7 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
 
     public DateTimeOffset DueAt { get; init; }
 
-    /// <summary>Gets the flag that the cancellation of a process sets besides its message; null for other rows.</summary>
+    /// <summary>Gets the key to set together with the message, if the row cancels a process; otherwise, null.</summary>
     public StoredFlag? Cancellation { get; init; }
 
     public static StoredChange From(Commit commit)

@@ -60,12 +60,14 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     {
         foreach (var key in Ready().Select(open => open.Entry.Key).Distinct().Take(group.Stream.Parts.Count))
         {
-            _wake!(group.Stream.Parts.First(part => part.Key == key).Number ?? 0);
+            // If the publisher is partitioned differently, no key matches. The consumer's next call then reports the mismatch.
+            _wake!(group.Stream.Parts.FirstOrDefault(part => part.Key == key)?.Number ?? 0);
         }
     }
 
     private ExchangeReply Exchange(ExchangeRequest request)
     {
+        state.EnsureLayout(group.Stream.Layout, store: false);
         var part = group.Stream.Parts[request.Partition];
         _isStopping |= request.IsStopping;
         foreach (var report in request.Reports)

@@ -8,7 +8,7 @@ using static Microsoft.Playwright.Assertions;
 
 namespace AspireRedis.Pages.Tests.Tour;
 
-/// <summary>Walks through the shop as a new user does. Nothing disturbs the shop, so nothing may look like a problem.</summary>
+/// <summary>Walks through the shop as a new user does. No fault is injected, so no page may report a problem.</summary>
 [Collection(OneAtATime)]
 [Trait("Speed", "Long")]
 public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : IClassFixture<Chromium>

@@ -119,7 +119,7 @@ public sealed class OrderLimiterTests : IDisposable
         _clock.Advance(TimeSpan.FromSeconds(1));
         if (isReleased)
         {
-            // This order needs the permit, or runs beside the slow one.
+            // This order either gets the freed permit, or runs concurrently with the slow order.
             Assert.Equal(200, await PlaceAsync(limiter, Task.CompletedTask, Stream.Null));
         }
     }

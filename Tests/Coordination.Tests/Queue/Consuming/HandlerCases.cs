@@ -114,7 +114,10 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     public async Task Host_with_wrong_registrations_does_not_start()
     {
         var script = new Script((_, _, _) => Task.CompletedTask);
-        await (await StartAsync(script)).DisposeAsync();
+        await using (var first = await StartAsync(script))
+        {
+            await first.Store.WriteAsync(tx => tx.Publish(new Credited("a")));
+        }
 
         await Assert.ThrowsAsync<PartitionException>(() => StartAsync(script, new Partitions("accounts", 2)));
         await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(script, more: app => app.AddHandler<Credited, Handler>("g")));

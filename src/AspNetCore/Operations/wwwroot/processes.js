@@ -73,7 +73,7 @@ async function list(selection, state, signal) {
     page.next && h("p", h("a", { href: linkTo("processes", { ...selection, cursor: page.next }) }, "Next page"))];
 }
 
-/** Returns the buttons that repair all listed processes. A skip needs a step, because it would pass over different work. */
+/** Returns the buttons that repair all listed processes. A skip needs a step, because it would otherwise skip different steps. */
 function actionsForAll({ name, status, step }, page) {
   const count = page.counts.find(counted => counted.status === status && (counted.step ?? null) === (step ?? null))?.count ?? 0;
   const subject = `${number(count)} ${status.toLowerCase()} ${count === 1 ? "process" : "processes"}`;

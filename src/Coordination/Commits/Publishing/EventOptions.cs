@@ -29,7 +29,7 @@ public class EventOptions
     /// <summary>
     /// Gets or sets how long the stream keeps events that every group has handled. The default is null, which means 7 days unless the
     /// deployment has another default. <see cref="TimeSpan.MaxValue"/> keeps them for ever. Set it in the service that publishes.
-    /// If several services set it or publish, the longest period applies.
+    /// If several services configure or publish the event, the longest of their periods applies.
     /// </summary>
     public TimeSpan? RetentionPeriod { get; set; }
 

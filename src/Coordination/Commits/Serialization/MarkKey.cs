@@ -1,6 +1,6 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>The place of an event's mark. A transaction reads and writes it like a key, by its <see cref="Address"/>.</summary>
+/// <summary>Identifies where Redis stores the mark that an event is handled. A transaction reads and writes it like a key, by its <see cref="Address"/>.</summary>
 /// <remarks>
 /// A mark is a key while its event is unfinished. The acknowledgement moves it into one of two sets, where it needs a fifth
 /// of the memory; see <c>archive-marks.lua</c>. A mark in such a set has the value <see cref="Archived"/>.

@@ -123,7 +123,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     private async Task<StoredValue> ReadMarkAsync(MarkKey mark, CancellationToken cancellationToken)
     {
-        // A mark moves only from its key into a set, so this order cannot miss it.
+        // A mark moves only from its key into a set, so reading the key first always finds it.
         var stored = await ReadAsync(mark.Key, cancellationToken).ConfigureAwait(false);
         if (stored.Value is not null)
         {

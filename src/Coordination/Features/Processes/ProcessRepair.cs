@@ -6,7 +6,7 @@ public enum ProcessRepair
     /// <summary>The next attempt starts now; see <see cref="IProcesses.RetryAsync"/>.</summary>
     Retry,
 
-    /// <summary>The process continues without its step or undo; see <see cref="IProcesses.SkipAsync"/>.</summary>
+    /// <summary>The process skips its current step or undo; see <see cref="IProcesses.SkipAsync"/>.</summary>
     Skip,
 
     /// <summary>The process is undone; see <see cref="ProcessExtensions.Cancel"/>.</summary>

@@ -152,7 +152,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         RunAfter(delay);
     }
 
-    /// <summary>Shows an undo as stuck after its last attempt, and repeats that attempt at a slow rate.</summary>
+    /// <summary>Marks an undo as stuck when its regular attempts are used up, and keeps retrying it at a slow rate.</summary>
     public void KeepTryingUndo(string heading, string error, StepOptions options)
     {
         RememberUndo(hasSucceeded: false);

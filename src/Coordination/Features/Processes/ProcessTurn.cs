@@ -106,7 +106,7 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, IRead
         }
     }
 
-    /// <summary>Commits a change, wherever the process is.</summary>
+    /// <summary>Commits a change, whichever step the process is at.</summary>
     public async Task CommitAnywayAsync(ProcessWrite writeAsync, CancellationToken cancellationToken)
     {
         var commit = await writer.Records.RunFinalAsync(delivery, RunAsync, options: null, cancellationToken).ConfigureAwait(false);

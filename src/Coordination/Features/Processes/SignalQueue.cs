@@ -3,7 +3,7 @@ using System.Text.Json;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>A signal that no wait has taken yet.</summary>
+/// <summary>A signal that no <c>WaitFor</c> step has consumed yet.</summary>
 /// <param name="Payload">The signal.</param>
 /// <param name="ArrivedAt">The time at which Redis has appended it to the stream, on Redis's clock.</param>
 internal sealed record KeptSignal(ProcessPayload Payload, DateTimeOffset ArrivedAt);
@@ -43,7 +43,7 @@ internal sealed class SignalQueue(ProcessStore store, Transaction tx, string id,
         var range = process.Signals.GetValueOrDefault(type) ?? new SignalRange(0, 0);
         if (range.Count >= MaxSignals)
         {
-            throw new PermanentFailureException($"The process already has {MaxSignals} signals '{type}' that no wait has taken.");
+            throw new PermanentFailureException($"The process already has {MaxSignals} unconsumed signals of the type '{type}'.");
         }
 
         var json = JsonSerializer.SerializeToUtf8Bytes(signal, ProcessJson.Default.KeptSignal);

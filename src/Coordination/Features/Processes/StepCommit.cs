@@ -93,7 +93,7 @@ internal sealed class StepCommit(ProcessTurn turn)
     /// <summary>Takes the result from an inbox's entry.</summary>
     /// <exception cref="PermanentFailureException">The entry is closed.</exception>
     public void Accept(InboxEntry entry)
-        => Result = entry.Result ?? throw new PermanentFailureException("An earlier attempt has given the step up.");
+        => Result = entry.Result ?? throw new PermanentFailureException("An earlier attempt gave up on this step.");
 
     /// <summary>Looks for the commit of an earlier attempt.</summary>
     /// <inheritdoc cref="Accept" path="/exception"/>

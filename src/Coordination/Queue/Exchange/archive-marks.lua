@@ -10,7 +10,7 @@ local function archive_marks(mark_keys, archives, period, time)
     if mark and string.find(mark, ' handled$') then
       hashes[#hashes + 1] = string.match(key, '[^:]+$')
     elseif mark then
-      -- A give-up handler has stored the id of its entry, which a set cannot keep.
+      -- The mark of an IGiveUpHandler contains an entry id. Moving it into the set would lose that id.
       redis.call('SET', key, mark, 'PX', period)
     end
   end

@@ -9,7 +9,7 @@ local function new_intake(call, budget, tickets, settler)
   local may_have_unread, skipped_count = true, 0
 
   local function has_unread()
-    -- Looking at a large entry costs as much as reading it. If this guess is wrong, the next read finds nothing.
+    -- Checking for a large entry costs as much as fetching it. If this guess is wrong, the next read finds nothing.
     if budget.has_large_entries() and info['lag'] ~= 0 then return true end
     local entry = redis.call('XRANGE', stream, '(' .. call.last_read_id, '+', 'COUNT', 1)[1]
     if entry then budget.note_size(entry) end

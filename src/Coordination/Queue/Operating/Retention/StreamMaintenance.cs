@@ -69,7 +69,7 @@ internal sealed class StreamMaintenance(
             await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
             foreach (var stream in events.Streams.Where(stream => stream.IsOwned).Where(_stored.Add))
             {
-                // After a failure, the next trimming stores the period.
+                // If this fails, the next round of trimming stores the retention period.
                 await TryAsync(() => retention.StoreAsync(stream, stopping), stream.Name, stopping).ConfigureAwait(false);
             }
 
