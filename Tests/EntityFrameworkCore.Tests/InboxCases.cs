@@ -1,4 +1,5 @@
 using AspireRedis.Testing;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.EntityFrameworkCore.Tests;
 
@@ -24,6 +25,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
 
         Assert.Equal([true, false], results);
         Assert.Empty(app.Problems);
+        Assert.DoesNotContain(app.Log.Lines, line => line.Exception is DbUpdateException && line.Level == LogLevel.Error);
         Assert.Equal([1], await app.NotesAsync());
         Assert.Single(app.Redis.Published<Said>());
     }

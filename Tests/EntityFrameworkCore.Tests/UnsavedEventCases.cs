@@ -6,6 +6,21 @@ namespace AspireRedis.EntityFrameworkCore.Tests;
 public abstract class UnsavedEventCases(TestDatabase database) : SqlTestBase(database)
 {
     [DatabaseFact]
+    public async Task Events_of_a_failed_save_are_discarded_without_a_warning()
+    {
+        var app = await StartAsync();
+        await app.SaveAsync(ledger => ledger.Add(new Counter { Id = "a" }));
+
+        await Assert.ThrowsAsync<DbUpdateException>(() => app.SaveAsync(ledger =>
+        {
+            ledger.Add(new Counter { Id = "a" });
+            ledger.Publish(new Said("added"));
+        }));
+
+        Assert.Empty(app.Problems);
+    }
+
+    [DatabaseFact]
     public async Task Disposing_a_context_logs_its_unsaved_events_with_and_without_a_pool()
     {
         var app = await StartAsync();

@@ -8,7 +8,7 @@ internal sealed class OutboxEventBus(ShopDb db) : IEventBus
     public Task PublishAsync(IntegrationEvent message)
     {
         db.Publish(message);
-        return db.SaveChangesAsync();
+        return Task.CompletedTask;
     }
 }
 #endregion

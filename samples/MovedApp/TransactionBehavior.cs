@@ -16,6 +16,9 @@ internal sealed class TransactionBehavior<TRequest, TResponse>(ShopDb db) : IPip
 
         await using var transaction = await db.Database.BeginTransactionAsync(cancellationToken);
         var response = await next(cancellationToken);
+
+        // New: this saves the events that the command has published after its own SaveChanges.
+        await db.SaveChangesAsync(cancellationToken);
         await transaction.CommitAsync(cancellationToken);
         return response;
     }

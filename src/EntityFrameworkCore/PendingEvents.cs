@@ -294,7 +294,10 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         }
 
         _unsaved.ExceptWith(rows);
-        Outbox.Logger.LogWarning(
+
+        // After a failed SaveChanges, the application has got the exception, and the data is discarded too.
+        Outbox.Logger.Log(
+            _hasFailed ? LogLevel.Debug : LogLevel.Warning,
             "{Context} was disposed or cleared with {Count} unsaved events, which are discarded. One was for {Stream}. "
                 + "To publish an event, call SaveChanges after Publish.",
             _database.GetType().Name, rows.Length, rows[0].Stream);

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace AspireRedis.EntityFrameworkCore;
 
-/// <summary>Lowers EF Core's messages about the outbox's own commands, and about conflicts of final commits, to level Debug.</summary>
+/// <summary>Lowers EF Core's messages about the outbox's own commands, and its errors in final commits, to level Debug.</summary>
 /// <remarks>The relay uses the application's context, so no log filter could tell its commands from those of the application.</remarks>
 internal sealed class QuietLoggerFactory(ILoggerFactory inner) : ILoggerFactory
 {
@@ -34,14 +34,15 @@ internal sealed class QuietLoggerFactory(ILoggerFactory inner) : ILoggerFactory
 
         public bool IsEnabled(LogLevel logLevel) => inner.IsEnabled(logLevel);
 
-        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
-            => inner.Log(IsRoutine(logLevel, exception) ? LogLevel.Debug : logLevel, eventId, state, exception, formatter);
+        public void Log<TState>(
+            LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+            => inner.Log(IsRoutine(logLevel) ? LogLevel.Debug : logLevel, eventId, state, exception, formatter);
 
-        // EF Core logs a failed command without its exception. If that is no conflict, the caller of the commit logs it.
-        private static bool IsRoutine(LogLevel level, Exception? exception) => level switch
+        // A final commit expects conflicts and duplicates. It throws any other exception, which its caller then logs.
+        private static bool IsRoutine(LogLevel level) => level switch
         {
             LogLevel.Information => Outbox.IsInOwnWork,
-            LogLevel.Error => SqlCommit.IsRunning && (exception is null || SqlCommit.IsConflict(exception)),
+            LogLevel.Error => SqlCommit.IsRunning,
             _ => false,
         };
     }

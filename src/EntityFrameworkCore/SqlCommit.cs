@@ -60,18 +60,6 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
         }
     }
 
-    /// <summary>Returns true if the database has aborted a transaction because of a serialization failure or a deadlock.</summary>
-    public static bool IsConflict(Exception? failure)
-    {
-        if (failure is not DbException error)
-        {
-            return failure is not null && IsConflict(failure.InnerException);
-        }
-
-        // SQL Server's driver has no SqlState, and puts the number of the error into its data.
-        return error.SqlState is "40001" or "40P01" || error.Data["HelpLink.EvtID"] is "1205" or "3960";
-    }
-
     /// <summary>Runs a function in a transaction, and returns the inbox's row. That may be from an earlier commit.</summary>
     /// <param name="function">Makes the changes, and returns the row's <see cref="InboxMark.Result"/>.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
@@ -83,6 +71,18 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
         // Conflicts are retried inside the strategy. It would wait much longer, and then report a failure.
         var strategy = database.Database.CreateExecutionStrategy();
         return strategy.ExecuteAsync(token => RepeatAfterConflictsAsync(function, token), cancellationToken);
+    }
+
+    /// <summary>Returns true if the database has aborted a transaction because of a serialization failure or a deadlock.</summary>
+    private static bool IsConflict(Exception? failure)
+    {
+        if (failure is not DbException error)
+        {
+            return failure is not null && IsConflict(failure.InnerException);
+        }
+
+        // SQL Server's driver has no SqlState, and puts the number of the error into its data.
+        return error.SqlState is "40001" or "40P01" || error.Data["HelpLink.EvtID"] is "1205" or "3960";
     }
 
     private static SqlCommit? Find(DbContext other)

@@ -89,6 +89,23 @@ public sealed class ProcessTests : ProcessHosts
     }
 
     [Fact]
+    public async Task Cancellation_does_not_overtake_the_signals_for_a_wait()
+    {
+        await DeployAsync("flight", more: trip => trip
+            .WaitFor<Approved>("collect", TimeSpan.FromDays(1), (state, signal) => Next.GoTo("collect", state.After(signal.By))));
+
+        await WriteAsync(tx =>
+        {
+            tx.Start(Id, new Trip());
+            Array.ForEach(["ann", "bob", "eve"], by => tx.Signal<Trip>(Id, new Approved(by)));
+        });
+        await CancelAsync();
+
+        Assert.Equal(Undone, await StatusAfterAsync(TimeSpan.Zero));
+        Assert.Equal("flight ann bob eve", (await Trips.GetAsync<Trip>(Id))!.State.Done);
+    }
+
+    [Fact]
     public async Task Repeatable_write_must_give_a_signal_id()
     {
         await DeployAsync("wait");

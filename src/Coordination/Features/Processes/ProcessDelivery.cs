@@ -33,6 +33,13 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
             await turn.CommitAnywayAsync(ObeyAsync, Token).ConfigureAwait(false);
         }
 
+        if (Message.Command == ProcessCommand.Signal && turn.Process.Status == ProcessStatus.Completed)
+        {
+            logger.LogInformation(
+                "Process {Process} {ProcessId} is completed, and discards a signal {Signal}.",
+                Writer.Definition.Name, turn.Id, Message.Payload!.Type);
+        }
+
         while (turn.IsResponsible)
         {
             turn.CountStep();
@@ -109,7 +116,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
 
         if (process.HasEnded || process.IsUndoing)
         {
-            Writer.Note(tx, turn.Id, process, $"The signal '{signal.Payload.Type}' came too late.");
+            Writer.Note(tx, turn.Id, process, $"Discarded a signal '{signal.Payload.Type}', because no wait follows.");
             return;
         }
 

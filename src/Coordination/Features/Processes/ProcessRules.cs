@@ -86,7 +86,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
             process.Undos.Clear();
         }
 
-        Proceed(next, cancellation);
+        Proceed(next, IsLast(next) ? null : cancellation);
     }
 
     /// <summary>Applies the result of a step that has succeeded.</summary>
@@ -101,8 +101,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
 
         // If the last step cannot be taken back, undoing the others would leave half of the work.
         var isFinal = !step.HasUndo || step.Options.IsPivot;
-        var isLast = next.Delay <= TimeSpan.Zero && ChooseStep(next) is null;
-        Proceed(next, isFinal && isLast ? null : cancellation);
+        Proceed(next, isFinal && IsLast(next) ? null : cancellation);
     }
 
     public void EndUndo()
@@ -297,15 +296,19 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         process.Error = Shorten(error);
     }
 
+    private bool IsLast(Next next) => next.Delay <= TimeSpan.Zero && ChooseStep(next) is null;
+
     private void Proceed(Next next, string? cancellation)
     {
-        if (cancellation is not null)
+        // A wait has no side effects, so it may still take the signals that have arrived before the cancellation.
+        var following = ChooseStep(next);
+        if (cancellation is not null && definition.Find(following) is not WaitDefinition)
         {
             BeginUndo("Cancelled", cancellation);
             return;
         }
 
-        Enter(ChooseStep(next), next.Delay);
+        Enter(following, next.Delay);
     }
 
     private string? ChooseStep(Next next)
@@ -416,7 +419,8 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         process.Status = process.IsUndoing ? ProcessStatus.Undone : ProcessStatus.Completed;
         process.Plan.Clear();
         process.Undos.Clear();
-        Note($"{process.Status}.");
+        var unconsumed = process.Signals.Values.Sum(range => range.Count);
+        Note(unconsumed == 0 ? $"{process.Status}." : $"{process.Status}. Unconsumed signals are discarded: {unconsumed}.");
         ContinueAfter(definition.RetentionPeriod);
     }
 
