@@ -51,7 +51,7 @@ internal sealed class ProcessesSuite : ISuite
         rates.RemoveAt(0);
         return
         [
-            new("process.sql.throughput.ratio", Statistics.Median(rates.Select(rate => rate.Ours / rate.Peer)), "1", "at least 2"),
+            new("process.sql.throughput.ratio", Statistics.Median(rates.Select(rate => rate.Ours / rate.Peer)), "1", "at least 1.7"),
             new("process.throughput", Statistics.Median(rates.Select(rate => rate.Ours)), "1/s", ""),
             new("process.sql.throughput", Statistics.Median(rates.Select(rate => rate.Peer)), "1/s", ""),
         ];

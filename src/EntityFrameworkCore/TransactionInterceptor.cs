@@ -1,5 +1,4 @@
 using System.Data.Common;
-using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore.Diagnostics;
 using Microsoft.EntityFrameworkCore.Infrastructure;
