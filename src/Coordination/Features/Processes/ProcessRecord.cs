@@ -85,6 +85,17 @@ internal sealed class ProcessRecord
     public static ProcessRecord Parse(ReadOnlyMemory<byte>? value)
         => value is { } json ? JsonSerializer.Deserialize(json.Span, ProcessJson.Default.ProcessRecord)! : new();
 
+    /// <summary>Returns a copy that can be changed separately. That is several times faster than parsing the record again.</summary>
+    public ProcessRecord Copy()
+    {
+        var copy = (ProcessRecord)MemberwiseClone();
+        copy.Plan = [.. Plan];
+        copy.Undos = [.. Undos];
+        copy.Signals = new Dictionary<string, SignalRange>(Signals);
+        copy.Timeline = [.. Timeline];
+        return copy;
+    }
+
     public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this, ProcessJson.Default.ProcessRecord);
 
     /// <summary>Returns true if the process is still at the step or undo that an operator has seen.</summary>

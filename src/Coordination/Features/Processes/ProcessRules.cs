@@ -276,7 +276,11 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
     public void Note(string text)
     {
         var entry = new ProcessEntry(now, process.Step, Shorten(text), Activity.Current?.TraceId.ToString());
-        process.Timeline = [.. process.Timeline.Append(entry).TakeLast(MaxTimeline)];
+        process.Timeline.Add(entry);
+        if (process.Timeline.Count > MaxTimeline)
+        {
+            process.Timeline.RemoveAt(0);
+        }
     }
 
     private static string Shorten(string text) => text[..Math.Min(text.Length, MaxTextLength)];

@@ -109,24 +109,20 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, IRead
     /// <summary>Commits a change, whichever step the process is at.</summary>
     public async Task CommitAnywayAsync(ProcessWrite writeAsync, CancellationToken cancellationToken)
     {
-        var commit = await writer.Records.RunFinalAsync(delivery, RunAsync, options: null, cancellationToken).ConfigureAwait(false);
-        _state = commit.Writes.GetValueOrDefault(StateKey)?.Stored;
-        if (commit.Writes.TryGetValue(ProgressKey, out var written))
-        {
-            _progress = written.Stored;
-        }
+        var run = await writer.Records.RunFinalAsync(delivery, RunAsync, options: null, cancellationToken).ConfigureAwait(false);
+        _state = run.Commit.Writes.GetValueOrDefault(StateKey)?.Stored;
+        _progress = run.Commit.Writes.GetValueOrDefault(ProgressKey)?.Stored ?? run.Read;
+        Process = _progress.Value.Value is null ? new ProcessRecord() : run.Process;
 
-        Process = ProcessRecord.Parse(_progress!.Value.Value);
-
-        async Task<Commit> RunAsync(Transaction tx)
+        async Task<(Commit Commit, StoredValue Read, ProcessRecord Process)> RunAsync(Transaction tx)
         {
             Assume(tx, ProgressKey, _progress);
             Assume(tx, StateKey, _state);
             tx.Use(ProgressKey, "A step commits in the partition of its process. Give its records the same partitions and key.");
             var stored = await tx.ReadStoredAsync(ProgressKey).ConfigureAwait(false);
-            _progress = stored;
-            await writeAsync(tx, ProcessRecord.Parse(stored.Value)).ConfigureAwait(false);
-            return tx.Commit;
+            var process = stored.Version == _progress?.Version ? Process.Copy() : ProcessRecord.Parse(stored.Value);
+            await writeAsync(tx, process).ConfigureAwait(false);
+            return (tx.Commit, stored, process);
         }
     }
 

@@ -41,6 +41,7 @@ internal sealed class ProcessWriter : IProcessWriter
 
         // Most ids are new, so the reads are left to the checks of the commit.
         tx.Assume(Store.KeyOf(id), StoredValue.Missing);
+        tx.Assume(State.KeyOf(id), StoredValue.Missing);
         tx.Defer(Store.KeyOf(id), () => TryStartAsync(tx, start));
     }
 
