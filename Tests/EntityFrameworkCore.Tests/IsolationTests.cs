@@ -104,7 +104,8 @@ public sealed class IsolationTests(PostgresFixture postgres, RedisFixture redis)
         var announcer = new Announcer();
         var app = await StartAsync(new App
         {
-            Configure = add => add.Services.ConfigureDbContext<Ledger>(options => options.AddInterceptors(announcer), ServiceLifetime.Singleton),
+            Configure = add => add.Services.ConfigureDbContext<Ledger>(
+                options => options.AddInterceptors(announcer), ServiceLifetime.Singleton),
             Handle = (message, context, ledger) =>
             {
                 announcer.Arm(ledger, point);

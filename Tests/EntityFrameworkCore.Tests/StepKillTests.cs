@@ -2,7 +2,8 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.EntityFrameworkCore.Tests;
 
-public sealed class StepKillTests(PostgresFixture postgres, RedisFixture redis) : IClassFixture<PostgresFixture>, IClassFixture<RedisFixture>
+public sealed class StepKillTests(PostgresFixture postgres, RedisFixture redis)
+    : IClassFixture<PostgresFixture>, IClassFixture<RedisFixture>
 {
     [ProgramFact(RequiredProgram.PostgreSql)]
     public async Task Kill_after_the_SQL_commit_of_a_step_repeats_no_row()

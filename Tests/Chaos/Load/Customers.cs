@@ -55,7 +55,7 @@ internal sealed class Customers(
     /// <summary>Gets or sets the number of new customers per second.</summary>
     public int Rate { get; set; } = rate;
 
-    /// <summary>Gets a value indicating whether customers retry often and for a long time. Otherwise, they retry each second for 3 s.</summary>
+    /// <summary>Gets a value indicating whether customers retry often and for a long time, instead of each second for 3 s.</summary>
     public bool IsPatient { get; init; } = true;
 
     /// <summary>Creates customers until cancelled, and then waits until the last customer has finished.</summary>

@@ -1,16 +1,16 @@
 namespace AspireRedis.Coordination.Common;
 
-/// <summary>Marks the exceptions that report a programming error or one of the library's limits. A retry cannot help.</summary>
-/// <remarks>Callers still get the standard types of exception. A process reads the mark, and gets stuck instead of undone.</remarks>
+/// <summary>Flags the exceptions that report a programming error or one of the library's limits. A retry cannot help.</summary>
+/// <remarks>Callers still get the standard types of exception. A process reads the flag, and gets stuck instead of undone.</remarks>
 internal static class Misuse
 {
     // The first digit marks an error code that the application has defined.
     private const int Code = unchecked((int)0xA0520001);
 
     public static InvalidOperationException Create(string message, Exception? cause = null)
-        => Mark(new InvalidOperationException(message, cause));
+        => Flag(new InvalidOperationException(message, cause));
 
-    public static TException Mark<TException>(TException exception)
+    public static TException Flag<TException>(TException exception)
         where TException : Exception
     {
         exception.HResult = Code;
@@ -24,6 +24,6 @@ internal static class Misuse
             return false;
         }
 
-        return failure is PartitionException || failure.HResult == Code || IsCauseOf(failure.InnerException);
+        return failure.HResult == Code || IsCauseOf(failure.InnerException);
     }
 }

@@ -7,8 +7,6 @@ internal interface IProcessWriter
 
     Task<bool> TryStartAsync(Transaction tx, string id, object state);
 
-    Task<ProcessInfo?> GetAsync(Transaction tx, string id);
-
     /// <summary>Starts a process through an event, without reading from Redis.</summary>
     void SendStart(Transaction tx, string id, object state);
 

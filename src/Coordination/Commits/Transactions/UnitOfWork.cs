@@ -45,7 +45,11 @@ internal class UnitOfWork(string remedy)
     }
 
     /// <summary>Makes this the attempt of the calling method and of everything that it calls.</summary>
-    public void Enter() => s_current.Value = this;
+    public void Enter()
+    {
+        s_current.Value = this;
+        MemoryReserve.IsAvailable = MayExceedMemory;
+    }
 
     /// <summary>Refuses changes that are neither final nor repeatable, and makes all others check the <see cref="Fence"/>.</summary>
     public void Guard(Commit commit)

@@ -143,7 +143,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
         catch (Exception e) when (!IsInterruption(e))
         {
             // No step has run, so trying again is harmless. Another instance or a new release may succeed.
-            var obstacle = new Obstacle(e, turn.MayHaveBegun, IsRetried: true);
+            var obstacle = new ProcessObstacle(e, turn.MayHaveBegun, IsRetried: true);
             await obstacle.CommitAsync(turn, logger).ConfigureAwait(false);
             return;
         }
@@ -242,7 +242,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
     }
 
     private async Task<T> GetStateAsync(Transaction tx)
-        => await tx.GetAsync<T>(turn.Id).ConfigureAwait(false) ?? throw Obstacle.StateWasDeleted(turn.Id);
+        => await tx.GetAsync<T>(turn.Id).ConfigureAwait(false) ?? throw ProcessObstacle.StateWasDeleted(turn.Id);
 
     /// <summary>Returns true if the queue should deliver the message again, because the process is not the cause.</summary>
     private bool IsInterruption(Exception failure)

@@ -31,7 +31,7 @@ public static class ProcessExtensions
         where T : class
     {
         var (transaction, writer) = Open<T>(tx);
-        var process = await writer.GetAsync(transaction, id).ConfigureAwait(false);
+        var process = await ((ProcessWriter)writer).GetAsync(transaction, id).ConfigureAwait(false);
         var state = await tx.GetAsync<T>(id).ConfigureAwait(false);
         return process is null || state is null ? null : new ProcessInfo<T>(process, state);
     }

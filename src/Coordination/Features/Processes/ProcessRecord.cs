@@ -32,7 +32,7 @@ internal sealed class ProcessRecord
     /// <summary>Gets or sets a value indicating whether an attempt of the current step or undo has ended without a result.</summary>
     public bool HasBegun { get; set; }
 
-    /// <summary>Gets or sets the number of times that an <see cref="Obstacle"/> has stopped the current step.</summary>
+    /// <summary>Gets or sets the number of times that an <see cref="ProcessObstacle"/> has stopped the current step.</summary>
     public int Obstacles { get; set; }
 
     public int Failures { get; set; }

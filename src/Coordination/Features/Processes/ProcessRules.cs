@@ -160,7 +160,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         ContinueAfter(WithJitter(options.MaxRetryDelay));
     }
 
-    public void GetStuck(Obstacle obstacle)
+    public void GetStuck(ProcessObstacle obstacle)
     {
         if (obstacle.MayHaveBegun)
         {

@@ -62,13 +62,13 @@ internal sealed class ProcessWriter : IProcessWriter
         var steps = Definition.Steps;
         if (steps.Count > 0 && !steps.OfType<WaitDefinition>().Any(wait => wait.Signal == type.Schema.Json.Type))
         {
-            throw Misuse.Mark(
+            throw Misuse.Flag(
                 new ArgumentException($"The process {Definition.State} has no WaitFor for a {signal.GetType()}.", nameof(signal)));
         }
 
         if (signalId is null && tx.Commit.Kind == CommitKind.Repeatable)
         {
-            throw Misuse.Mark(
+            throw Misuse.Flag(
                 new ArgumentException("A repeatable write must give a signalId, or each repetition would count.", nameof(signalId)));
         }
 

@@ -28,7 +28,7 @@ internal sealed class StepAttempt<T>
         _step = step;
         _logger = logger;
         _stored = stored;
-        var record = StoredRecord.Parse(turn.StateKey, stored.Value) ?? throw Obstacle.StateWasDeleted(turn.Id);
+        var record = StoredRecord.Parse(turn.StateKey, stored.Value) ?? throw ProcessObstacle.StateWasDeleted(turn.Id);
         _state = Writer.State.Read<T>(turn.StateKey, record)!;
         _stateBefore = Writer.State.Schema.Serialize(_state);
         _inbox = new StepCommit(turn);
@@ -180,12 +180,12 @@ internal sealed class StepAttempt<T>
     private Task CommitResultAsync(Next next, CancellationToken cancellationToken)
         => _turn.CommitAsync((tx, process) => StoreResultAsync(tx, process, next), cancellationToken);
 
-    private Obstacle? FindObstacle(Exception failure)
+    private ProcessObstacle? FindObstacle(Exception failure)
     {
-        if (Misuse.IsCauseOf(failure))
+        if (failure is PartitionException || Misuse.IsCauseOf(failure))
         {
             // Each retry would repeat the step's effects, and then meet the same error.
-            return new Obstacle(failure, MayHaveBegun: true, IsRetried: false);
+            return new ProcessObstacle(failure, MayHaveBegun: true, IsRetried: false);
         }
 
         // A rolling update, a migration or a new permission can remove these causes.
@@ -193,7 +193,7 @@ internal sealed class StepAttempt<T>
             or DuplicateValueException { ExistedBefore: true }
             or TransactionRejectedException { Cause: FailureCause.Caller };
         var hasResult = _hasReturned || _inbox.Result is not null;
-        return hasResult && isRefused ? new Obstacle(failure, MayHaveBegun: true, IsRetried: true) : null;
+        return hasResult && isRefused ? new ProcessObstacle(failure, MayHaveBegun: true, IsRetried: true) : null;
     }
 
     private DeliveryDecision Decide(Exception failure)
@@ -215,7 +215,7 @@ internal sealed class StepAttempt<T>
 
     private async Task StoreResultAsync(Transaction tx, ProcessRecord process, Next next)
     {
-        var current = await tx.GetAsync<T>(_turn.Id).ConfigureAwait(false) ?? throw Obstacle.StateWasDeleted(_turn.Id);
+        var current = await tx.GetAsync<T>(_turn.Id).ConfigureAwait(false) ?? throw ProcessObstacle.StateWasDeleted(_turn.Id);
         if (next.DecideAsync is not null)
         {
             next = await next.DecideAsync(current, tx).ConfigureAwait(false);
@@ -307,7 +307,7 @@ internal sealed class StepAttempt<T>
             return;
         }
 
-        var state = await tx.GetAsync<T>(_turn.Id).ConfigureAwait(false) ?? throw Obstacle.StateWasDeleted(_turn.Id);
+        var state = await tx.GetAsync<T>(_turn.Id).ConfigureAwait(false) ?? throw ProcessObstacle.StateWasDeleted(_turn.Id);
         Next next;
         try
         {

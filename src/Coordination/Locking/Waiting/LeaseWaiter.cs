@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -24,8 +25,8 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
 
     public LeaseOptions Options { get; } = options;
 
-    /// <summary>Gets a value indicating whether a full Redis must grant the lease. A backlog drains only if its handlers get theirs.</summary>
-    public bool EvenIfFull { get; } = options.EvenIfFull || UnitOfWork.Of(CommitKind.Repeatable) is { MayExceedMemory: true };
+    /// <summary>Gets a value indicating whether a full Redis must grant the lease, so that a backlog can drain.</summary>
+    public bool EvenIfFull { get; } = options.EvenIfFull || MemoryReserve.IsAvailable;
 
     /// <summary>
     /// Gets or sets the latest request to Redis. It may still be running after the caller has cancelled.

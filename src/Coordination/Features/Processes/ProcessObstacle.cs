@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 /// <param name="Cause">The exception.</param>
 /// <param name="MayHaveBegun">true if the current step may have had an effect.</param>
 /// <param name="IsRetried">true if the process keeps trying; false if it waits for an operator.</param>
-internal sealed record Obstacle(Exception Cause, bool MayHaveBegun, bool IsRetried)
+internal sealed record ProcessObstacle(Exception Cause, bool MayHaveBegun, bool IsRetried)
 {
     public static InvalidDataException StateWasDeleted(string id) => new($"The record with the state of '{id}' was deleted.");
 
