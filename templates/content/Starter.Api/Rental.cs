@@ -1,7 +1,7 @@
 using AspireRedis.Coordination;
 
 // The state of a process that rents out a hall.
-internal sealed record Rental(string Customer, string? Approver = null);
+public sealed record Rental(string Customer, string? Approver = null);
 
 internal sealed record RentalApproved(string By);
 

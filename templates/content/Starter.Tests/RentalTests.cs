@@ -10,13 +10,14 @@ namespace Starter.Tests;
 // These tests need no Redis. The service runs in memory, and its clock moves only when the test advances it.
 public sealed class RentalTests : IAsyncLifetime
 {
-    private readonly WebApplicationFactory<Program> _app;
+    private readonly WebApplicationFactory<Rental> _app;
     private readonly HttpClient _http;
     private readonly InMemoryRedis _redis;
 
+    // The factory finds the service by any of its public types.
     public RentalTests()
     {
-        _app = new WebApplicationFactory<Program>().WithWebHostBuilder(host => host.ConfigureTestServices(services => services
+        _app = new WebApplicationFactory<Rental>().WithWebHostBuilder(host => host.ConfigureTestServices(services => services
             .UseInMemoryRedis()
             .AddSingleton<TimeProvider>(new TestClock())));
         _http = _app.CreateClient();
