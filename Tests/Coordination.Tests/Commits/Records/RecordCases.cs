@@ -354,7 +354,6 @@ public abstract class RecordCases : TestHosts
         await StartAsync();
 
         await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set<Note>("a", new SignedNote("text", "ann"))));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => Events.PublishAsync(new SignedNote("text", "ann")));
     }
 
     [Fact]

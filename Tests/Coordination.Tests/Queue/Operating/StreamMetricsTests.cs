@@ -30,8 +30,10 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
             });
 
         await Eventually.TrueAsync(() => metrics.Sum("redis.stream.handled", "handled") == 9, "nine events are handled");
-        await Eventually.TrueAsync(() => metrics.Last("redis.stream.pending") == 1, "the tenth event is reported as pending");
-        Assert.Equal(0, metrics.Last("redis.stream.lag"));
+
+        // An earlier sample can also have one pending event, while the two events of the dead consumer are queued again.
+        await Eventually.TrueAsync(
+            () => metrics.Last("redis.stream.pending") == 1 && metrics.Last("redis.stream.lag") == 0, "only the tenth event is left");
         Assert.True(metrics.Last("redis.stream.oldest_pending.age") > 0);
         Assert.Equal(1, metrics.Sum("redis.stream.handled", "failed"));
         Assert.Equal(1, metrics.Sum("redis.stream.handled", "dead_lettered"));
