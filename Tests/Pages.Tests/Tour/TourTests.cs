@@ -98,7 +98,7 @@ public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : ICl
 
     private static async Task RunCommandAsync(Visitor visitor, RunningShop shop, string service, string command)
     {
-        // A page has one context menu, which the dashboard closes when a command has ended. So each command gets its own page.
+        // On a page of its own, the messages of an earlier command cannot match.
         var dashboard = await visitor.OpenAsync(shop["DASHBOARD_URL"]);
         var item = dashboard.GetByText(command).Filter(new() { Visible = true });
         await Eventually.HoldsAsync(OpenMenuAsync, $"the menu of {service} shows its commands", TimeSpan.FromMinutes(2));
@@ -116,7 +116,14 @@ public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : ICl
             var row = dashboard.GetByText(service, new() { Exact = true }).First;
             await row.ClickAsync(new() { Button = MouseButton.Right, Timeout = Patience });
             var commands = dashboard.GetByRole(AriaRole.Menuitem, new() { NameRegex = new Regex("^Commands") });
-            await commands.ClickAsync(new() { Timeout = Patience });
+            await item.Or(commands).First.WaitForAsync(new() { Timeout = Patience });
+
+            // The dashboard moves the commands into a submenu only if a resource has many of them.
+            if (await commands.IsVisibleAsync())
+            {
+                await commands.ClickAsync(new() { Timeout = Patience });
+            }
+
             await item.WaitForAsync(new() { Timeout = Patience });
         }
     }
