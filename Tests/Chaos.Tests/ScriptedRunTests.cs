@@ -80,10 +80,8 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
     [Fact]
     public async Task No_request_fails_while_services_and_servers_are_restarted_in_turn()
     {
-        Fault[] rolls = [new(FaultKind.RollServices, 0, TimeSpan.Zero), new(FaultKind.RollServers, 0, TimeSpan.Zero)];
-
-        // A restart needs spare capacity. At the usual rate, a starting instance can overload two cores, and the shop then refuses orders.
-        var result = await RunAsync(rolls, Durability.Replica, rate: Customers.DefaultRate / 4);
+        var result = await RunAsync(
+            [new(FaultKind.RollServices, 0, TimeSpan.Zero), new(FaultKind.RollServers, 0, TimeSpan.Zero)], Durability.Replica);
 
         Assert.Empty(result.Violations);
         Assert.All(result.Faults, roll => Assert.Equal(0, roll.Failed));
@@ -117,8 +115,7 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
         Assert.NotEmpty(result.Acknowledgements);
     }
 
-    private async Task<ChaosResult> RunAsync(
-        IReadOnlyList<Fault> plan, Durability durability, int partitions = 1, int rate = Customers.DefaultRate)
+    private async Task<ChaosResult> RunAsync(IReadOnlyList<Fault> plan, Durability durability, int partitions = 1)
     {
         using var directory = new TemporaryDirectory();
 
@@ -126,7 +123,7 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
         var root = Environment.GetEnvironmentVariable("REDIS_TEMP_DIRECTORY");
         var path = root is null ? directory.Path : Directory.CreateDirectory(Path.Combine(root, $"chaos-{Guid.NewGuid():N}")).FullName;
         var result = await ChaosRun.RunAsync(
-            plan, Seed, rate, durability, partitions, partitions > 1 ? ShopTopology.Cluster : ShopTopology.Sentinel,
+            plan, Seed, Customers.DefaultRate, durability, partitions, partitions > 1 ? ShopTopology.Cluster : ShopTopology.Sentinel,
             path, new Silent(), CancellationToken.None);
         using var table = new StringWriter();
         Report.ResultTable.Write(table, result);
