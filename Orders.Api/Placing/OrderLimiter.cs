@@ -33,6 +33,9 @@ internal sealed class OrderLimiter(IOptions<OrderOptions> options, TimeProvider 
 
     private long _refusedAt;
 
+    // A quarter of the permits is reserved for the products that are not slow.
+    private bool HasSparePermits => _limiter.GetStatistics()!.CurrentAvailablePermits > options.Value.MaxConcurrency / 4;
+
     /// <summary>Reports degraded for five seconds after an order was refused.</summary>
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
@@ -52,9 +55,17 @@ internal sealed class OrderLimiter(IOptions<OrderOptions> options, TimeProvider 
 
         // Read the body first, so that a client that sends slowly cannot hold a permit.
         var skus = await ReadSkusAsync(context);
-        if (_slow.Contains(skus))
+        var isSlow = _slow.Contains(skus);
+        if (isSlow && _slow.TryAdd(skus))
         {
-            await (_slow.TryAdd(skus) ? FinishAsSlowAsync(PlaceAsync(), skus) : RefuseAsync(context));
+            await FinishAsSlowAsync(PlaceAsync(), skus);
+            return;
+        }
+
+        // All products are slow while a service starts. That is no reason to refuse orders for which there is room.
+        if (isSlow && !HasSparePermits)
+        {
+            await RefuseAsync(context);
             return;
         }
 

@@ -91,6 +91,29 @@ public sealed class OrderLimiterTests : IDisposable
     }
 
     [Fact]
+    public async Task Slow_product_may_use_spare_permits_but_leaves_a_quarter_to_others()
+    {
+        using var limiter = new OrderLimiter(Options.Create(new OrderOptions { MaxConcurrency = 8 }), _clock);
+        var coldStart = new TaskCompletionSource();
+        var first = PlaceAsync(limiter, coldStart.Task, OrderFor("sofa"));
+        var chairs = new TaskCompletionSource();
+        _clock.Advance(TimeSpan.FromSeconds(0.5));
+        var runningChairs = Enumerable.Range(0, 7).Select(_ => PlaceAsync(limiter, chairs.Task, OrderFor("chair"))).ToList();
+        _clock.Advance(TimeSpan.FromSeconds(0.5));
+        // The lamp needs the permit of the first sofa, so that order counts as slow afterwards.
+        Assert.Equal(200, await PlaceAsync(limiter, Task.CompletedTask, OrderFor("lamp")));
+        chairs.SetResult();
+        await Task.WhenAll(runningChairs);
+
+        var sofas = Enumerable.Range(0, 7).Select(_ => PlaceAsync(limiter, coldStart.Task, OrderFor("sofa"))).ToList();
+
+        Assert.Equal(503, await PlaceAsync(limiter, coldStart.Task, OrderFor("sofa")));
+        Assert.Equal(200, await PlaceAsync(limiter, Task.CompletedTask, OrderFor("lamp")));
+        coldStart.SetResult();
+        Assert.All(await Task.WhenAll([first, .. sofas]), status => Assert.Equal(200, status));
+    }
+
+    [Fact]
     public async Task Order_is_refused_after_two_seconds_and_the_health_is_degraded_for_five()
     {
         var inventory = new TaskCompletionSource();
