@@ -16,9 +16,6 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
     // On a busy machine, the client stops waiting before its first connection is ready. This is the additional time to wait.
     private static readonly TimeSpan s_firstConnectionGrace = TimeSpan.FromSeconds(2);
 
-    // The connections of a region close when it changes its role, and this instance may learn the reason a little later.
-    private static readonly TimeSpan s_regionGrace = TimeSpan.FromSeconds(5);
-
     private volatile bool _hasStopped;
     private volatile string? _node;
 
@@ -73,7 +70,7 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
         if (deployment.Guard is not null && !connection.IsConnected)
         {
             // All clients reconnect when their region becomes active, which it may be doing right now.
-            await Task.Delay(s_regionGrace, deployment.Clock).ConfigureAwait(false);
+            await Task.Delay(RegionGrace.Period, deployment.Clock).ConfigureAwait(false);
         }
 
         if (connection.IsConnected || deployment.IsCluster || deployment.Guard?.Standby is not null || _hasStopped)
@@ -123,13 +120,7 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
             return;
         }
 
-        var isSettled = deployment.Guard?.IsSettled ?? true;
-        if (isSettled && deployment.Guard is not null)
-        {
-            await Task.Delay(s_regionGrace, deployment.Clock).ConfigureAwait(false);
-            isSettled = deployment.Guard.IsSettled;
-        }
-
+        var isSettled = await RegionGrace.StaysSettledAsync(deployment).ConfigureAwait(false);
         logger.Log(
             isSettled ? LogLevel.Warning : LogLevel.Debug,
             "The {ConnectionType} connection to {Node} failed: {FailureType}",

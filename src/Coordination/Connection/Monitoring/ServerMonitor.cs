@@ -137,17 +137,23 @@ internal sealed class ServerMonitor(
         }
     }
 
+    private async Task LogReplicasAsync(string primary, int former, int replicas)
+    {
+        var isFault = replicas < former && await RegionGrace.StaysSettledAsync(deployment).ConfigureAwait(false);
+        logger.Log(
+            isFault ? LogLevel.Warning : LogLevel.Information,
+            "The number of replicas in sync has changed from {Before} to {Replicas}. The primary is {Primary}.",
+            former,
+            replicas,
+            primary);
+    }
+
     private void LogChanges(ServerReading reading, ServerReading? before)
     {
         var replicas = reading.Replication.InSync.Count;
         if (before?.Replication.InSync.Count is { } former && former != replicas)
         {
-            logger.Log(
-                replicas < former && IsSettled ? LogLevel.Warning : LogLevel.Information,
-                "The number of replicas in sync has changed from {Before} to {Replicas}. The primary is {Primary}.",
-                former,
-                replicas,
-                reading.Node);
+            _ = LogReplicasAsync(reading.Node, former, replicas);
         }
 
         if (reading.UnsupportedReason is { } reason && reason != before?.UnsupportedReason)
@@ -224,9 +230,7 @@ internal sealed class ServerMonitor(
         ServerMetrics.Quorum.Record(quorum ? 1 : 0, _tags);
         if (!quorum && _quorum != false)
         {
-            logger.LogWarning(
-                "No Sentinel can start a failover. "
-                + "Each one is unavailable, lacks a quorum or is in TILT mode, or all replicas have priority 0.");
+            _ = LogMissingQuorumAsync();
         }
         else if (quorum && _quorum == false)
         {
@@ -234,5 +238,15 @@ internal sealed class ServerMonitor(
         }
 
         _quorum = quorum;
+    }
+
+    private async Task LogMissingQuorumAsync()
+    {
+        if (await RegionGrace.StaysSettledAsync(deployment).ConfigureAwait(false))
+        {
+            logger.LogWarning(
+                "No Sentinel can start a failover. "
+                + "Each one is unavailable, lacks a quorum or is in TILT mode, or all replicas have priority 0.");
+        }
     }
 }
