@@ -72,7 +72,9 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
     }
 }
 
-/// <summary>A key in Redis, and its value.</summary>
+/// <summary>The flag by which a running process notices its cancellation before the message arrives.</summary>
+/// <param name="Key">The key of the flag in Redis.</param>
+/// <param name="Value">The reason for the cancellation, in UTF-8.</param>
 internal sealed record StoredFlag(string Key, byte[] Value);
 
 [JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]

@@ -40,7 +40,7 @@ internal sealed class ProcessRegistration<T>(RedisCoordinationBuilder redis, Pro
         }
 
         var logger = scope.ServiceProvider.GetRequiredService<ILogger<IProcesses>>();
-        IInbox[] inboxes = [.. scope.ServiceProvider.GetServices<IInbox>()];
+        var inboxes = new InboxSet(scope.ServiceProvider);
         return new ProcessRoute<T>(type, scopes, processes.WriterOf<T>(), inboxes, logger);
     }
 

@@ -59,7 +59,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
     /// <summary>Stores the result of a failed attempt that has committed in SQL, before a cancellation or a skip leaves its step.</summary>
     private async Task StoreResultFromInboxAsync()
     {
-        if (turn.Inboxes.Count == 0 || Message.Command is not (ProcessCommand.Cancel or ProcessCommand.Skip))
+        if (turn.Inboxes.IsEmpty || Message.Command is not (ProcessCommand.Cancel or ProcessCommand.Skip))
         {
             return;
         }
@@ -184,7 +184,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
     /// <summary>Takes a signal that has arrived in time. If there is none, begins the wait, or ends it with a timeout.</summary>
     private async Task WaitAsync(Transaction tx, ProcessRecord process, WaitDefinition wait)
     {
-        var state = await GetStateAsync(tx).ConfigureAwait(false);
+        var state = await turn.GetStateAsync<T>(tx).ConfigureAwait(false);
         var type = Writer.Records.Records.Of(wait.Signal);
         var isWaiting = process.AwaitedSignal is not null;
         var deadline = isWaiting ? process.Deadline : await FindDeadlineAsync(wait, state).ConfigureAwait(false);
@@ -225,7 +225,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
         if (process.HasEnded && Writer.Definition.OnEnd is { } onEndAsync)
         {
             var ended = new ProcessInfo(Writer.Definition.Name, turn.Id, process);
-            var state = await GetStateAsync(tx).ConfigureAwait(false);
+            var state = await turn.GetStateAsync<T>(tx).ConfigureAwait(false);
             await onEndAsync(tx, new ProcessInfo<T>(ended, state)).ConfigureAwait(false);
         }
     }
@@ -240,9 +240,6 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
 
         return Task.CompletedTask;
     }
-
-    private async Task<T> GetStateAsync(Transaction tx)
-        => await tx.GetAsync<T>(turn.Id).ConfigureAwait(false) ?? throw ProcessObstacle.StateWasDeleted(turn.Id);
 
     /// <summary>Returns true if the queue should deliver the message again, because the process is not the cause.</summary>
     private bool IsInterruption(Exception failure)

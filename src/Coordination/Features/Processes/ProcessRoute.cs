@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>Passes each message of a process to a <see cref="ProcessDelivery{T}"/>.</summary>
-internal sealed class ProcessRoute<T>(EventType type, IServiceScopeFactory scopes, ProcessWriter writer, IInbox[] inboxes, ILogger logger)
+internal sealed class ProcessRoute<T>(EventType type, IServiceScopeFactory scopes, ProcessWriter writer, InboxSet inboxes, ILogger logger)
     : EventRoute(type)
     where T : class
 {

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Queue;
 
 namespace AspireRedis.Coordination;
 
@@ -39,8 +40,13 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         }
     }
 
-    public static InvalidOperationException UnknownStep(string step)
-        => Misuse.Create($"The process has no step '{step}' to go to, or that step is retired.");
+    public static void ThrowIfStepIsUnknown(ProcessDefinition definition, ProcessRecord process, Next next)
+    {
+        if (next.Step is { } step && !process.Plan.Contains(step) && definition.Find(step) is not { Options.IsRetired: false })
+        {
+            throw Misuse.Create($"The process has no step '{step}' to go to, or that step is retired.");
+        }
+    }
 
     public void Start(string seed)
     {
@@ -157,7 +163,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         RememberUndo(hasSucceeded: false);
         NoteStuck(heading, error, isRetried: true);
         process.MaxAttempts = options.MaxUndoAttempts;
-        ContinueAfter(WithJitter(options.MaxRetryDelay));
+        ContinueAfter(RetryPolicy.WithJitter(options.MaxRetryDelay));
     }
 
     public void GetStuck(ProcessObstacle obstacle)
@@ -178,7 +184,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         // The first retries come soon, because another instance can often continue during a rolling update.
         var seconds = Math.Min(Math.Pow(2, process.Obstacles), MaxStuckDelaySeconds);
         process.Obstacles++;
-        ContinueAfter(WithJitter(TimeSpan.FromSeconds(seconds)));
+        ContinueAfter(RetryPolicy.WithJitter(TimeSpan.FromSeconds(seconds)));
     }
 
     /// <summary>Stops the process. It keeps its tag, so a requeued dead letter continues it.</summary>
@@ -285,8 +291,6 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
 
     private static string Shorten(string text) => text[..Math.Min(text.Length, MaxTextLength)];
 
-    private static TimeSpan WithJitter(TimeSpan delay) => delay * (1 - (Random.Shared.NextDouble() / 2));
-
     private void NoteStuck(string heading, string error, bool isRetried)
     {
         // The slow retries must not push the history out of the timeline.
@@ -322,12 +326,8 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
             return next.IsFinish ? null : FindFollowingStep();
         }
 
+        ThrowIfStepIsUnknown(definition, process, next);
         AddNewSteps();
-        if (!process.Plan.Contains(next.Step))
-        {
-            throw UnknownStep(next.Step);
-        }
-
         return next.Step;
     }
 

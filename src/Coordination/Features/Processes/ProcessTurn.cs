@@ -10,7 +10,7 @@ internal delegate Task ProcessWrite(Transaction tx, ProcessRecord process);
 /// A commit that lets the process continue gives it the tag of this delivery's message. That message stays pending, and
 /// resumes the process after a crash. When the turn is over, the commit sends a new message instead.
 /// </remarks>
-internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, IReadOnlyList<IInbox> inboxes)
+internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, InboxSet inboxes)
 {
     // These limits keep a loop from occupying its worker, and from delaying the signals of its process.
     private const int MaxSteps = 20;
@@ -25,7 +25,7 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, IRead
 
     public Delivery Delivery => delivery;
 
-    public IReadOnlyList<IInbox> Inboxes => inboxes;
+    public InboxSet Inboxes => inboxes;
 
     public ProcessMessage Message { get; } = (ProcessMessage)delivery.Event!;
 
@@ -70,7 +70,8 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, IRead
         Process = ProcessRecord.Parse(values[0].Value);
         if (!IsResponsible)
         {
-            // A former primary may have answered. A commit checks the read before the message is dropped.
+            // A former primary may have answered. A commit checks the read before the message is dropped,
+            // and before a cancellation or a skip concludes that the step has no commit in an inbox.
             await CommitAnywayAsync((_, _) => Task.CompletedTask, delivery.Token).ConfigureAwait(false);
         }
     }
@@ -80,6 +81,10 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, IRead
         _state ??= await ReadAsync(StateKey).ConfigureAwait(false);
         return _state.Value;
     }
+
+    public async Task<T> GetStateAsync<T>(Transaction tx)
+        where T : class
+        => await tx.GetAsync<T>(Id).ConfigureAwait(false) ?? throw ProcessObstacle.StateWasDeleted(Id);
 
     /// <summary>Commits a change, unless the process has moved on from where this delivery has seen it.</summary>
     public Task CommitAsync(ProcessWrite writeAsync, CancellationToken cancellationToken)

@@ -107,11 +107,7 @@ internal sealed class StepAttempt<T>
         }
         catch (Exception e)
         {
-            foreach (var inbox in _turn.Inboxes)
-            {
-                await inbox.ThrowIfOutageAsync(e, Delivery.Token).ConfigureAwait(false);
-            }
-
+            await _turn.Inboxes.ThrowIfOutageAsync(e, Delivery.Token).ConfigureAwait(false);
             throw;
         }
     }
@@ -131,6 +127,7 @@ internal sealed class StepAttempt<T>
         }
 
         // A retry would take the result from the inbox, so this attempt must not have another one.
+        // The result is decoded again, because the step may have changed the state that CommitAsync has returned.
         work.CommitFailure?.Throw();
         return _inbox.Result is null ? next : _inbox.Decode();
     }
@@ -215,7 +212,7 @@ internal sealed class StepAttempt<T>
 
     private async Task StoreResultAsync(Transaction tx, ProcessRecord process, Next next)
     {
-        var current = await tx.GetAsync<T>(_turn.Id).ConfigureAwait(false) ?? throw ProcessObstacle.StateWasDeleted(_turn.Id);
+        var current = await _turn.GetStateAsync<T>(tx).ConfigureAwait(false);
         if (next.DecideAsync is not null)
         {
             next = await next.DecideAsync(current, tx).ConfigureAwait(false);
@@ -307,7 +304,7 @@ internal sealed class StepAttempt<T>
             return;
         }
 
-        var state = await tx.GetAsync<T>(_turn.Id).ConfigureAwait(false) ?? throw ProcessObstacle.StateWasDeleted(_turn.Id);
+        var state = await _turn.GetStateAsync<T>(tx).ConfigureAwait(false);
         Next next;
         try
         {

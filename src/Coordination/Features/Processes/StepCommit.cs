@@ -21,10 +21,10 @@ internal sealed record StoredResult(
     bool IsFinish,
     TimeSpan Delay);
 
-/// <summary>The final commit that a step or an undo may make in an inbox. All attempts of a visit have the same.</summary>
+/// <summary>Reads and writes the inbox entry that lets a step or an undo commit in SQL only once.</summary>
 /// <remarks>
-/// The entry of the inbox has the step's result, because Redis stores that later, in another commit. Before a process leaves a
-/// step that has no result, it closes the entry. A late attempt can then no longer commit.
+/// All attempts of a visit share one entry. It contains the step's result, because a crash can keep that from reaching Redis.
+/// Before a process leaves a step without a result, it closes the entry, so that a late attempt cannot commit.
 /// </remarks>
 internal sealed class StepCommit(ProcessTurn turn)
 {
@@ -59,11 +59,7 @@ internal sealed class StepCommit(ProcessTurn turn)
     /// <summary>Returns the text for an inbox. It refuses a result that Redis would refuse, because a commit in SQL is final.</summary>
     public string Encode(Next next)
     {
-        if (next.Step is { } step && !_process.Plan.Contains(step) && turn.Writer.Definition.Find(step) is not { Options.IsRetired: false })
-        {
-            throw ProcessRules.UnknownStep(step);
-        }
-
+        ProcessRules.ThrowIfStepIsUnknown(turn.Writer.Definition, _process, next);
         if (next.State is not null && !turn.Writer.Definition.State.IsInstanceOfType(next.State))
         {
             throw Misuse.Create($"The step returns a {next.State.GetType()}, but its process has a {turn.Writer.Definition.State}.");
@@ -99,30 +95,17 @@ internal sealed class StepCommit(ProcessTurn turn)
     /// <inheritdoc cref="Accept" path="/exception"/>
     public async Task FindAsync()
     {
-        foreach (var inbox in turn.Inboxes)
+        if (await turn.Inboxes.FindAsync(Id, Token).ConfigureAwait(false) is { } entry)
         {
-            if (await inbox.FindAsync(Id, Token).ConfigureAwait(false) is { } entry)
-            {
-                Accept(entry);
-                return;
-            }
+            Accept(entry);
         }
     }
 
     /// <summary>Refuses all later commits. Returns false if an attempt has already committed, which sets <see cref="Result"/>.</summary>
     public async Task<bool> TryCloseAsync()
     {
-        foreach (var inbox in turn.Inboxes)
-        {
-            var entry = await inbox.CloseAsync(Id).ConfigureAwait(false);
-            if (entry.Result is not null)
-            {
-                Accept(entry);
-                return false;
-            }
-        }
-
-        return true;
+        Result ??= await turn.Inboxes.CloseAsync(Id).ConfigureAwait(false);
+        return Result is null;
     }
 
     private static StoredResult Parse(string result) => JsonSerializer.Deserialize(result, ProcessJson.Default.StoredResult)!;

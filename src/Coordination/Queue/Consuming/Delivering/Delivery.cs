@@ -195,12 +195,10 @@ internal sealed class Delivery : UnitOfWork
         // The query of the SQL inbox has its own timeout.
         Run.Limit.StopTimer();
         using var scope = scopes.CreateScope();
-        foreach (var inbox in scope.ServiceProvider.GetServices<IInbox>())
+        var inboxes = new InboxSet(scope.ServiceProvider);
+        if (await inboxes.FindAsync(Mark.DeliveryId, Token).ConfigureAwait(false) is not null)
         {
-            if (await inbox.FindAsync(Mark.DeliveryId, Token).ConfigureAwait(false) is not null)
-            {
-                return true;
-            }
+            return true;
         }
 
         Run.Limit.RestartTimer();
@@ -219,11 +217,7 @@ internal sealed class Delivery : UnitOfWork
         }
         catch (Exception e)
         {
-            foreach (var inbox in scope.ServiceProvider.GetServices<IInbox>())
-            {
-                await inbox.ThrowIfOutageAsync(e, Token).ConfigureAwait(false);
-            }
-
+            await new InboxSet(scope.ServiceProvider).ThrowIfOutageAsync(e, Token).ConfigureAwait(false);
             throw;
         }
     }

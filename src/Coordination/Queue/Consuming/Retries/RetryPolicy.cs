@@ -8,10 +8,10 @@ internal sealed record RetryPolicy(int MaxAttempts, TimeSpan RetryDelay, TimeSpa
 
     /// <summary>Randomly shortens the retry delay by up to half, unless the handler has chosen the delay.</summary>
     public static TimeSpan DelayWithJitter(DeliveryDecision decision)
-    {
-        var jitter = decision.Outcome == EntryOutcome.Deferred ? 0 : Random.Shared.NextDouble() / 2;
-        return decision.Delay * (1 - jitter);
-    }
+        => decision.Outcome == EntryOutcome.Deferred ? decision.Delay : WithJitter(decision.Delay);
+
+    /// <summary>Randomly shortens a delay by up to half.</summary>
+    public static TimeSpan WithJitter(TimeSpan delay) => delay * (1 - (Random.Shared.NextDouble() / 2));
 
     /// <summary>Decides whether an exception counts as a failure, and what follows it.</summary>
     /// <param name="attempts">The earlier attempts.</param>
