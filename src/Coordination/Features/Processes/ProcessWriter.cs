@@ -105,15 +105,23 @@ internal sealed class ProcessWriter : IProcessWriter
             return;
         }
 
-        var stored = start.Payload!.ToRecord();
+        var state = ReadState(id, start.Payload!);
+        tx.Records.Write(new RecordWrite(State, id, State.Serialize(state), Timeout.InfiniteTimeSpan));
+        apply(rules => rules.Start(start.Tag));
+    }
+
+    /// <summary>Reads a new state, which another release may have written.</summary>
+    /// <exception cref="InvalidDataException">This instance cannot read the state, or would lose a part of it.</exception>
+    public object ReadState(string id, ProcessPayload payload)
+    {
+        var stored = payload.ToRecord();
         var state = State.Read(id, stored);
         if (State.HasUnknownProperties(stored))
         {
-            throw new InvalidDataException($"The first state of '{id}' has unknown properties. Upgrade this instance.");
+            throw new InvalidDataException($"The new state of '{id}' has unknown properties. Upgrade this instance.");
         }
 
-        tx.Records.Write(new RecordWrite(State, id, State.Serialize(state), Timeout.InfiniteTimeSpan));
-        apply(rules => rules.Start(start.Tag));
+        return state;
     }
 
     /// <inheritdoc cref="ProcessStore.Change"/>

@@ -72,13 +72,13 @@ internal sealed class StepCommit(ProcessTurn turn)
     }
 
     /// <summary>Returns the <see cref="Result"/> as the step has returned it.</summary>
-    /// <exception cref="InvalidDataException">This instance cannot read the state.</exception>
+    /// <inheritdoc cref="ProcessWriter.ReadState" path="/exception"/>
     public Next Decode()
     {
         var stored = Parse(Result!);
         return new Next
         {
-            State = stored.State is null ? null : turn.Writer.State.Read(turn.Id, stored.State.ToRecord()),
+            State = stored.State is null ? null : turn.Writer.ReadState(turn.Id, stored.State),
             Step = stored.Step,
             FailureReason = stored.FailureReason,
             IsFinish = stored.IsFinish,
