@@ -75,6 +75,8 @@ internal sealed class StepAttempt<T>
         }
     }
 
+    private static bool IsProgrammingError(Exception failure) => failure is PartitionException || Misuse.IsCauseOf(failure);
+
     private Activity? StartSpan()
     {
         var process = Writer.Definition.Name;
@@ -100,7 +102,7 @@ internal sealed class StepAttempt<T>
         {
             return await CallStepAsync().ConfigureAwait(false);
         }
-        catch (Exception e) when (_inbox.Result is not null && !Misuse.IsCauseOf(e))
+        catch (Exception e) when (_inbox.Result is not null && !IsProgrammingError(e))
         {
             _logger.LogWarning(e, "Step {Step} of process {ProcessId} failed after its commit in SQL, which counts.", _step.Name, _turn.Id);
             return _inbox.Decode();
@@ -179,10 +181,16 @@ internal sealed class StepAttempt<T>
 
     private ProcessObstacle? FindObstacle(Exception failure)
     {
-        if (failure is PartitionException || Misuse.IsCauseOf(failure))
+        if (IsProgrammingError(failure))
         {
             // Each retry would repeat the step's effects, and then meet the same error.
             return new ProcessObstacle(failure, MayHaveBegun: true, IsRetried: false);
+        }
+
+        if (failure is DuplicateValueException && _inbox.Result is not null)
+        {
+            // The step has committed in SQL, so it can no longer fail.
+            return new ProcessObstacle(failure, MayHaveBegun: true, IsRetried: true);
         }
 
         // A rolling update, a migration or a new permission can remove these causes.
