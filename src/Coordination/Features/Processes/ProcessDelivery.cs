@@ -29,8 +29,8 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
         }
         else
         {
-            await StoreResultFromInboxAsync().ConfigureAwait(false);
-            await turn.CommitAnywayAsync(ObeyAsync, Token).ConfigureAwait(false);
+            var isResultPending = !await TryStoreResultFromInboxAsync().ConfigureAwait(false);
+            await turn.CommitAnywayAsync((tx, process) => ObeyAsync(tx, process, isResultPending), Token).ConfigureAwait(false);
         }
 
         if (Message.Command == ProcessCommand.Signal && turn.Process.Status == ProcessStatus.Completed)
@@ -57,24 +57,62 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
     }
 
     /// <summary>Stores the result of a failed attempt that has committed in SQL, before a cancellation or a skip leaves its step.</summary>
-    private async Task StoreResultFromInboxAsync()
+    /// <returns>false if the step has such a result, and this instance cannot store it; otherwise, true.</returns>
+    private async Task<bool> TryStoreResultFromInboxAsync()
     {
         if (turn.Inboxes.IsEmpty || Message.Command is not (ProcessCommand.Cancel or ProcessCommand.Skip))
         {
-            return;
+            return true;
         }
 
         await turn.LoadAsync().ConfigureAwait(false);
         var process = turn.Process;
         var leavesStep = Message.Command == ProcessCommand.Cancel ? !process.IsUndoing : process.IsAt(Message.Visit);
-        if (process.HasBegun && leavesStep && !await new StepCommit(turn).TryCloseAsync().ConfigureAwait(false))
+        var commit = new StepCommit(turn);
+        if (!process.HasBegun || !leavesStep || await commit.TryCloseAsync().ConfigureAwait(false))
         {
-            await AdvanceAsync().ConfigureAwait(false);
+            return true;
+        }
+
+        await AdvanceAsync().ConfigureAwait(false);
+        if (Message.Command == ProcessCommand.Skip && turn.Process.IsAt(process.Visit))
+        {
+            await SkipWithStateAsync(commit).ConfigureAwait(false);
+        }
+
+        return !turn.Process.IsAt(process.Visit);
+    }
+
+    /// <summary>Skips a step that this instance cannot finish, and keeps its committed state for a later undo.</summary>
+    private async Task SkipWithStateAsync(StepCommit commit)
+    {
+        try
+        {
+            await turn.CommitAsync(WriteAsync, Token).ConfigureAwait(false);
+        }
+        catch (Exception e) when (!IsInterruption(e))
+        {
+            // A skip is the operator's last resort, so it must work without the state too.
+            logger.LogWarning(
+                e,
+                "Process {Process} {ProcessId} skips step {Step}, and discards the result of its commit in SQL.",
+                Writer.Definition.Name, turn.Id, turn.Process.Step);
+        }
+
+        Task WriteAsync(Transaction tx, ProcessRecord process)
+        {
+            if (commit.Decode().State is T state)
+            {
+                tx.Set(turn.Id, state);
+                turn.Change(tx, process, rules => rules.SkipAfterSuccess());
+            }
+
+            return Task.CompletedTask;
         }
     }
 
     /// <summary>Applies the message. Applying it again has no effect, so it needs no mark.</summary>
-    private async Task ObeyAsync(Transaction tx, ProcessRecord process)
+    private async Task ObeyAsync(Transaction tx, ProcessRecord process, bool isResultPending)
     {
         if (process.Tag == Message.Tag && Message.Command != ProcessCommand.Cancel)
         {
@@ -89,6 +127,10 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
                 break;
             case ProcessCommand.Signal:
                 await ReceiveAsync(tx, process).ConfigureAwait(false);
+                break;
+            case ProcessCommand.Cancel when isResultPending:
+                Writer.Store.DeleteCancellation(tx, turn.Id);
+                turn.Change(tx, process, rules => rules.PostponeCancellation(Message.Reason!));
                 break;
             case ProcessCommand.Cancel:
                 Writer.Store.DeleteCancellation(tx, turn.Id);

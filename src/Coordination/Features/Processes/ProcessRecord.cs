@@ -47,6 +47,9 @@ internal sealed class ProcessRecord
 
     public string? UndoReason { get; set; }
 
+    /// <summary>Gets or sets the reason of a cancellation that waits for the current step's result; null if none waits.</summary>
+    public string? PostponedCancellation { get; set; }
+
     public string? AwaitedSignal { get; set; }
 
     /// <summary>Gets or sets the time on Redis's clock by which the awaited signal must arrive; null if there is none.</summary>

@@ -107,7 +107,13 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
 
         // If the last step cannot be taken back, undoing the others would leave half of the work.
         var isFinal = !step.HasUndo || step.Options.IsPivot;
-        Proceed(next, isFinal && IsLast(next) ? null : cancellation);
+        if (isFinal && IsLast(next))
+        {
+            process.PostponedCancellation = null;
+            cancellation = null;
+        }
+
+        Proceed(next, cancellation);
     }
 
     public void EndUndo()
@@ -246,6 +252,20 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         }
 
         BeginUndo("Cancelled", reason);
+    }
+
+    /// <summary>Cancels the process when it leaves its step, because the undo needs a result that is still in an inbox.</summary>
+    public void PostponeCancellation(string reason)
+    {
+        Note($"A cancellation waits for the result that the step has committed in SQL: {reason}");
+        process.PostponedCancellation ??= Shorten(reason);
+    }
+
+    /// <summary>Skips a step that has succeeded in another release.</summary>
+    public void SkipAfterSuccess()
+    {
+        RememberUndo(hasSucceeded: true);
+        Skip();
     }
 
     public void Retry()
@@ -401,6 +421,12 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
     /// <summary>Moves to a step, or to the end if the step is null.</summary>
     private void Enter(string? step, TimeSpan delay = default)
     {
+        if (process is { PostponedCancellation: { } reason, IsUndoing: false })
+        {
+            BeginUndo("Cancelled", reason);
+            return;
+        }
+
         // The hook gets a commit of its own, so that its exception cannot discard the result of the last step.
         var endsNow = step is null && delay <= TimeSpan.Zero && definition is { OnEnd: null, Steps.Count: > 0 };
         if (endsNow)
