@@ -73,6 +73,12 @@ internal sealed class ProcessRecord
     [JsonIgnore]
     public bool IsUndoing => UndoReason is not null;
 
+    /// <summary>Gets a text that identifies one visit of a step. The undo of that visit has the same text.</summary>
+    [JsonIgnore]
+    public string IdempotencyKey => HashOf($"{Seed} {CurrentUndo?.Visit ?? Visit} {Step}");
+
+    private PendingUndo? CurrentUndo => IsUndoing ? Undos.LastOrDefault() : null;
+
     public static string NewTag() => RandomNumberGenerator.GetHexString(24, lowercase: true);
 
     /// <summary>Returns a random first visit, so that a late retry or skip does not match a new process with the same id.</summary>
@@ -106,15 +112,14 @@ internal sealed class ProcessRecord
 
     public StepContext CreateContext(string id, StepCommit? commit = null)
     {
-        var undo = IsUndoing ? Undos[^1] : null;
         return new StepContext
         {
             ProcessId = id,
-            IdempotencyKey = HashOf($"{Seed} {undo?.Visit ?? Visit} {Step}"),
+            IdempotencyKey = IdempotencyKey,
             Step = Step!,
             Attempt = Failures + 1,
             UndoReason = UndoReason,
-            HasStepSucceeded = undo is { HasSucceeded: true },
+            HasStepSucceeded = CurrentUndo is { HasSucceeded: true },
             Commit = commit,
         };
     }

@@ -33,7 +33,12 @@ internal sealed class StepCommit(ProcessTurn turn)
 
     private readonly ProcessRecord _process = turn.Process;
 
-    public string Id => $"process:{turn.Writer.Definition.Name}:{_process.Seed}:{_process.Visit}:{(IsUndo ? "undo" : "run")}";
+    /// <summary>Gets the id of the inbox's entry.</summary>
+    /// <remarks>
+    /// The current visit alone is not enough. After Redis has lost data, a process can reach another step with the same
+    /// visit, or the same undo with another visit.
+    /// </remarks>
+    public string Id => $"process:{turn.Writer.Definition.Name}:{_process.IdempotencyKey}:{(IsUndo ? "undo" : "run")}";
 
     public bool IsUndo => _process.IsUndoing;
 
