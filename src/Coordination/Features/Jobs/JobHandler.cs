@@ -91,6 +91,13 @@ internal sealed class JobHandler : EventRoute
             return delivery.Handled();
         }
 
+        // Such a job does not run again, so only the inbox shows that an interrupted attempt has committed in SQL.
+        var mayGiveUp = _job.Options.AtMostOnce && delivery.IsRepeated;
+        if (mayGiveUp && await delivery.IsInInboxAsync(_environment.Scopes).ConfigureAwait(false))
+        {
+            return await FinishAsync(delivery, RecurringJobOutcome.Succeeded, interrupted).ConfigureAwait(false);
+        }
+
         if (await TryAcquireAsync(due, interrupted).ConfigureAwait(false) is not { } lease)
         {
             return delivery.Deferred(s_retryDelay);
