@@ -389,8 +389,7 @@ public abstract class ProcessCases : ProcessHosts
         await WriteAsync(tx => ids.ForEach(id => tx.Signal<Trip>(id, new Approved("ann"))));
         await Task.WhenAll(ids.Select(id => UntilAsync(Stuck, id)));
 
-        // A retry can move a process in the list while the call reads it, so an operator repeats the call for the rest.
-        await Eventually.TrueAsync(async () => await Trips.RepairAllAsync<Trip>(repair, Stuck, "survey") == 0, "none is left");
+        Assert.Equal(ids.Count, await Trips.RepairAllAsync<Trip>(repair, Stuck, "survey"));
 
         await Task.WhenAll(ids.Select(id => UntilAsync(end, id)));
         Assert.All(Calls.GroupBy(call => call.Context.ProcessId, call => call.Name), own => Assert.Equal(calls, string.Join(", ", own)));

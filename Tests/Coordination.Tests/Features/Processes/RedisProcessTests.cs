@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Tests.Support.Processes;
 using AspireRedis.Harness;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
@@ -15,6 +16,18 @@ public sealed class RedisProcessTests(RedisFixture redis) : ProcessCases, IClass
         await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
         object[] arguments = ["SETUSER", Name, "on", ">secret", .. rules.ToString().Split(' ')];
         await connection.GetDatabase().ExecuteAsync("ACL", arguments);
+    }
+
+    [Fact]
+    public async Task Repair_of_all_finds_each_process_although_retries_reorder_the_list()
+    {
+        var ids = Enumerable.Range(0, 300).Select(number => $"acme/{number}").ToList();
+        On["mail"] = _ => throw new RetryLaterException(TimeSpan.FromMilliseconds(1));
+        await DeployAsync("mail");
+        await WriteAsync(tx => ids.ForEach(id => tx.Start(id, new Trip())));
+        await Eventually.TrueAsync(() => Calls.Count > ids.Count, "the retries have begun");
+
+        Assert.Equal(ids.Count, await Trips.RepairAllAsync<Trip>(ProcessRepair.Cancel, ProcessStatus.Running));
     }
 
     protected override void Connect(HostApplicationBuilder builder)

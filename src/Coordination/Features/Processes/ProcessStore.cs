@@ -10,6 +10,7 @@ namespace AspireRedis.Coordination;
 internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
 {
     private const int PageSize = 50;
+    private const int IdsPerRead = 1000;
     private const string CancelledByOperator = "An operator has cancelled the process.";
 
     // The message of a cancellation deletes its flag. This time matters only if someone deletes the message.
@@ -77,27 +78,18 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
         }
 
         // All are listed first. A repaired process moves in the list, and could be skipped at two steps.
-        Dictionary<string, int> visits = [];
-        string? cursor = null;
-        do
+        var lists = Layout.Tags.Select(tag => ReadIdsAsync(ListOf(tag, status, step), cancellationToken));
+        var parts = await Task.WhenAll(lists).ConfigureAwait(false);
+        var count = 0;
+        foreach (var ids in parts.SelectMany(part => part).Chunk(PageSize))
         {
-            var page = await ListAsync(status, step, cursor, cancellationToken).ConfigureAwait(false);
-            foreach (var process in page.Items)
-            {
-                visits.TryAdd(process.Id, process.Record.Visit);
-            }
-
-            cursor = page.Next;
-        }
-        while (cursor is not null);
-
-        foreach (var chunk in visits.Chunk(PageSize))
-        {
-            var requests = chunk.Select(process => RepairAsync(process.Key, process.Value, repair, cancellationToken));
+            var processes = await GetMatchingAsync(ids, status, step, cancellationToken).ConfigureAwait(false);
+            var requests = processes.Select(process => RepairAsync(process.Id, process.Record.Visit, repair, cancellationToken));
             await Task.WhenAll(requests).ConfigureAwait(false);
+            count += processes.Count;
         }
 
-        return visits.Count;
+        return count;
     }
 
     /// <summary>Returns a process; null if it has not started, or was deleted.</summary>
@@ -199,11 +191,10 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
         var parts = await Task.WhenAll(queries).ConfigureAwait(false);
         var entries = parts.SelectMany(part => part).OrderDescending(IndexEntry.Order).ToList();
 
-        var reads = entries.Take(PageSize).Select(entry => GetAsync(entry.Id, cancellationToken));
-        var found = await Task.WhenAll(reads).ConfigureAwait(false);
-        var matching = found.OfType<ProcessInfo>().Where(process => process.Status == status && (step is null || process.Step == step));
+        var ids = entries.Take(PageSize).Select(entry => entry.Id);
+        var matching = await GetMatchingAsync(ids, status, step, cancellationToken).ConfigureAwait(false);
         var next = entries.Count > PageSize ? entries[PageSize - 1].ToCursor() : null;
-        return new Page<ProcessInfo>([.. matching], next);
+        return new Page<ProcessInfo>(matching, next);
     }
 
     private static void Index(Transaction tx, IEnumerable<string> lists, string id, DateTimeOffset? time)
@@ -217,6 +208,33 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
     /// <summary>Returns the time by which a list sorts a process. A wait without a deadline is never overdue.</summary>
     private static DateTimeOffset ListTimeOf(ProcessRecord process, DateTimeOffset now)
         => process.DueAt ?? (process.Status == ProcessStatus.Waiting ? now + ProcessDefinition.MaxWait : now);
+
+    /// <summary>Reads a whole list in ascending order. A retry gives its process a later time, so the read cannot miss it.</summary>
+    private async Task<HashSet<string>> ReadIdsAsync(string list, CancellationToken cancellationToken)
+    {
+        HashSet<string> ids = [];
+        IndexEntry[] entries = [];
+        do
+        {
+            entries = await store.Storage.ListAsync(list, entries.LastOrDefault(), IdsPerRead, descending: false, cancellationToken)
+                .ConfigureAwait(false);
+            ids.UnionWith(entries.Select(entry => entry.Id));
+        }
+        while (entries.Length == IdsPerRead);
+
+        return ids;
+    }
+
+    /// <summary>Returns the listed processes that still have the given status and step.</summary>
+    private async Task<List<ProcessInfo>> GetMatchingAsync(
+        IEnumerable<string> ids,
+        ProcessStatus status,
+        string? step,
+        CancellationToken cancellationToken)
+    {
+        var found = await Task.WhenAll(ids.Select(id => GetAsync(id, cancellationToken))).ConfigureAwait(false);
+        return [.. found.OfType<ProcessInfo>().Where(process => process.Status == status && (step is null || process.Step == step))];
+    }
 
     private void RequestDelivery(Transaction tx, string id, ProcessRecord process, DateTimeOffset now)
     {
