@@ -60,6 +60,19 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
         }
     }
 
+    /// <summary>Throws if a context opens its connection again inside a final commit.</summary>
+    /// <remarks>
+    /// EF Core ignores a failure to release a savepoint. If the connection has broken there, its next command reconnects and
+    /// runs outside the transaction. The inbox would then get its row although the changes were rolled back.
+    /// </remarks>
+    public static void ThrowIfReconnecting(DbContext? other)
+    {
+        if (other is not null && Find(other) is { _stage: Stage.Changing })
+        {
+            throw new TransactionLostException();
+        }
+    }
+
     /// <summary>Runs a function in a transaction, and returns the inbox's row. That may be from an earlier commit.</summary>
     /// <param name="function">Makes the changes, and returns the row's <see cref="InboxMark.Result"/>.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>

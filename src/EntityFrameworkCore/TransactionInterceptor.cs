@@ -7,11 +7,18 @@ namespace AspireRedis.EntityFrameworkCore;
 
 /// <summary>Rejects a commit while an event of its transaction is not saved, and wakes the relay after a commit.</summary>
 /// <remarks>Contexts without an outbox get it too, because they can commit a shared transaction.</remarks>
-internal sealed class TransactionInterceptor<TContext> : IDbTransactionInterceptor, IDbContextOptionsConfiguration<TContext>
+internal sealed class TransactionInterceptor<TContext>
+    : IDbTransactionInterceptor, IDbConnectionInterceptor, IDbContextOptionsConfiguration<TContext>
     where TContext : DbContext
 {
     public void Configure(IServiceProvider serviceProvider, DbContextOptionsBuilder optionsBuilder)
         => optionsBuilder.AddInterceptors(this);
+
+    public InterceptionResult ConnectionOpening(DbConnection connection, ConnectionEventData eventData, InterceptionResult result)
+    {
+        SqlCommit.ThrowIfReconnecting(eventData.Context);
+        return result;
+    }
 
     public DbTransaction TransactionStarted(DbConnection connection, TransactionEndEventData eventData, DbTransaction result)
     {
@@ -56,6 +63,10 @@ internal sealed class TransactionInterceptor<TContext> : IDbTransactionIntercept
             events.OnRolledBack();
         }
     }
+
+    public ValueTask<InterceptionResult> ConnectionOpeningAsync(
+        DbConnection connection, ConnectionEventData eventData, InterceptionResult result, CancellationToken cancellationToken)
+        => new(ConnectionOpening(connection, eventData, result));
 
     public ValueTask<DbTransaction> TransactionStartedAsync(
         DbConnection connection, TransactionEndEventData eventData, DbTransaction result, CancellationToken cancellationToken)

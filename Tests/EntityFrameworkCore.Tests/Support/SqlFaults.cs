@@ -19,6 +19,9 @@ public sealed class SqlFaults : DbCommandInterceptor, IDbTransactionInterceptor,
     /// <summary>Gets or sets a function that runs before each attempt to connect.</summary>
     public Func<Task> BeforeConnect { get; set; } = () => Task.CompletedTask;
 
+    /// <summary>Gets or sets a function that runs before a savepoint is released.</summary>
+    public Func<DbConnection, Task> BeforeSavepointRelease { get; set; } = _ => Task.CompletedTask;
+
     /// <summary>Returns true for the query with which the relay reads new rows.</summary>
     public static bool ReadsNewRows(string sql)
         => sql.Replace("\"", "", StringComparison.Ordinal).Contains("RetryAt IS NULL", StringComparison.OrdinalIgnoreCase);
@@ -27,6 +30,13 @@ public sealed class SqlFaults : DbCommandInterceptor, IDbTransactionInterceptor,
         DbConnection connection, ConnectionEventData eventData, InterceptionResult result, CancellationToken cancellationToken = default)
     {
         await BeforeConnect();
+        return result;
+    }
+
+    public async ValueTask<InterceptionResult> ReleasingSavepointAsync(
+        DbTransaction transaction, TransactionEventData eventData, InterceptionResult result, CancellationToken cancellationToken = default)
+    {
+        await BeforeSavepointRelease(transaction.Connection!);
         return result;
     }
 
