@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text.Json.Serialization;
 
 namespace AspireRedis.Benchmarks;
 
@@ -26,7 +25,3 @@ internal sealed record Measurement(string Name, double Value, string Unit, strin
         };
     }
 }
-
-[JsonSourceGenerationOptions(WriteIndented = true, PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
-[JsonSerializable(typeof(IReadOnlyList<Measurement>))]
-internal sealed partial class MeasurementJson : JsonSerializerContext;

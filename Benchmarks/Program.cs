@@ -28,8 +28,8 @@ var suite = args.Length > 0 ? Array.Find(suites, s => s.Name == args[0]) : null;
 if (suite is null)
 {
     Console.Error.WriteLine(
-        $"Benchmarks SUITE [--quick] [--json FILE] [--report FOLDER]; suites: {string.Join(", ", suites.Select(s => s.Name))}; "
-        + $"orders also [{Partitions} N]");
+        "Benchmarks SUITE [--quick] [--disk local|slow|none] [--json FILE] [--report FOLDER]; "
+        + $"suites: {string.Join(", ", suites.Select(s => s.Name))}; orders also [{Partitions} N]");
     return 2;
 }
 if (partitions is < 1 or > ShopPartitions.MaxCount || (args.Contains(Partitions) && suite is not OrdersSuite))
@@ -37,19 +37,31 @@ if (partitions is < 1 or > ShopPartitions.MaxCount || (args.Contains(Partitions)
     Console.Error.WriteLine($"{Partitions} is only for the suite orders, and must be a number from 1 to {ShopPartitions.MaxCount}.");
     return 2;
 }
-var quick = args.Contains("--quick");
-var result = await suite.RunAsync(quick);
-foreach (var m in result.Measurements)
+var disks = suite.Disks.Where(disk => disk.Name == (Option("--disk") ?? disk.Name)).ToList();
+if (disks.Count == 0)
 {
-    Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{m.Name,-48} {m.Value,10:0.000} {m.Unit,-8} {m.Target}"));
+    Console.Error.WriteLine($"For this suite, --disk must be one of: {string.Join(", ", suite.Disks.Select(disk => disk.Name))}.");
+    return 2;
+}
+var quick = args.Contains("--quick");
+OrderedDictionary<Disk, SuiteResult> results = [];
+foreach (var disk in disks)
+{
+    Console.WriteLine($"== {disk.Title}");
+    results[disk] = await disk.RunAsync(suite, quick);
+    foreach (var m in results[disk].Measurements)
+    {
+        Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{m.Name,-48} {m.Value,10:0.000} {m.Unit,-8} {m.Target}"));
+    }
 }
 if (Option("--json") is { } json)
 {
-    await File.WriteAllTextAsync(json, JsonSerializer.Serialize(result.Measurements, MeasurementJson.Default.IReadOnlyListMeasurement));
+    var byDisk = results.ToDictionary(result => result.Key.Name, result => result.Value.Measurements);
+    await File.WriteAllTextAsync(json, JsonSerializer.Serialize(byDisk, JsonSerializerOptions.Web));
 }
 if (Option("--report") is { } folder)
 {
-    await Report.WriteAsync(folder, suite, result, quick);
+    await Report.WriteAsync(folder, suite, results, quick);
 }
 return 0;
 

@@ -9,7 +9,7 @@ internal static class Report
 {
     private const string Results = "## Results";
 
-    public static async Task WriteAsync(string folder, ISuite suite, SuiteResult result, bool quick)
+    public static async Task WriteAsync(string folder, ISuite suite, OrderedDictionary<Disk, SuiteResult> results, bool quick)
     {
         Directory.CreateDirectory(folder);
         var path = Path.Combine(folder, suite.Name + ".md");
@@ -21,17 +21,8 @@ internal static class Report
             $"`dotnet run -c Release --project Benchmarks -- {suite.Name}{(quick ? " --quick" : "")}`, "
             + $"{DateTime.UtcNow:yyyy-MM-dd}, {Environment.ProcessorCount} cores. [How to read the figures](README.md)");
         page.AppendLine();
-        var missed = result.Measurements.Where(m => m.MissesTarget()).Select(m => $"`{m.Name}`").DefaultIfEmpty("none");
-        page.AppendLine(CultureInfo.InvariantCulture, $"**Missed targets:** {string.Join(", ", missed)}.");
-        page.AppendLine();
-        page.AppendLine("| name | value | unit | target |");
-        page.AppendLine("|---|---:|---|---|");
-        foreach (var m in result.Measurements)
-        {
-            var target = m.MissesTarget() ? $"{m.Target}: **missed**" : m.Target;
-            page.AppendLine(CultureInfo.InvariantCulture, $"| `{m.Name}` | {m.Value:0.###} | {m.Unit} | {target} |");
-        }
-        foreach (var chart in result.Charts)
+        AppendTable(page, suite, results);
+        foreach (var chart in results.Values.First().Charts)
         {
             var file = chart.FileName + ".svg";
             // Without this padding, labels would be cut off, because browsers draw text wider than the exporter expects.
@@ -44,5 +35,21 @@ internal static class Report
             page.AppendLine(CultureInfo.InvariantCulture, $"![{chart.Caption}]({file})");
         }
         await File.WriteAllTextAsync(path, page.ToString());
+    }
+
+    private static void AppendTable(StringBuilder page, ISuite suite, OrderedDictionary<Disk, SuiteResult> results)
+    {
+        var titles = results.Keys.Select(disk => disk.Title).ToList();
+        page.AppendLine(CultureInfo.InvariantCulture, $"| name | {string.Join(" | ", titles)} | unit | target ({suite.TargetDisk.Title}) |");
+        page.AppendLine(CultureInfo.InvariantCulture, $"|---|{string.Concat(titles.Select(_ => "---:|"))}---|---|");
+        foreach (var row in results.Values.SelectMany(result => result.Measurements).DistinctBy(m => m.Name))
+        {
+            var values = results.Keys.Select(disk => Find(disk, row.Name)?.Value.ToString("0.###", CultureInfo.InvariantCulture));
+            var judged = Find(suite.TargetDisk, row.Name) ?? row;
+            var target = judged.MissesTarget() ? $"{row.Target}: **missed**" : row.Target;
+            page.AppendLine(CultureInfo.InvariantCulture, $"| `{row.Name}` | {string.Join(" | ", values)} | {row.Unit} | {target} |");
+        }
+
+        Measurement? Find(Disk disk, string name) => results.GetValueOrDefault(disk)?.Measurements.FirstOrDefault(m => m.Name == name);
     }
 }

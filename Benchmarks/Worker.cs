@@ -16,7 +16,10 @@ internal static class Worker
         {
             all = [typeof(Worker).Assembly.Location, .. all];
         }
-        return Process.Start(new ProcessStartInfo(own, all) { RedirectStandardOutput = true })!;
+        var start = new ProcessStartInfo(own, all) { RedirectStandardOutput = true };
+        // A worker lives for seconds. With tiered compilation, it would spend up to half of that time in the compiler.
+        start.Environment["DOTNET_TieredCompilation"] = "0";
+        return Process.Start(start)!;
     }
 
     /// <summary>Waits until the worker has succeeded, and returns its output.</summary>

@@ -32,12 +32,14 @@ internal sealed class ClusterSuite : ISuite
 
     public string Name => "cluster";
 
+    public IReadOnlyList<Disk> Disks => [Disk.Local, Disk.Slow, Disk.None];
+
     public async Task<SuiteResult> RunAsync(bool quick)
     {
         var rounds = quick ? 3 : 7;
-        var single = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1, Sentinels = 0, Persistence = RedisPersistence.None });
+        var single = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1, Sentinels = 0, Persistence = Disk.Current.Persistence });
         await using var server = await LocalRedis.StartAsync(single);
-        var topology = RedisClusterTopology.Create(new RedisClusterOptions { Persistence = RedisPersistence.None });
+        var topology = RedisClusterTopology.Create(new RedisClusterOptions { Persistence = Disk.Current.Persistence });
         await using var cluster = await LocalCluster.StartAsync(topology);
         await using var one = await RedisDeployment.ConnectAsync(single.ConnectionString);
         await using var many = await RedisDeployment.ConnectAsync(topology.ConnectionString);

@@ -7,6 +7,8 @@ internal sealed class GlueSuite : ISuite
 {
     public string Name => "glue";
 
+    public IReadOnlyList<Disk> Disks => [Disk.Local, Disk.Slow, Disk.None];
+
     public async Task<SuiteResult> RunAsync(bool quick)
     {
         List<Measurement> measurements = [];

@@ -1,5 +1,4 @@
 using System.Globalization;
-using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 
@@ -10,11 +9,13 @@ internal sealed class LocksSuite : ISuite
 {
     public string Name => "locks";
 
+    public IReadOnlyList<Disk> Disks => [Disk.Local, Disk.Slow, Disk.None];
+
     public async Task<SuiteResult> RunAsync(bool quick)
     {
         var round = TimeSpan.FromSeconds(quick ? 0.5 : 2);
         var window = TimeSpan.FromSeconds(quick ? 5 : 20);
-        var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
+        var topology = RedisTopology.Create(Disk.Current.Servers);
         await using var redis = await LocalRedis.StartAsync(topology);
         List<Measurement> measurements =
         [

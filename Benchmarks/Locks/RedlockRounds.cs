@@ -22,7 +22,7 @@ internal static class RedlockRounds
     public static async Task<Measurement> RunAsync(TimeSpan round)
     {
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, LockNodes = Nodes,
-            Persistence = RedisPersistence.None });
+            Persistence = Disk.Current.Persistence });
         await using var redis = await LocalRedis.StartAsync(topology);
         var connections = await Task.WhenAll(topology.LockNodeConnectionStrings.Select(ConnectAsync));
         var databases = connections.Select(c => c.GetDatabase()).ToArray();

@@ -33,7 +33,7 @@ internal static class UncontendedLeases
             => client.Commands.EvaluateAsync(s_sell, [$"item:{worker}"], [1], new() { Locks = [$"uncontended:{worker}"] });
     }
 
-    /// <summary>Measures another lock library in the same way.</summary>
+    /// <summary>Measures another lock library in the same way, and compares our free lease with its own.</summary>
     public static async Task<IReadOnlyList<Measurement>> RunAsync(
         DotNetPeer peer, string connectionString, int concurrency, TimeSpan round)
     {
@@ -43,8 +43,14 @@ internal static class UncontendedLeases
         return
         [
             await CompareAsync($"{name}.uncontended", "a peer", concurrency, round, LeaseAsync, i => TextbookAsync(client, i)),
+            await CompareAsync($"lease.{name}.uncontended", "at most 1.1", concurrency, round, OursAsync, LeaseAsync),
             await CompareAsync($"{name}.guarded", "a peer", concurrency, round, GuardedAsync, i => SellAsync(client, i)),
         ];
+
+        async Task OursAsync(int worker)
+        {
+            await using var lease = await client.Leases.AcquireAsync($"uncontended:{worker}");
+        }
 
         async Task LeaseAsync(int worker)
         {

@@ -1,4 +1,3 @@
-using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 
@@ -13,7 +12,7 @@ internal static class RateLimitRounds
     {
         var round = TimeSpan.FromSeconds(quick ? 0.5 : 2);
         var length = TimeSpan.FromSeconds(quick ? 5 : 20);
-        var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
+        var topology = RedisTopology.Create(Disk.Current.Servers);
         await using var redis = await LocalRedis.StartAsync(topology);
         List<Measurement> measurements = [];
         foreach (var concurrency in new[] { 1, 50 })

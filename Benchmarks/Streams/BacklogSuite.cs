@@ -1,6 +1,5 @@
 using System.Globalization;
 using AspireRedis.Coordination;
-using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using StackExchange.Redis;
@@ -21,9 +20,11 @@ internal sealed class BacklogSuite : ISuite
 
     public string Name => "backlog";
 
+    public IReadOnlyList<Disk> Disks => [Disk.Local, Disk.Slow, Disk.None];
+
     public async Task<SuiteResult> RunAsync(bool quick)
     {
-        var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
+        var topology = RedisTopology.Create(Disk.Current.Servers);
         await using var redis = await LocalRedis.StartAsync(topology);
         await using var client = await StreamClient.ConnectAsync($"{topology.ConnectionString},allowAdmin=true");
         var server = client.Deployment.Connection.GetServers()[0];

@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using AspireRedis.Coordination;
-using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
@@ -24,9 +23,11 @@ internal sealed class FairnessSuite : ISuite
 
     public string Name => "fairness";
 
+    public IReadOnlyList<Disk> Disks => [Disk.Local, Disk.Slow, Disk.None];
+
     public async Task<SuiteResult> RunAsync(bool quick)
     {
-        var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
+        var topology = RedisTopology.Create(Disk.Current.Servers);
         await using var redis = await LocalRedis.StartAsync(topology);
         var connection = $"{topology.ConnectionString},allowAdmin=true";
         var events = QuietPerSecond * (quick ? 5 : 15);
@@ -159,7 +160,6 @@ internal sealed class FairnessSuite : ISuite
         {
             var client = await StreamClient.ConnectAsync(connection);
             var redis = new ServiceCollection().AddSingleton(client.Deployment).AddSingleton(handleAsync).AddRedisCoordinationCore()
-                .Configure(options => options.Durability = Durability.Memory)
                 .ConfigureEvent<BenchmarkEvent>(events => events.FairnessKey = message => message.UserId)
                 .AddHandler<BenchmarkEvent, Handler>("fair", group =>
                 {

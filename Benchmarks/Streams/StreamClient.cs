@@ -5,7 +5,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Benchmarks.Streams;
 
-/// <summary>Represents a client process that publishes and handles events at level Memory. Each key must have a hash tag.</summary>
+/// <summary>Represents a client process that publishes and handles events. Each key must have a hash tag.</summary>
 /// <param name="deployment">The deployment, which is disposed with the client.</param>
 internal sealed class StreamClient(RedisDeployment deployment) : IAsyncDisposable
 {
@@ -29,7 +29,9 @@ internal sealed class StreamClient(RedisDeployment deployment) : IAsyncDisposabl
             .BuildServiceProvider();
         var consumers = services.GetRequiredService<DeploymentRoot>().Consumers;
         await consumers.StartAsync(stopping);
-        await consumers.ExecuteTask!;
+        await consumers.ExecuteTask!.WaitAsync(stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await consumers.StopAsync(CancellationToken.None);
+        await consumers.ExecuteTask;
     }
 
     public ValueTask DisposeAsync() => deployment.DisposeAsync();
@@ -38,7 +40,7 @@ internal sealed class StreamClient(RedisDeployment deployment) : IAsyncDisposabl
         => _publishers.GetOrAdd(key, static (key, client) => client.Configure(key).Services.BuildServiceProvider(), this);
 
     private RedisCoordinationBuilder Configure(string key) => new ServiceCollection().AddSingleton(deployment).AddRedisCoordinationCore()
-        .Configure(options => options.Durability = Durability.Memory).ConfigureEvent<BenchmarkEvent>(events => events.Stream = key);
+        .ConfigureEvent<BenchmarkEvent>(events => events.Stream = key);
 
     private sealed class Handler(Action<BenchmarkEvent> handle) : IEventHandler<BenchmarkEvent>
     {

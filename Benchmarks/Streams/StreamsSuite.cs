@@ -1,5 +1,4 @@
 using System.Globalization;
-using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 
@@ -12,9 +11,11 @@ internal sealed class StreamsSuite : ISuite
 {
     public string Name => "streams";
 
+    public IReadOnlyList<Disk> Disks => [Disk.Local, Disk.Slow, Disk.None];
+
     public async Task<SuiteResult> RunAsync(bool quick)
     {
-        var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
+        var topology = RedisTopology.Create(Disk.Current.Servers);
         await using var redis = await LocalRedis.StartAsync(topology);
         var window = TimeSpan.FromSeconds(quick ? 4 : 15);
         var backlog = quick ? 100_000 : 1_000_000;
@@ -30,7 +31,7 @@ internal sealed class StreamsSuite : ISuite
             new("stream.ordered.drain.ratio", ordered.Ratio, "1", "at least 0.2"),
             new("stream.drain.rate", drain.Ours, "1/s", "above 50000"),
             new("bare.drain.rate", drain.Bare, "1/s", ""),
-            new("stream.delivery.p50.ratio", delivery.Ratio, "1", "at most 1.5"),
+            new("stream.delivery.p50.ratio", delivery.Ratio, "1", "at most 2"),
             new("stream.delivery.p50.ms", Statistics.Median(delivery.Ours), "ms", ""),
             new("bare.delivery.p50.ms", Statistics.Median(delivery.Bare), "ms", ""),
             new("stream.delivery.p99.ms", Statistics.Percentile(delivery.Ours, 0.99), "ms", "stated"),

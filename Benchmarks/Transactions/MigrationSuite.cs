@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
-using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
@@ -15,10 +14,12 @@ internal sealed class MigrationSuite : ISuite
 
     public string Name => "migration";
 
+    public IReadOnlyList<Disk> Disks => [Disk.Local, Disk.Slow, Disk.None];
+
     public async Task<SuiteResult> RunAsync(bool quick)
     {
         var count = quick ? 100_000 : 1_000_000;
-        var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
+        var topology = RedisTopology.Create(Disk.Current.Servers);
         await using var redis = await LocalRedis.StartAsync(topology);
         using var old = await StartAsync(topology, _ => { });
         foreach (var numbers in Enumerable.Range(0, count).Chunk(1000))

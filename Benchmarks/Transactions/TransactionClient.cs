@@ -14,7 +14,7 @@ internal sealed class TransactionClient(string connectionString) : IAsyncDisposa
     private readonly ServiceProvider _services = new ServiceCollection().AddLogging()
         .AddSingleton<IConfiguration>(
             new ConfigurationBuilder().AddInMemoryCollection([new("ConnectionStrings:redis", connectionString)]).Build())
-        .AddRedisCoordinationCore().Configure(options => options.Durability = Durability.Memory).Services.BuildServiceProvider();
+        .AddRedisCoordinationCore().Services.BuildServiceProvider();
 
     private int _maxRuns;
 
