@@ -18,6 +18,12 @@ internal sealed class MemoryStorage(
         return state.CallAsync(() => state.ValueOf(key), cancellationToken);
     }
 
+    public async Task<bool> HasAnyAsync(IEnumerable<MarkKey> marks, CancellationToken cancellationToken)
+    {
+        var stored = await Task.WhenAll(marks.Select(mark => ReadAsync(mark.Address, cancellationToken))).ConfigureAwait(false);
+        return Array.Exists(stored, mark => mark.Value is not null);
+    }
+
     public Task<TimeSpan?> TimeToLiveAsync(string key)
     {
         return state.CallAsync(

@@ -43,6 +43,9 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
 
     public Task<DateTimeOffset> ReadTimeAsync(string key, CancellationToken token) => real.ReadTimeAsync(key, token);
 
+    public Task<bool> HasAnyAsync(IEnumerable<MarkKey> marks, CancellationToken cancellationToken)
+        => real.HasAnyAsync(marks, cancellationToken);
+
     public Task<TimeSpan?> TimeToLiveAsync(string key) => real.TimeToLiveAsync(key);
 
     public Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken)

@@ -206,7 +206,10 @@ public sealed class RedisAccessRules
     }
 
     private RedisAccessRules WithMarks(string[] families)
-        => With("+get +getrange +getdel +set +sadd +sismember +pexpireat", families, family => [$"~handled:{{*}}:{family}:*"]);
+        => With(
+            "+exists +get +getrange +getdel +set +sadd +sismember +smismember +pexpireat",
+            families,
+            family => [$"~handled:{{*}}:{family}:*"]);
 
     private RedisAccessRules With(string commands, string[] names, Func<string, string[]> patternsOf)
     {

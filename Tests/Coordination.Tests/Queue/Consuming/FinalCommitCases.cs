@@ -43,6 +43,39 @@ public abstract class FinalCommitCases : TestHosts
         Assert.Equal(1, await BalanceAsync());
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Transaction_sees_a_change_that_follows_an_earlier_read_of_its_handler(bool onlyReads)
+    {
+        var hasRead = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var hasChanged = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Account? seen = null;
+        OnEvent = async (_, context, token) =>
+        {
+            await Store.GetAsync<Account>("ann", token);
+            hasRead.TrySetResult();
+            await hasChanged.Task;
+            if (onlyReads)
+            {
+                seen = await Store.TransactAsync(tx => tx.GetAsync<Account>("ann"), token);
+                return;
+            }
+
+            await context.CommitAsync(CreditAsync, token);
+        };
+        await StartBankAsync(isElsewhere: false);
+        var handling = HandleAsync();
+        await hasRead.Task.WaitAsync(Harness.Eventually.DefaultBound);
+
+        await Store.WriteAsync(tx => tx.Set("ann", new Account(10)));
+        hasChanged.SetResult();
+
+        await handling;
+        Assert.Equal(onlyReads ? new Account(10) : null, seen);
+        Assert.Equal(onlyReads ? 10 : 11, await BalanceAsync());
+    }
+
     [Fact]
     public async Task Job_waits_for_a_write_that_it_has_not_awaited()
     {

@@ -28,6 +28,9 @@ internal sealed class Commit
     /// <summary>Gets the version that each key must still have.</summary>
     public Dictionary<string, string> Reads { get; } = [];
 
+    /// <summary>Gets or sets the total size of the values in <see cref="Reads"/>.</summary>
+    public long ReadBytes { get; set; }
+
     /// <summary>Gets the last write to each key.</summary>
     public Dictionary<string, Change.Write> Writes { get; } = [];
 

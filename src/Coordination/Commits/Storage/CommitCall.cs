@@ -7,6 +7,7 @@ namespace AspireRedis.Coordination;
 internal sealed class CommitCall
 {
     private const int BytesPerArgument = 16;
+    private const int MaxPrefetchedBytes = 8 * 1024;
 
     private readonly string? _channelPrefix;
 
@@ -82,7 +83,9 @@ internal sealed class CommitCall
         }
         else
         {
-            Add("unchanged", key, version);
+            // One command reads the records of all commits in a call, but it copies their whole values.
+            var isSmallRecord = Commit.ReadBytes <= MaxPrefetchedBytes && Commit.Records.Contains(key);
+            Add(isSmallRecord ? "unchanged-record" : "unchanged", key, version);
         }
     }
 

@@ -6,6 +6,9 @@ internal interface IStorage
     /// <summary>Returns the current value and version of a key, a <see cref="HashField"/> or a <see cref="MarkKey"/>.</summary>
     Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken);
 
+    /// <summary>Returns true if at least one of the marks exists.</summary>
+    Task<bool> HasAnyAsync(IEnumerable<MarkKey> marks, CancellationToken cancellationToken);
+
     /// <summary>Returns the time until a key expires; null if it never does, or does not exist.</summary>
     Task<TimeSpan?> TimeToLiveAsync(string key);
 

@@ -45,6 +45,20 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             : database.HashGetAsync(name, field.Value.Name, CommandFlags.DemandMaster);
     }
 
+    public async Task<bool> HasAnyAsync(IEnumerable<MarkKey> marks, CancellationToken cancellationToken)
+    {
+        var families = marks.GroupBy(mark => mark.Family).Select(family => HasAnyOfFamilyAsync([.. family]));
+        var found = await Task.WhenAll(families).ConfigureAwait(false);
+        return found.Contains(true);
+
+        async Task<bool> HasAnyOfFamilyAsync(MarkKey[] family)
+        {
+            var keys = Array.ConvertAll(family, mark => (RedisKey)mark.Key);
+            var counting = QueryAsync(family[0].Key, database => database.KeyExistsAsync(keys, CommandFlags.DemandMaster), cancellationToken);
+            return await counting.ConfigureAwait(false) > 0 || await IsAnyArchivedAsync(family, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
     public Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken)
         => QueryAsync(
             key,
@@ -123,18 +137,25 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     private async Task<StoredValue> ReadMarkAsync(MarkKey mark, CancellationToken cancellationToken)
     {
-        // A mark moves only from its key into a set, so reading the key first always finds it.
         var stored = await ReadAsync(mark.Key, cancellationToken).ConfigureAwait(false);
         if (stored.Value is not null)
         {
             return stored;
         }
 
-        var found = await Task.WhenAll(mark.Archives.Select(IsInAsync)).ConfigureAwait(false);
-        return found.Contains(true) ? MarkKey.Archived : StoredValue.Missing;
+        var isArchived = await IsAnyArchivedAsync([mark], cancellationToken).ConfigureAwait(false);
+        return isArchived ? MarkKey.Archived : StoredValue.Missing;
+    }
 
-        Task<bool> IsInAsync(string archive)
-            => QueryAsync(archive, database => database.SetContainsAsync(archive, mark.Hash, CommandFlags.DemandMaster), cancellationToken);
+    /// <remarks>Read the keys of the marks first. A mark moves only from its key into a set, so that order always finds it.</remarks>
+    private async Task<bool> IsAnyArchivedAsync(MarkKey[] family, CancellationToken cancellationToken)
+    {
+        var hashes = Array.ConvertAll(family, mark => (RedisValue)mark.Hash);
+        var found = await Task.WhenAll(family[0].Archives.Select(FindInAsync)).ConfigureAwait(false);
+        return Array.Exists(found, inArchive => inArchive.Contains(true));
+
+        Task<bool[]> FindInAsync(string archive)
+            => QueryAsync(archive, database => database.SetContainsAsync(archive, hashes, CommandFlags.DemandMaster), cancellationToken);
     }
 
     private Task<T> QueryAsync<T>(string key, Func<IDatabase, Task<T>> command, CancellationToken cancellationToken = default)

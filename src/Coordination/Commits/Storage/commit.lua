@@ -23,8 +23,8 @@ end
 
 local types = { XADD = 'stream', ZADD = 'zset', ZREM = 'zset', HSET = 'hash', HDEL = 'hash' }
 -- Commits of one call often use the same keys, so these tables keep the results of earlier checks.
-local versions, holders, allowed, checked_types = {}, {}, {}, {}
-local wake_ups = {}
+local versions, holders, first_timers, allowed, checked_types = {}, {}, {}, {}, {}
+local wake_ups, are_all_locks_free, now = {}, false, nil
 
 local function check(command)
   local name, key = command[1], command[2]
@@ -44,13 +44,51 @@ end
 
 --@include server-ms
 
+-- The number of keys of each check.
+local checks = { holds = 1, unchanged = 1, ['unchanged-record'] = 1, ['unchanged-field'] = 1, ['unchanged-mark'] = 3, free = 2 }
+
+-- Returns the keys of the small records, and those of the locks, that the commits of this call check.
+local function list_checked_keys()
+  local records, locks, first_key, start = {}, {}, 2, 3
+  while start <= #ARGV do
+    local next_key, at = first_key, start + 2
+    while checks[ARGV[at]] do
+      local name = ARGV[at]
+      if name == 'unchanged-record' then
+        records[#records + 1] = KEYS[next_key]
+      elseif name == 'free' then
+        locks[#locks + 1] = KEYS[next_key]
+        locks[#locks + 1] = KEYS[next_key + 1]
+      end
+      next_key, at = next_key + checks[name], at + 2 + ARGV[at + 1]
+    end
+    first_key, start = first_key + ARGV[start], start + 2 + ARGV[start + 1]
+  end
+  return records, locks
+end
+
+-- Returns nil if one command cannot read all the keys. Each check then reads its own.
+local function read_together(command, keys)
+  if #keys == 0 or #keys > 2000 then return nil end
+  if redis.acl_check_cmd and not redis.acl_check_cmd(command, unpack(keys)) then return nil end
+  return redis.call(command, unpack(keys))
+end
+
+local function prefetch()
+  local records, locks = list_checked_keys()
+  for i, value in ipairs(read_together('MGET', records) or {}) do
+    versions[records[i]] = string.sub(value or '', 1, 16)
+  end
+  are_all_locks_free = read_together('EXISTS', locks) == 0
+end
+
 -- Runs the operations from ARGV[at] to ARGV[last_argument]. Their keys start at KEYS[next_key].
 local function commit(next_key, at, last_argument)
   local failed, commands, number = {}, {}, 0
   while at <= last_argument do
     local name, key, from = ARGV[at], KEYS[next_key], at + 2
     at, next_key, number = from + ARGV[at + 1], next_key + 1, number + 1
-    if name == 'unchanged' then
+    if name == 'unchanged' or name == 'unchanged-record' then
       versions[key] = versions[key] or redis.call('GETRANGE', key, 0, 15)
       if versions[key] ~= ARGV[from] then failed[#failed + 1] = number end
     elseif name == 'unchanged-field' then
@@ -65,7 +103,7 @@ local function commit(next_key, at, last_argument)
       next_key = next_key + 2
     elseif name == 'free' then
       -- The second key is the lock's queue.
-      if redis.call('EXISTS', key, KEYS[next_key]) > 0 then failed[#failed + 1] = number end
+      if not are_all_locks_free and redis.call('EXISTS', key, KEYS[next_key]) > 0 then failed[#failed + 1] = number end
       next_key = next_key + 1
     elseif name == 'holds' then
       holders[key] = holders[key] or redis.call('GET', key)
@@ -74,10 +112,12 @@ local function commit(next_key, at, last_argument)
       break
     elseif name == 'due' then
       local timer, time, is_delay, channel = unpack(ARGV, from, at - 1)
-      time = time + (is_delay == '1' and server_ms() or 0)
+      now = now or server_ms()
+      time = time + (is_delay == '1' and now or 0)
       commands[#commands + 1] = check({ 'ZADD', key, string.format('%.0f', time), timer })
       -- The consumers sleep until the first timer is due.
-      if time < tonumber(redis.call('ZRANGE', key, 0, 0, 'WITHSCORES')[2] or math.huge) then
+      first_timers[key] = first_timers[key] or tonumber(redis.call('ZRANGE', key, 0, 0, 'WITHSCORES')[2]) or math.huge
+      if time < first_timers[key] then
         wake_ups['schedule ' .. channel] = { channel, 'schedule' }
       end
     elseif name == 'timer' then
@@ -101,6 +141,7 @@ local function commit(next_key, at, last_argument)
 end
 
 if sequence > 0 then check({ 'SET', receipt, '' }) end
+prefetch()
 local results, next_key, at = {}, 2, 3
 while at <= #ARGV do
   local last_argument = at + 1 + ARGV[at + 1]

@@ -121,6 +121,11 @@ internal abstract class KeyTransaction(Commit commit, ReadCache cache)
         lock (Lock)
         {
             Use(key);
+            if (!commit.Reads.ContainsKey(key))
+            {
+                commit.ReadBytes += stored.Value?.Length ?? 0;
+            }
+
             commit.Reads[key] = stored.Version;
         }
 

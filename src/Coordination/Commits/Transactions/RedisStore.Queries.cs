@@ -133,11 +133,15 @@ internal sealed partial class RedisStore
     private async Task<StoredRecord?> ReadRecordAsync(RecordType type, string id, CancellationToken cancellationToken)
     {
         var key = type.KeyOf(id);
-        var stored = await storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
+
+        // Until the first record of a type is written, each read checks its partitions. Both share a round trip.
+        var reading = storage.ReadAsync(key, cancellationToken).Observed();
         await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+        var stored = await reading.ConfigureAwait(false);
         var record = StoredRecord.Parse(key, stored.Value);
         if (!type.NeedsReplay(record))
         {
+            UnitOfWork.Current?.RememberRead(storage, key, stored);
             return record;
         }
 

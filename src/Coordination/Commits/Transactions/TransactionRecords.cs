@@ -42,6 +42,11 @@ internal sealed class TransactionRecords(Transaction tx)
             tx.Commit.Records.Add(key);
         }
 
+        if (UnitOfWork.Current?.TakeRememberedRead(tx.Store.Storage, key) is { } remembered)
+        {
+            tx.Assume(key, remembered);
+        }
+
         var stored = await tx.ReadStoredAsync(key).ConfigureAwait(false);
         await tx.Store.Storage.EnsureAsync(type.Layout, store: false).ConfigureAwait(false);
         return StoredRecord.Parse(key, stored.Value);

@@ -16,6 +16,7 @@ internal class UnitOfWork(string remedy)
     private readonly Lock _lock = new();
     private TaskCompletionSource? _finalCommit;
     private volatile bool _hasEnded;
+    private volatile EarlierRead? _lastRead;
 
     /// <summary>Gets the attempt of the calling code, even if the code has outlived it; null if there is none.</summary>
     public static UnitOfWork? Current => s_current.Value;
@@ -49,6 +50,21 @@ internal class UnitOfWork(string remedy)
     {
         s_current.Value = this;
         MemoryReserve.IsAvailable = MayExceedMemory;
+    }
+
+    /// <summary>Remembers a record that was read outside a transaction. Code often reads it again for its commit.</summary>
+    public void RememberRead(IStorage storage, string key, StoredValue value) => _lastRead = new EarlierRead(storage, key, value);
+
+    /// <summary>Returns the remembered value of a key, once; null if there is none. The commit must check its version.</summary>
+    public StoredValue? TakeRememberedRead(IStorage storage, string key)
+    {
+        if (_lastRead is not { } read || read.Storage != storage || read.Key != key)
+        {
+            return null;
+        }
+
+        _lastRead = null;
+        return read.Value;
     }
 
     /// <summary>Refuses changes that are neither final nor repeatable, and makes all others check the <see cref="Fence"/>.</summary>
@@ -147,6 +163,8 @@ internal class UnitOfWork(string remedy)
             return _finalCommit;
         }
     }
+
+    private sealed record EarlierRead(IStorage Storage, string Key, StoredValue Value);
 }
 
 /// <summary>A field that has a version only for as long as an attempt may write.</summary>

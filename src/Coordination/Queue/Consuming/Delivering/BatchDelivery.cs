@@ -20,9 +20,7 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
     public static async Task<bool> RunAsync(List<Delivery> all, IBatchRoute route)
     {
         var distinct = all.DistinctBy(delivery => delivery.Context.EventId).ToList();
-        var resuming = distinct.Select(delivery => delivery.TryResumeAsync());
-        var isHandled = await Task.WhenAll(resuming).ConfigureAwait(false);
-        var unhandled = distinct.Where((_, i) => !isHandled[i]).ToList();
+        var unhandled = await FindUnhandledAsync(distinct).ConfigureAwait(false);
         if (unhandled.Count == 0)
         {
             return true;
@@ -62,6 +60,22 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
         {
             return false;
         }
+    }
+
+    private static async Task<List<Delivery>> FindUnhandledAsync(List<Delivery> deliveries)
+    {
+        // Duplicates are rare, so one query usually covers the whole batch.
+        var first = deliveries[0];
+        var marks = deliveries.Select(delivery => delivery.Mark.Place);
+        var mayBeHandled = deliveries.Exists(delivery => delivery.IsRepeated)
+            || await first.Group.Store.Storage.HasAnyAsync(marks, first.Token).ConfigureAwait(false);
+        if (!mayBeHandled)
+        {
+            return deliveries;
+        }
+
+        var isHandled = await Task.WhenAll(deliveries.Select(delivery => delivery.TryResumeAsync())).ConfigureAwait(false);
+        return [.. deliveries.Where((_, i) => !isHandled[i])];
     }
 
     private async Task RunAsync(Transaction tx, Func<IRedisTransaction, Task> function)
