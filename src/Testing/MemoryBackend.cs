@@ -46,6 +46,9 @@ internal sealed class MemoryBackend(
 
     public IDeadLetters DeadLetters { get; } = new MemoryDeadLetters(state, types.Events);
 
+    public Task<ConsumerGroupStatus?> SampleGroupAsync(EventStream stream, string group, CancellationToken cancellationToken)
+        => ConsumerGroups.DescribeAsync(stream.Name, group, cancellationToken);
+
     public IEventQueue CreateQueue(GroupContext group) => new MemoryQueue(state, host(), group);
 
     public Task<List<RecordWriter>?> ListWritersAsync(CancellationToken cancellationToken)

@@ -17,13 +17,13 @@ public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : ICl
     public const string OneAtATime = "Tour";
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public Task Shop_with_Sentinels_has_no_blemish() => TourAsync(maxIdleRate: 800);
+    public Task Shop_with_Sentinels_has_no_blemish() => TourAsync(maxIdleRate: 150);
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public Task Shop_with_a_cluster_has_no_blemish() => TourAsync(maxIdleRate: 5_000, "--Redis:Topology=cluster");
+    public Task Shop_with_a_cluster_has_no_blemish() => TourAsync(maxIdleRate: 500, "--Redis:Topology=cluster");
 
     [ContainerFact]
-    public Task Shop_in_containers_has_no_blemish() => TourAsync(maxIdleRate: 800, "--Redis:Mode=container");
+    public Task Shop_in_containers_has_no_blemish() => TourAsync(maxIdleRate: 150, "--Redis:Mode=container");
 
     [ProgramFact(RequiredProgram.Chromium)]
     public async Task Shop_with_regions_has_no_blemish_before_and_after_a_switch()

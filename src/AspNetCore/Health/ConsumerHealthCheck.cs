@@ -30,7 +30,7 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
     {
         try
         {
-            var status = await root.Backend.ConsumerGroups.DescribeAsync(stream, group, deadline).ConfigureAwait(false);
+            var status = await root.Backend.SampleGroupAsync(root.Types.Events.StreamOf(stream), group, deadline).ConfigureAwait(false);
             return FindProblems(stream, group, status);
         }
         catch (Exception e) when (e.IsRedisError() || e is OperationCanceledException)

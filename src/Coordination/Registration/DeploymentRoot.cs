@@ -106,7 +106,8 @@ internal sealed class DeploymentRoot
         var deployment = redis.Deployment;
         var retention = new StoredRetention(deployment, _application.GetService<IHostEnvironment>()?.ApplicationName ?? "");
         var letters = redis.CreateDeadLetters(Types.Events);
-        Maintenance = new StreamMaintenance(deployment, Types.Events, retention, letters, Clock, Logger<StreamMaintenance>());
+        Maintenance = new StreamMaintenance(
+            deployment, Types.Events, retention, letters, redis.GroupMonitor, Clock, Logger<StreamMaintenance>());
 
         // The connection monitor comes first, because the other services need the connection when they start.
         return

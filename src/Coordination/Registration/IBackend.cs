@@ -34,5 +34,8 @@ internal interface IBackend
     /// <summary>Returns the running instances of all services; null while some may be missing.</summary>
     Task<List<RecordWriter>?> ListWritersAsync(CancellationToken cancellationToken);
 
+    /// <summary>Returns a recent state of a group, which may lack the number of its consumers; null if it does not exist.</summary>
+    Task<ConsumerGroupStatus?> SampleGroupAsync(EventStream stream, string group, CancellationToken cancellationToken);
+
     IEventQueue CreateQueue(GroupContext group);
 }

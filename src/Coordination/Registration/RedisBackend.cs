@@ -35,6 +35,7 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
         Inspector = new DeploymentInspector(deployment);
         Channels = new RedisChannels(deployment, types.Channels, clock, loggers.CreateLogger<RedisChannels>());
         Commands = new RedisCommands(deployment, Writer, Durability, _leases);
+        GroupMonitor = new GroupMonitor(deployment, loggers.CreateLogger<GroupMonitor>());
         ConsumerGroups = CreateConsumerGroups(types.Events);
         DeadLetters = CreateDeadLetters(types.Events);
     }
@@ -50,6 +51,8 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
     public ServerReadings Readings { get; } = new();
 
     public InstanceReports Instances { get; }
+
+    public GroupMonitor GroupMonitor { get; }
 
     public bool IsInMemory => false;
 
@@ -84,6 +87,12 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
 
     public IEventQueue CreateQueue(GroupContext group) => new RedisQueue(group, Deployment, Writer, Durability, _rateLimiters);
 
+    public async Task<ConsumerGroupStatus?> SampleGroupAsync(EventStream stream, string group, CancellationToken cancellationToken)
+    {
+        var statuses = await GroupMonitor.ReadAsync(stream, cancellationToken).ConfigureAwait(false);
+        return statuses.FirstOrDefault(status => status.Group == group);
+    }
+
     public async Task<List<RecordWriter>?> ListWritersAsync(CancellationToken cancellationToken)
     {
         var running = await Instances.ListRunningAsync(cancellationToken).AsReadAsync().ConfigureAwait(false);
@@ -92,6 +101,7 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
+        await GroupMonitor.DisposeAsync().ConfigureAwait(false);
         await _rateLimiters.DisposeAsync().ConfigureAwait(false);
         await _semaphores.DisposeAsync().ConfigureAwait(false);
         await _sharedLeases.DisposeAsync().ConfigureAwait(false);

@@ -142,7 +142,10 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
         var events = store.Events.With(streams);
         var groups = backend.CreateConsumerGroups(events);
         var deadLetters = backend.CreateDeadLetters(events);
-        var statuses = await groups.ListAsync(token);
+        var readings = await Task.WhenAll(events.Streams.Select(stream => backend.GroupMonitor.ReadAsync(stream, token)));
+        var statuses = readings
+            .SelectMany(ofStream => ofStream)
+            .Select(status => status with { Consumers = InstanceReports.CountConsumersIn(reports, new(status.Stream, status.Group)) });
         var byName = statuses.ToLookup(status => status.Group, _groups.Comparer);
         foreach (var group in byName.Where(group => !_groups.ContainsKey(group.Key)))
         {

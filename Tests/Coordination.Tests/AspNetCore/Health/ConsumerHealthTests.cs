@@ -33,11 +33,11 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     [Fact]
     public async Task Health_is_degraded_by_a_dead_letter_unless_the_limit_allows_it()
     {
-        await using var strict = await ConnectAsync("dead");
-        await using var tolerant = await ConnectAsync("dead", ("Consumer:Health:MaxDeadLetters", "1"));
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var database = client.Database;
         await FillAsync(database, "dead:{default}");
+        await using var strict = await ConnectAsync("dead");
+        await using var tolerant = await ConnectAsync("dead", ("Consumer:Health:MaxDeadLetters", "1"));
         Assert.Equal(HealthStatus.Healthy, (await CheckAsync(strict)).Status);
 
         await database.StreamAddAsync("dead:{default}:dead", "a", "b");
@@ -58,9 +58,9 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
         Assert.Equal(HealthStatus.Healthy, (await CheckAsync(app)).Status);
         await FillAsync(database, topic.Keys.Last());
 
-        var entry = await CheckAsync(app);
+        await Eventually.TrueAsync(async () => (await CheckAsync(app)).Status == HealthStatus.Degraded, "the health is degraded");
 
-        Assert.Equal(HealthStatus.Degraded, entry.Status);
+        var entry = await CheckAsync(app);
         Assert.Contains("Group g of parts is 10 entries behind.", entry.Description, StringComparison.Ordinal);
     }
 
@@ -109,6 +109,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
         }
         await database.StreamCreateConsumerGroupAsync(stream, "g", "0");
         await database.StreamReadGroupAsync(stream, "g", "c", ">", 3);
+        await database.PublishAsync(RedisChannel.Literal(StreamKeys.ChannelOf(stream)), "entries");
     }
 
     private static async Task<HealthReportEntry> CheckAsync(WebApplication app)

@@ -119,8 +119,13 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
 
         Assert.Equal(HttpStatusCode.NotFound, await PostAsync("pause", "other"));
         Assert.Equal(HttpStatusCode.OK, await PostAsync("pause", "g"));
-        var health = await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
-        Assert.Contains("Group g of operated is paused.", health.Entries["consumers"].Description, StringComparison.Ordinal);
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                var health = await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
+                Assert.Contains("Group g of operated is paused.", health.Entries["consumers"].Description, StringComparison.Ordinal);
+            },
+            "the health reports the pause");
         await app.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Numbered(1));
         Assert.Equal(HttpStatusCode.OK, await PostAsync("resume", "g"));
 

@@ -31,9 +31,12 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
 
         await Eventually.TrueAsync(() => metrics.Sum("redis.stream.handled", "handled") == 9, "nine events are handled");
 
-        // An earlier sample can also have one pending event, while the two events of the dead consumer are queued again.
-        await Eventually.TrueAsync(
-            () => metrics.Last("redis.stream.pending") == 1 && metrics.Last("redis.stream.lag") == 0, "only the tenth event is left");
+        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
+        await using var sampler = await TestHost.StartAsync(redis.ConnectionString, app => app
+            .ConfigureEvent<Numbered>(Numbered.Topic("{measured}").With(events => events.RetentionPeriod = TimeSpan.FromDays(1)).Configure)
+            .Services.AddSingleton<TimeProvider>(clock));
+        await SampledAsync(
+            clock, () => metrics.Last("redis.stream.pending") == 1 && metrics.Last("redis.stream.lag") == 0, "only the tenth event is left");
         Assert.True(metrics.Last("redis.stream.oldest_pending.age") > 0);
         Assert.Equal(1, metrics.Sum("redis.stream.handled", "failed"));
         Assert.Equal(1, metrics.Sum("redis.stream.handled", "dead_lettered"));
@@ -45,7 +48,7 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
         Assert.Equal(11, metrics.Count("messaging.process.duration"));
 
         gate.SetResult();
-        await Eventually.TrueAsync(() => metrics.Last("redis.stream.pending") == 0
+        await SampledAsync(clock, () => metrics.Last("redis.stream.pending") == 0
             && metrics.Last("redis.stream.oldest_pending.age") is null, "no event is pending");
     }
 
@@ -79,7 +82,8 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("divided", 2);
         await client.PublishAsync(topic, Enumerable.Range(0, 40).Select(n => new Numbered(n)));
-        await using (var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(1) }))
+        await using (await TestHost.StartAsync(
+            redis.ConnectionString, app => app.ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, IdleHandler>("g")))
         {
             await Eventually.TrueAsync(() => metrics.Sum("redis.stream.handled", "handled") == 40, "all events are handled");
             await Eventually.TrueAsync(() => metrics.Last("redis.stream.lag", "0") == 0 && metrics.Last("redis.stream.lag", "1") == 0,
@@ -136,4 +140,9 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
         clock.Advance(TimeSpan.FromSeconds(5));
         return condition();
     }, what);
+
+    private sealed class IdleHandler : IEventHandler<Numbered>
+    {
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken) => Task.CompletedTask;
+    }
 }

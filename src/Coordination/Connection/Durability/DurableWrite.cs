@@ -8,6 +8,7 @@ namespace AspireRedis.Coordination;
 internal sealed class DurableWrite(
     DurableWriter writer,
     Durability durability,
+    Predicate<RedisResult>? isUnchanged,
     Activity? span,
     CancellationToken cancellationToken) : IDurableCall
 {
@@ -27,8 +28,16 @@ internal sealed class DurableWrite(
         try
         {
             var wait = writer.WaitOf(primary);
-            var attempt = new WriteAttempt(SendAsync, _requestedAt) { NeedsFsync = durability == Durability.Fsync };
+            var attempt = new WriteAttempt(SendAsync, _requestedAt)
+            {
+                NeedsFsync = durability == Durability.Fsync,
+                IsUnchanged = isUnchanged,
+            };
             var (reply, acknowledgement) = await wait.RunAsync(attempt, cancellationToken).ConfigureAwait(false);
+            if (attempt.HasWrittenNothing)
+            {
+                return reply;
+            }
 
             // A new primary cannot report whether the writes of its predecessor are on disk.
             while (acknowledgement.Successor is { } successor && !attempt.NeedsFsync)

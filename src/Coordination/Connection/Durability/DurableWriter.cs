@@ -85,11 +85,21 @@ internal sealed class DurableWriter : IAsyncDisposable
     /// The call was cancelled. A write that was already sent may still be applied.
     /// </exception>
     /// <exception cref="ObjectDisposedException">The writer has been disposed.</exception>
-    public async Task<RedisResult> EvaluateAsync(
+    public Task<RedisResult> EvaluateAsync(
         RedisScript script,
         RedisKey[] keys,
         RedisValue[] arguments,
         Durability durability,
+        CancellationToken cancellationToken)
+        => RunAsync(script, keys, arguments, durability, isUnchanged: null, cancellationToken);
+
+    /// <summary>Also supports a script that may write nothing; see <see cref="WriteAttempt.IsUnchanged"/>.</summary>
+    public async Task<RedisResult> RunAsync(
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        Durability durability,
+        Predicate<RedisResult>? isUnchanged,
         CancellationToken cancellationToken)
     {
         ObjectDisposedException.ThrowIf(_stopped.IsCancellationRequested, this);
@@ -118,7 +128,7 @@ internal sealed class DurableWriter : IAsyncDisposable
                 throw new DurabilityNotSupportedException(durability, ServerCapabilities.NoWait);
             }
 
-            var write = new DurableWrite(this, durability, span, cancellationToken);
+            var write = new DurableWrite(this, durability, isUnchanged, span, cancellationToken);
             return await primary.RunWithRetriesAsync(script, keys, arguments, write, cancellationToken).ConfigureAwait(false);
         }
     }

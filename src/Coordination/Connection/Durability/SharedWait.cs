@@ -71,6 +71,17 @@ internal sealed class SharedWait : IAsyncDisposable
             && RedisFailure.Of(failure) != RedisFailureKind.Final
             && !RedisFailure.IsOnOtherNode(failure);
 
+    private static async ValueTask<bool> NeedsWaitAsync(List<WriteAttempt> batch, Task sending)
+    {
+        if (batch.Exists(static attempt => attempt.IsUnchanged is null))
+        {
+            return true;
+        }
+
+        await sending.ConfigureAwait(false);
+        return batch.Exists(static attempt => !attempt.HasWrittenNothing && !attempt.Outcome.Task.IsFaulted);
+    }
+
     private async Task UseConnectionAsync(Func<ValueTask> useAsync)
     {
         await _connectionLock.WaitAsync(CancellationToken.None).ConfigureAwait(false);
@@ -96,7 +107,8 @@ internal sealed class SharedWait : IAsyncDisposable
         }
 
         var sending = Task.WhenAll(batch.ConvertAll(attempt => attempt.SendAsync(connection.Dedicated)));
-        var acknowledgement = await connection.WaitAsync(batch, sending).ConfigureAwait(false);
+        var needsWait = await NeedsWaitAsync(batch, sending).ConfigureAwait(false);
+        var acknowledgement = needsWait ? await connection.WaitAsync(batch, sending).ConfigureAwait(false) : default;
         var failures = await sending.ConfigureAwait(false);
         batch.ForEach(attempt => attempt.Complete(acknowledgement));
 

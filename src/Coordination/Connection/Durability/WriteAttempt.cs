@@ -16,6 +16,12 @@ internal sealed class WriteAttempt(Func<DedicatedConnection, Task<RedisResult>> 
     /// <summary>Gets a value indicating whether the wait must also cover writes that the primary received as a replica.</summary>
     public bool IsInherited { get; init; }
 
+    /// <summary>Gets a function that returns true if a reply shows that nothing was written; null if the command usually writes.</summary>
+    /// <remarks>The wait then follows the reply, so it costs a second round trip if the command has written after all.</remarks>
+    public Predicate<RedisResult>? IsUnchanged { get; init; }
+
+    public bool HasWrittenNothing { get; private set; }
+
     // Callers continue on the thread pool, so that they cannot delay the next batch.
     public TaskCompletionSource<(RedisResult Reply, Acknowledgement Acknowledgement)> Outcome { get; }
         = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -27,6 +33,7 @@ internal sealed class WriteAttempt(Func<DedicatedConnection, Task<RedisResult>> 
         try
         {
             _reply = await sendAsync(connection).ConfigureAwait(false);
+            HasWrittenNothing = IsUnchanged?.Invoke(_reply) == true;
             return null;
         }
         catch (Exception e)

@@ -37,7 +37,6 @@ internal sealed record JobDefinition(
         MayExceedMemory = Options.FreesMemory,
         CrashesBeforeLastTry = 4,
         IdleInterval = idleInterval,
-        MeasuresLag = false,
 
         // JobAttempt applies the time limit, because the time spent waiting for Redis must not count.
         HandlerTimeout = null,

@@ -45,8 +45,11 @@ internal sealed class InstanceReports(RedisDeployment deployment)
     public async Task<int> CountConsumersAsync(ConsumerGroupRegistration group, CancellationToken cancellationToken)
     {
         var reports = await ReadRecentAsync(cancellationToken).ConfigureAwait(false);
-        return reports.Count(report => report.IsRunning && report.Groups.Contains(group));
+        return CountConsumersIn(reports, group);
     }
+
+    public static int CountConsumersIn(IEnumerable<InstanceReport> reports, ConsumerGroupRegistration group)
+        => reports.Count(report => report.IsRunning && report.Groups.Contains(group));
 
     /// <inheritdoc cref="WaiterCounter"/>
     public async Task<long> CountWaitersAsync(string resource, CancellationToken cancellationToken)

@@ -134,13 +134,11 @@ public class ConsumerGroupOptions
     /// <summary>Gets the number of crashes after which an event gets its last try; null to derive it from MaxDeliveries.</summary>
     internal int? CrashesBeforeLastTry { get; init; }
 
-    /// <summary>Gets the time between heartbeats while the group has no unfinished event; null for the usual interval.</summary>
+    /// <summary>Gets the time between heartbeats while the group has no unfinished event; null to derive it from the partitions.</summary>
     internal TimeSpan? IdleInterval { get; init; }
 
     /// <inheritdoc cref="UnitOfWork.MayExceedMemory"/>
     internal bool MayExceedMemory { get; init; } = true;
-
-    internal bool MeasuresLag { get; init; } = true;
 
     internal TimeSpan HeartbeatInterval => TimeSpan.FromSeconds(Math.Min(1, MinIdle.TotalSeconds / 5));
 

@@ -59,6 +59,11 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
 
     private static TimeSpan Now => Stopwatch.GetElapsedTime(0);
 
+    // Messages announce new work, so these heartbeats only find the work whose message was lost. With more partitions,
+    // each gets fewer of them.
+    private TimeSpan IdleInterval
+        => group.Options.IdleInterval ?? (group.Options.HeartbeatInterval * Math.Clamp(group.Stream.Parts.Count, 2, 30));
+
     private bool MayCall => _call is null && _failures == 0 && _delayedUntil is null;
 
     private bool HasNews => Now >= _dueAt || _runs.Values.Any(run => run.NeedsReport);
@@ -159,7 +164,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
         UpdateRuns(call.Request, reply);
         ReportUnreadable(reply.Unreadable);
         PlanNextCall(reply);
-        PlanIdleHeartbeat(reply);
+        PlanIdleHeartbeat(call.Request, reply);
         return reply;
     }
 
@@ -225,18 +230,19 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
     }
 
     /// <summary>Sends heartbeats less often while no instance has an event that another might have to take over.</summary>
-    private void PlanIdleHeartbeat(ExchangeReply reply)
+    private void PlanIdleHeartbeat(ExchangeRequest request, ExchangeReply reply)
     {
-        if (group.Options.IdleInterval is not { } idleInterval || _isStopping)
+        if (_isStopping)
         {
             return;
         }
 
-        if (reply.IsIdle && _runs.Count == 0)
+        var isIdle = reply.IsIdle && _runs.Count == 0;
+        if (isIdle && request.IsIdle)
         {
-            _heartbeatAt = Now + idleInterval;
+            _heartbeatAt = Now + IdleInterval;
         }
-        else if (_heartbeatAt > Now + group.Options.HeartbeatInterval)
+        else if (!isIdle && _heartbeatAt > Now + group.Options.HeartbeatInterval)
         {
             _heartbeatAt = Now + group.Options.HeartbeatInterval;
         }

@@ -35,7 +35,11 @@ internal sealed record ExchangeRequest(
     int Workers,
     int RunLength,
     IReadOnlyList<string>? Held,
-    bool IsStopping);
+    bool IsStopping)
+{
+    /// <summary>Gets a value indicating whether this is a heartbeat of a consumer that holds and reports no run.</summary>
+    public bool IsIdle => Held is [] && Reports.Count == 0;
+}
 
 /// <summary>The reply of the queue.</summary>
 /// <param name="Runs">The new runs.</param>

@@ -27,10 +27,15 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         _sequence++;
         List<RedisKey> keys = [.. _keys];
         RedisValue[] arguments = [group.Name, _settings, ToJson(json => WriteRequest(json, request, keys))];
-        var result = await writer.EvaluateAsync(s_exchange, [.. keys], arguments, durability, cancellationToken)
+        Predicate<RedisResult>? isUnchanged = request.IsIdle ? IsUnchanged : null;
+        var result = await writer.RunAsync(s_exchange, [.. keys], arguments, durability, isUnchanged, cancellationToken)
             .ConfigureAwait(false);
         return result.IsNull ? null : ReadReply(result);
     }
+
+    // Handing out a run is a write, so such a reply has no run either.
+    private static bool IsUnchanged(RedisResult result)
+        => !result.IsNull && (bool)result.ToDictionary(StringComparer.Ordinal)["isUnchanged"];
 
     private static ReadOnlyMemory<byte> ToJson(Action<Utf8JsonWriter> writeProperties)
     {
@@ -121,6 +126,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         json.WriteString("sequence", _sequence.ToString(CultureInfo.InvariantCulture));
         json.WriteNumber("workers", request.Workers);
         json.WriteNumber("runLength", request.RunLength);
+        json.WriteBoolean("isIdle", request.IsIdle);
         if (request.Held is { } held)
         {
             json.WriteStartArray("held");

@@ -38,19 +38,8 @@ internal static class GroupGauges
             "Dead letters of the stream, for all groups.");
     }
 
-    /// <summary>Samples the state of a group. The gauges report it until <see cref="Forget"/> is called.</summary>
-    public static async Task SampleAsync(
-        RedisDeployment deployment,
-        StreamPart part,
-        string group,
-        CancellationToken cancellationToken)
-    {
-        var status = await new RedisGroup(deployment, part, group).DescribeAsync(cancellationToken).ConfigureAwait(false);
-        if (status is not null)
-        {
-            s_groups[(part, group)] = status;
-        }
-    }
+    /// <summary>Reports the state of a group until <see cref="Forget"/> is called.</summary>
+    public static void Record(StreamPart part, ConsumerGroupStatus status) => s_groups[(part, status.Group)] = status;
 
     public static void Forget(StreamPart part, string group) => s_groups.TryRemove((part, group), out _);
 

@@ -46,23 +46,35 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
     /// <summary>Returns the state of the group without the number of its consumers, or null if the group does not exist.</summary>
     public async Task<ConsumerGroupStatus?> DescribeAsync(CancellationToken cancellationToken)
     {
+        var reading = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        return reading?.Status;
+    }
+
+    /// <summary>Does the same as <see cref="DescribeAsync"/>, and also returns the time until the stream's next timer.</summary>
+    public async Task<GroupReading?> ReadAsync(CancellationToken cancellationToken)
+    {
         var reply = await RunAsync(s_describe, [], cancellationToken).ConfigureAwait(false);
-        if ((long[])reply! is not [var lag, var pending, var oldest, var dead, var silence, var isPaused])
+        if ((long[])reply! is not [var lag, var pending, var oldest, var dead, var silence, var isPaused, var untilTimer])
         {
             return null;
         }
 
-        return new(Part.Stream, Name, lag < 0 ? null : lag, pending, Age(oldest), Consumers: 0, dead, Age(silence))
+        long? knownLag = lag < 0 ? null : lag;
+        var status = new ConsumerGroupStatus(Part.Stream, Name, knownLag, pending, Age(oldest), Consumers: 0, dead, Age(silence))
         {
             IsPaused = isPaused == 1,
         };
+        return new GroupReading(status, Age(untilTimer));
 
         static TimeSpan? Age(long milliseconds) => milliseconds < 0 ? null : TimeSpan.FromMilliseconds(milliseconds);
     }
 
     /// <returns>true if the group was created; false if it already exists.</returns>
     public async Task<bool> CreateAsync(StartPosition from, CancellationToken cancellationToken)
-        => (bool)await RunAsync(ChangeScript, ["create", from.AfterId], cancellationToken).ConfigureAwait(false);
+    {
+        RedisValue[] arguments = ["create", from.AfterId, Part.ChannelIn(Deployment)];
+        return (bool)await RunAsync(ChangeScript, arguments, cancellationToken).ConfigureAwait(false);
+    }
 
     /// <summary>Keeps the group from starting events for a time, unless it must already wait longer.</summary>
     public Task HoldAsync(TimeSpan duration, CancellationToken cancellationToken)
@@ -82,3 +94,6 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
     public Task<RedisResult> RunAsync(RedisScript script, RedisValue[] arguments, CancellationToken cancellationToken)
         => Deployment.EvaluateAsync(script, Keys, [Name, .. arguments], cancellationToken);
 }
+
+/// <summary>The state of a group in one partition, and the time until the next timer there is due.</summary>
+internal sealed record GroupReading(ConsumerGroupStatus Status, TimeSpan? UntilNextTimer);

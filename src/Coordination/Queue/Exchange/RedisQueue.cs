@@ -47,7 +47,7 @@ internal sealed class RedisQueue(
         timeout.CancelAfter(s_startupWait);
         try
         {
-            // Only a publisher stores the partitions. Otherwise, a consumer with wrong ones could block it.
+            // Only publishers store the partition layout, so a misconfigured consumer cannot block them.
             await group.Stream.Layout.EnsureAsync(deployment, store: false, timeout.Token).ConfigureAwait(false);
             if (startsAtEnd)
             {
@@ -172,64 +172,21 @@ internal sealed class RedisQueue(
     private async Task WatchAsync(Partition partition, Action wake, CancellationToken stopped)
     {
         const string Subscribing = "subscribe";
-        const string Sampling = "measure its lag";
         var part = partition.Part;
         var hasLimits = group.Options.MaxGroupRate is not null || group.Options.MaxGroupConcurrency is not null;
         using var limits = hasLimits ? new GroupLimits(limiters, group, part, wake, stopped) : null;
         partition.Limits = limits;
 
         StreamMetrics.Begin(StreamTelemetry.Tags(part, group.Name));
-        var listening = Loop.KeepRunningAsync(
-            s_subscribePause, group.Clock, ListenAsync, e => group.Failures.Report(part, Subscribing, e), stopped);
-        var sampling = Loop.EveryAsync(
-            group.Options.MinIdle / 3, group.Clock, SampleAsync, e => group.Failures.Report(part, Sampling, e), stopped);
-        await Task.WhenAll(listening, sampling).ConfigureAwait(false);
-        GroupGauges.Forget(part, group.Name);
 
-        Task ListenAsync()
-            => SubscribeAsync(part, wake, () => group.Failures.Clear(part, Subscribing), stopped);
-
-        async Task SampleAsync()
-        {
-            if (!group.Options.MeasuresLag)
-            {
-                return;
-            }
-
-            await GroupGauges.SampleAsync(deployment, part, group.Name, stopped).ConfigureAwait(false);
-            group.Failures.Clear(part, Sampling);
-        }
-    }
-
-    /// <summary>Receives the messages about new work. If one is lost, the next heartbeat finds the work.</summary>
-    private async Task SubscribeAsync(StreamPart part, Action wake, Action onSubscribed, CancellationToken stopped)
-    {
-        await deployment.WaitUntilActiveAsync(stopped).ConfigureAwait(false);
-        var primary = deployment.PrimaryOf(part.Key);
-        var subscriber = primary.Connection.GetSubscriber();
-        var channel = RedisChannel.Literal(StreamKeys.ChannelOf(part.Key));
-        RedisValue forThisGroup = $"group {group.Name}";
-        using var watch = new SubscriptionWatch(primary.Connection, wake, group.Logger);
-        try
-        {
-            await subscriber.SubscribeAsync(channel, OnMessage).WaitAsync(stopped).ConfigureAwait(false);
-            onSubscribed();
-            wake();
-            await deployment.WaitUntilMovedAsync(part.Key, primary, stopped).ConfigureAwait(false);
-        }
-        finally
-        {
-            // Do not wait for the reply, because Redis may be unavailable.
-            await subscriber.UnsubscribeAsync(channel, OnMessage, CommandFlags.FireAndForget).ConfigureAwait(false);
-        }
-
-        void OnMessage(RedisChannel _, RedisValue message)
-        {
-            if (!message.StartsWith("group "u8) || message == forThisGroup)
-            {
-                wake();
-            }
-        }
+        // If a message is lost, the next heartbeat finds the work.
+        var wakeUps = new StreamWakeUps(deployment, part, group.Name, group.Logger);
+        await Loop.KeepRunningAsync(
+            s_subscribePause,
+            group.Clock,
+            () => wakeUps.ListenAsync(wake, () => group.Failures.Clear(part, Subscribing), stopped),
+            e => group.Failures.Report(part, Subscribing, e),
+            stopped).ConfigureAwait(false);
     }
 
     private sealed record Partition(StreamPart Part, ExchangeScript Script)

@@ -7,7 +7,7 @@ local function new_budget(call)
   local large_size = MAX_BYTES / math.max(100, call.settings.batchSize)
 
   local events_left, bytes_left, steps_left = budget.MAX_EVENTS, MAX_BYTES, budget.MAX_STEPS
-  local largest = tonumber(redis.call('ZRANGE', large, -1, -1, 'WITHSCORES')[2])
+  local largest = call.may_have_tickets and tonumber(redis.call('ZRANGE', large, -1, -1, 'WITHSCORES')[2]) or nil
   if largest and info['pending'] == 0 then
     -- Somebody may have deleted a large entry before the group could read it.
     redis.call('UNLINK', large)

@@ -7,6 +7,7 @@ if operation == 'create' then
   if info then return 0 end
   redis.call('XGROUP', 'CREATE', stream, group, argument, 'MKSTREAM')
   clear_queue()
+  wake_consumers(ARGV[4])
   return 1
 end
 -- A group may exist only in other partitions so far. Its pause must apply here too.

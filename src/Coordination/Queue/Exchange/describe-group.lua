@@ -4,7 +4,8 @@
 --   the age in ms of the oldest unfinished event that the group has read, or -1;
 --   the number of dead letters;
 --   the ms for which events have waited without a call from any consumer, or -1 if none is waiting;
---   1 if the group is paused.
+--   1 if the group is paused;
+--   the ms until the next timer is due, or -1 if there is none.
 --@include queue-keys
 if not info then return {} end
 
@@ -43,8 +44,11 @@ local function count_unread(remembered)
   return nil, first
 end
 
-local age, waiting_since = -1, tonumber(redis.call('ZRANGE', schedule, 0, 0, 'WITHSCORES')[2]) or now
+local next_timer = tonumber(redis.call('ZRANGE', schedule, 0, 0, 'WITHSCORES')[2])
+local until_timer = next_timer and math.max(0, next_timer - now) or -1
+local age, queued, waiting_since = -1, 0, next_timer or now
 if info['pending'] > 0 then
+  queued = redis.call('ZCARD', ready) + redis.call('ZCARD', blocked) + redis.call('ZCARD', unreadable)
   local oldest = time_of(redis.call('XPENDING', stream, group)[2], 'oldest-pending')
   age = math.max(0, now - oldest)
   waiting_since = math.min(waiting_since, oldest)
@@ -60,8 +64,9 @@ if info['pending'] == 0 or redis.call('EXISTS', large) == 0 then
   if first then waiting_since = math.min(waiting_since, time_of(first, 'oldest-unread')) end
 end
 
-local queued = redis.call('ZCARD', ready) + redis.call('ZCARD', blocked) + redis.call('ZCARD', unreadable)
-if lag >= 0 then lag = lag + queued + redis.call('ZCOUNT', schedule, '-inf', now) end
+local overdue = until_timer == 0 and redis.call('ZCOUNT', schedule, '-inf', now) or 0
+if lag >= 0 then lag = lag + queued + overdue end
 
 local silence = lag == 0 and -1 or math.max(0, now - math.max(waiting_since, seen or 0))
-return { lag, math.max(0, info['pending'] - queued), age, redis.call('XLEN', dead_letters), silence, is_paused and 1 or 0 }
+local pending = math.max(0, info['pending'] - queued)
+return { lag, pending, age, redis.call('XLEN', dead_letters), silence, is_paused and 1 or 0, until_timer }

@@ -34,6 +34,7 @@ local function new_due_work(call, budget, tickets)
 
   -- Returns the time at which the next retry is due, and the number of queued retries.
   function due_work.queue_retries()
+    if not call.may_have_tickets then return PAUSED, 0 end
     local count = 0
     local due = take_due(delayed, budget.MAX_STEPS, function(ticket)
       tickets.make_retry_ready(parse_ticket(ticket))
@@ -45,7 +46,7 @@ local function new_due_work(call, budget, tickets)
   -- Queues the unreadable events that the caller can read, or whose wait is over.
   -- Returns {format, count, 1 if the wait is over} for each format, and whether more events could be queued.
   function due_work.queue_unreadable()
-    local total = redis.call('ZCARD', formats)
+    local total = call.may_have_tickets and redis.call('ZCARD', formats) or 0
     if total == 0 then return {}, false end
     -- If there are too many formats for one call, each second has another page of them.
     local page = math.floor(call.now / 1000) % math.ceil(total / MAX_FORMATS)

@@ -2,6 +2,12 @@
 -- The only call of a consumer: settles finished events, queues the work that is due, and hands out new runs.
 -- KEYS: see queue-keys.lua, then the keys that the reports refer to. ARGV: group, and the settings and the request as
 -- JSON. Returns nil if the group does not exist. ExchangeScript.cs writes the arguments and reads the result.
+local settings, request = cjson.decode(ARGV[2]), cjson.decode(ARGV[3])
+
+-- An idle consumer need not wait for the replicas if this call writes nothing.
+--@include write-watch
+local redis = request.isIdle and new_write_watch() or redis
+
 --@include queue-keys
 --@include queue-functions
 if not info then return false end
@@ -17,13 +23,14 @@ if not info then return false end
 --@include settle
 --@include tickets
 
-local settings, request = cjson.decode(ARGV[2]), cjson.decode(ARGV[3])
 local generation, is_paused, held_until = unpack(redis.call('HMGET', state, 'generation', 'paused', 'held'))
 local call = {
   settings = settings,
   request = request,
   now = now,                                 -- Only hand-out.lua advances it, to keep the turns in order.
   last_read_id = info['last-delivered-id'],  -- Only intake.lua advances it.
+  -- A group that keeps up has none of these sets, which saves reading each of them. A new ticket sets this field.
+  may_have_tickets = redis.call('EXISTS', ready, blocked, delayed, formats, turns, large) > 0,
 }
 
 local budget = new_budget(call)
@@ -33,7 +40,7 @@ local due_work = new_due_work(call, budget, tickets)
 local settler = new_settler(call, tickets, notes, tonumber(held_until) or 0)
 local intake = new_intake(call, budget, tickets, settler)
 local dispatcher = new_dispatcher(call, budget, tickets, settler, intake)
-local ownership = new_ownership(call, budget, tickets, notes, settler, intake)
+local ownership = new_ownership(call, budget, notes, settler, intake)
 
 -- Redis does not undo half a script, so a missing permission could leave events without a ticket.
 local function check_permissions()
@@ -73,7 +80,7 @@ local function start_work(not_before)
   tickets.flush()
   local new_runs, has_more_runs = dispatcher.hand_out(retries)
   local has_more = has_more_runs or has_unreadable
-  if not has_more then due = math.min(due, earliest(turns)) end
+  if call.may_have_tickets and not has_more then due = math.min(due, earliest(turns)) end
   if settings.sortsAhead and intake.may_have_unread() then due = call.now end
   return { runs = new_runs, formats = waiting_formats, retries = retries, has_more = has_more, due = due }
 end
@@ -92,15 +99,22 @@ if request.held then
 end
 
 local work = start_work(settled.held_until)
+settler.flush()
 ownership.save(#work.runs > 0)
 
-local is_busy = work.has_more or info['pending'] > 0
-if request.held and (is_busy or settled.held_until > call.now) then redis.call('HSET', state, 'seen', call.now) end
-if (work.has_more and tickets.has_new_turns()) or settled.has_new_unreadable then wake_consumers(settings.channel) end
+local is_busy = work.has_more or info['pending'] > 0 or settled.held_until > call.now
+if request.held and is_busy then redis.call('HSET', state, 'seen', call.now) end
+
+-- If a heartbeat finds work, no message may have announced it. Other consumers and monitors would still consider the group idle.
+local was_unannounced = request.isIdle and #work.runs > 0
+local has_work_for_others = (work.has_more and tickets.has_new_turns()) or settled.has_new_unreadable
+if was_unannounced or has_work_for_others then wake_consumers(settings.channel) end
 
 -- Alternating names and values. No value may be nil, because Redis would end the list there.
 local due = math.min(timer_due, work.due)
+local has_backlog = call.may_have_tickets and redis.call('EXISTS', ready, blocked) > 0
 return {
+  'isUnchanged', request.isIdle and redis.is_unchanged and 1 or 0,
   'generation', tonumber(generation) or 0,
   'runs', work.runs,
   'lost', settled.lost,
@@ -109,7 +123,7 @@ return {
   'formats', work.formats,
   'hasMore', work.has_more and 1 or 0,
   'isIdle', is_busy and 0 or 1,
-  'hasCaughtUp', redis.call('EXISTS', ready, blocked) == 0 and 1 or 0,
+  'hasCaughtUp', has_backlog and 0 or 1,
   'wait', due < PAUSED and math.max(0, math.ceil(due - call.now)) or -1,
   'recovered', recovered,
   'retries', work.retries,

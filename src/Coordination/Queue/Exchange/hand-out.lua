@@ -5,6 +5,8 @@ local function new_dispatcher(call, budget, tickets, settler, intake)
   local MAX_SLEEP, SHARED_SLEEP = 5000, 50
   -- The ms for which one stream may keep a tenant's turns while another stream waits for them.
   local TIME_SLICE = 200
+  -- Short runs share a read of about this many entries.
+  local ENTRIES_PER_READ = 16
 
   local settings, request, consumer = call.settings, call.request, call.settings.consumer
   local free_workers, started = request.workers, {}
@@ -23,6 +25,7 @@ local function new_dispatcher(call, budget, tickets, settler, intake)
 
   -- Fills a short run with the following events of its lanes.
   local function extend(run)
+    if not call.may_have_tickets then return end
     if #run.ids >= budget.run_length() or redis.call('EXISTS', blocked) == 0 then return end
     for i = 1, #run.ids do
       local room = budget.run_length() - #run.ids
@@ -140,6 +143,7 @@ local function new_dispatcher(call, budget, tickets, settler, intake)
 
   -- Returns true if a tenant is left that may start a run.
   local function take_turns()
+    if not call.may_have_tickets then return false end
     local was_served = {}
     while true do
       local tenant = redis.call('ZRANGE', turns, '-inf', call.now, 'BYSCORE', 'LIMIT', 0, 1)[1]
@@ -160,15 +164,27 @@ local function new_dispatcher(call, budget, tickets, settler, intake)
     end
   end
 
+  -- Divides entries that need not wait among new runs.
+  local function start_all(entries, entry_lanes, run_length)
+    for first = 1, #entries, run_length do
+      local last = math.min(first + run_length - 1, #entries)
+      local run, own_entries = new_run(''), { unpack(entries, first, last) }
+      run.lanes = { unpack(entry_lanes, first, last) }
+      for i, entry in ipairs(own_entries) do run.ids[i] = entry[1] end
+      start(run, own_entries)
+    end
+  end
+
   -- Reads only as many new entries as the free workers need. Most of them then never get a ticket.
   local function start_new_entries()
     while free_workers > 0 and intake.may_have_unread() and budget.has_room() do
-      local run, skipped_before = new_run(''), intake.skipped_count()
-      local entries, waiting = intake.sort(intake.read_new(consumer, budget.run_length()), run)
+      local run_length, skipped_before = budget.run_length(), intake.skipped_count()
+      local run_count = math.min(free_workers, math.ceil(ENTRIES_PER_READ / run_length))
+      local entries, entry_lanes, waiting = intake.sort(intake.read_new(consumer, run_count * run_length), true)
       assign(BACKLOG, waiting, 'JUSTID')
       budget.spend_step()
       budget.spend_events(#waiting + intake.skipped_count() - skipped_before)
-      if entries[1] then start(run, entries) end
+      start_all(entries, entry_lanes, run_length)
       if waiting[1] and take_turns() then return true end
     end
     return intake.has_unread()
@@ -186,7 +202,9 @@ local function new_dispatcher(call, budget, tickets, settler, intake)
   end
 
   function dispatcher.tidy_tenants()
-    redis.call('ZREMRANGEBYSCORE', holds, '-inf', call.now - 1000)
+    local expired = call.now - 1000
+    if earliest(holds) <= expired then redis.call('ZREMRANGEBYSCORE', holds, '-inf', expired) end
+    if not call.may_have_tickets then return end
     -- After a failover, the server's clock may be behind.
     local late = redis.call('ZRANGE', turns, call.now + MAX_SLEEP + 1, '+inf', 'BYSCORE', 'LIMIT', 0, budget.MAX_EVENTS)
     for _, tenant in ipairs(late) do

@@ -57,9 +57,9 @@ local function new_intake(call, budget, tickets, settler)
     return tenant or '', lane or (treatment == 'unordered' and '' or intake.SHARED_LANE)
   end
 
-  -- Puts new entries into their lanes. If a run is given, it gets the entries that have no tenant and need not wait.
-  -- Returns these entries, and the ids of the entries that must wait.
-  function intake.sort(entries, run)
+  -- Puts new entries into their lanes. With may_start, the entries that have no tenant and need not wait get no ticket.
+  -- Returns these entries, their lanes, and the ids of the entries that must wait.
+  function intake.sort(entries, may_start)
     local tenant_of, lane_of, names, skipped = {}, {}, {}, {}
     for i, entry in ipairs(entries) do
       local tenant, lane = intake.classify(entry)
@@ -70,7 +70,7 @@ local function new_intake(call, budget, tickets, settler)
     skipped_count = skipped_count + #skipped
 
     local stored = names[1] and redis.call('HMGET', lanes, unpack(names))
-    local is_used, changes, starting, waiting, ordered = {}, {}, {}, {}, 0
+    local is_used, changes, starting, starting_lanes, waiting, ordered = {}, {}, {}, {}, {}, 0
     for i, entry in ipairs(entries) do
       local id, tenant, lane, is_behind = entry[1], tenant_of[i], lane_of[i], false
       if tenant and lane ~= '' then
@@ -80,9 +80,9 @@ local function new_intake(call, budget, tickets, settler)
         is_used[name] = true
         push(changes, name, is_behind and '1' or '0')
       end
-      if run and tenant == '' and not is_behind then
-        local place = #starting + 1
-        starting[place], run.ids[place], run.lanes[place] = entry, id, lane
+      if may_start and tenant == '' and not is_behind then
+        push(starting, entry)
+        push(starting_lanes, lane)
       elseif tenant then
         waiting[#waiting + 1] = id
         tickets.change_size(tenant, 1)
@@ -91,7 +91,7 @@ local function new_intake(call, budget, tickets, settler)
     end
     call_for_all('HSET', lanes, changes)
     tickets.flush()
-    return starting, waiting
+    return starting, starting_lanes, waiting
   end
 
   function intake.sort_ahead(count)

@@ -2,7 +2,7 @@
 --
 -- A consumer with runs has a field in the hash of owners: the number of its last call, and its deadline. Deadlines use
 -- a clock that runs only while consumers of the group reach Redis, so an outage makes no consumer seem silent.
-local function new_ownership(call, budget, tickets, notes, settler, intake)
+local function new_ownership(call, budget, notes, settler, intake)
   local ownership = {}
   local CLOCK = '(clock)'
 
@@ -72,7 +72,7 @@ local function new_ownership(call, budget, tickets, notes, settler, intake)
         room = room - #run.ids - 3
       end
     end
-    tickets.flush()
+    settler.flush()
     for _, id in ipairs(request.held) do
       if not is_kept[id] then push(lost, id) end
     end

@@ -18,17 +18,23 @@ local function new_settler(call, tickets, notes, held_until)
     has_new_unreadable = false,  -- Whether an event has started to wait for another instance.
   }
 
-  function settler.load_run(id)
-    local record = redis.call('HGET', runs, id)
+  -- These changes are collected until flush(), so that many short runs need no more commands than one long run.
+  local finished_ids, saved_runs, deleted_runs = {}, {}, {}
+
+  local function decode_run(record)
     return record and cmsgpack.unpack(string.sub(record, #RUN_HEADER + 1))
   end
 
+  function settler.load_run(id)
+    return decode_run(redis.call('HGET', runs, id))
+  end
+
   function settler.save_run(run)
-    redis.call('HSET', runs, run.id, RUN_HEADER .. cmsgpack.pack(run))
+    push(saved_runs, run.id, RUN_HEADER .. cmsgpack.pack(run))
   end
 
   function settler.delete_run(run)
-    redis.call('HDEL', runs, run.id)
+    push(deleted_runs, run.id)
     if run.tenant == '' then return end
     redis.call('ZREM', slots, run.tenant .. '\0' .. run.id)
     tickets.wake_tenant(run.tenant)
@@ -52,6 +58,14 @@ local function new_settler(call, tickets, notes, held_until)
     for _, id in ipairs(ids) do
       if not is_needed_by_other_group(id) then redis.call('XDEL', stream, id) end
     end
+  end
+
+  function settler.flush()
+    settler.acknowledge(finished_ids)
+    call_for_all('HSET', runs, saved_runs)
+    call_for_all('HDEL', runs, deleted_runs)
+    finished_ids, saved_runs, deleted_runs = {}, {}, {}
+    tickets.flush()
   end
 
   -- A stack trace is ten times as large as a small event, and a long outage gives all dead letters the same one.
@@ -89,6 +103,7 @@ local function new_settler(call, tickets, notes, held_until)
 
   -- Gives a ticket to the first event of a lane.
   local function requeue(tenant, id, lane, detail)
+    call.may_have_tickets = true
     if detail.format then
       redis.call('ZADD', unreadable, 0, detail.format .. '\0' .. ticket_of(tenant, '', id, lane))
       redis.call('ZADD', formats, 'NX', call.now, detail.format)
@@ -105,14 +120,15 @@ local function new_settler(call, tickets, notes, held_until)
   -- Applies one code to each event of a run. An event without a known code returns to the queue. A settled event loses
   -- its id in the run, so a repeated report changes nothing.
   function settler.settle(run, codes, details)
-    local tenant, finished, returned, is_running = run.tenant, {}, {}, false
+    local tenant, finished_count, returned, is_running = run.tenant, 0, {}, false
     -- For each lane of the run, whether one of its events is unfinished.
     local is_open = {}
     for i, id in ipairs(run.ids) do
       if id ~= '' then
         local code, lane, detail = string.byte(codes, i), run.lanes[i] or '', details[id] or NO_DETAILS
         if code == DONE or (code == DEAD and add_dead_letter(id, detail)) then
-          finished[#finished + 1] = id
+          push(finished_ids, id)
+          finished_count = finished_count + 1
           is_open[lane] = is_open[lane] or false
         else
           save_detail(tenant, id, detail)
@@ -131,9 +147,8 @@ local function new_settler(call, tickets, notes, held_until)
       end
     end
 
-    settler.acknowledge(finished)
     assign(BACKLOG, returned, 'JUSTID')
-    tickets.change_size(tenant, -#finished)
+    tickets.change_size(tenant, -finished_count)
     for lane, has_unfinished in pairs(is_open) do
       if not has_unfinished then tickets.advance_lane(tenant, lane) end
     end
@@ -141,15 +156,18 @@ local function new_settler(call, tickets, notes, held_until)
   end
 
   function settler.settle_reports(reports)
-    local marks = {}
-    for _, report in ipairs(reports) do
-      local run = settler.load_run(report.run)
+    if not reports[1] then return outcome end
+    local run_ids, marks = {}, {}
+    for _, report in ipairs(reports) do push(run_ids, report.run) end
+    local records = redis.call('HMGET', runs, unpack(run_ids))
+    for number, report in ipairs(reports) do
+      local run = decode_run(records[number])
       if run and report.firstMark then
         for i = report.firstMark, report.lastMark do push(marks, KEYS[i]) end
       end
       if run then settler.settle(run, report.codes, report.details) else push(outcome.lost, report.run) end
     end
-    tickets.flush()
+    settler.flush()
     if marks[1] then
       local first = call.request.firstArchive
       archive_marks(marks, { KEYS[first], KEYS[first + 1] }, settings.deduplicationPeriod, call.now)

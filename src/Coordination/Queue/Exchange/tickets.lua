@@ -8,6 +8,7 @@ local function new_tickets(call)
   function tickets.make_ready(tenant, id, lane, rank)
     push(new_ready, '0', ticket_of(tenant, rank or rank_of(id), id, lane))
     new_turns[tenant] = true
+    call.may_have_tickets = true
   end
 
   -- A retry queues behind earlier retries and all events that were read so far, so it cannot starve them.
@@ -17,6 +18,7 @@ local function new_tickets(call)
 
   function tickets.block(tenant, id, lane)
     push(new_blocked, '0', ticket_of(tenant, lane .. ' ' .. rank_of(id), id, lane))
+    call.may_have_tickets = true
   end
 
   function tickets.change_size(tenant, change)

@@ -197,7 +197,7 @@ internal sealed class RedisConsumerGroups(
 
     private static RedisScript Load(string name) => RedisScript.Load<RedisConsumerGroups>(name, repeatable: true);
 
-    private static ConsumerGroupStatus? Sum(List<ConsumerGroupStatus> parts, int consumers)
+    internal static ConsumerGroupStatus? Sum(List<ConsumerGroupStatus> parts, int consumers)
     {
         if (parts.Count == 0)
         {

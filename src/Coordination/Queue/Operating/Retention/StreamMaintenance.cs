@@ -6,13 +6,14 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Trims the streams that this instance publishes to or handles. A publisher also samples all their groups.</summary>
+/// <summary>Trims the streams that this instance publishes to or handles, and samples all their groups.</summary>
 /// <remarks>The backlog of a group is therefore visible even if all its consumers have stopped.</remarks>
 internal sealed class StreamMaintenance(
     RedisDeployment deployment,
     EventTypes events,
     StoredRetention retention,
     RedisDeadLetters letters,
+    GroupMonitor monitor,
     TimeProvider clock,
     ILogger<StreamMaintenance> logger)
     : BackgroundService
@@ -100,20 +101,21 @@ internal sealed class StreamMaintenance(
         if (_problems.GetValueOrDefault(part) is { Count: > 0 })
         {
             var period = await retention.ReadAsync(stream, stopping).ConfigureAwait(false);
-            await FindForgottenGroupsAsync(part, period ?? TimeSpan.MaxValue, stopping).ConfigureAwait(false);
+            await FindForgottenGroupsAsync(stream, part, period ?? TimeSpan.MaxValue, stopping).ConfigureAwait(false);
         }
 
-        if (!stream.IsOwned)
+        if (!stream.IsOwned && !stream.IsHandled)
         {
             return;
         }
 
-        var groups = await RedisGroup.ListNamesAsync(deployment, [part], stopping).ConfigureAwait(false);
+        var statuses = await monitor.ReadAsync(stream, part, stopping).ConfigureAwait(false);
+        var groups = statuses.Select(status => status.Group).ToList();
         Forget(part, _sampled.GetValueOrDefault(part, []).Except(groups));
         _sampled[part] = groups;
-        foreach (var group in groups)
+        foreach (var status in statuses)
         {
-            await GroupGauges.SampleAsync(deployment, part, group, stopping).ConfigureAwait(false);
+            GroupGauges.Record(part, status);
         }
     }
 
@@ -130,7 +132,7 @@ internal sealed class StreamMaintenance(
         {
             foreach (var part in stream.Parts)
             {
-                await TryAsync(() => TrimAsync(part, period, stopping), part.Key, stopping).ConfigureAwait(false);
+                await TryAsync(() => TrimAsync(stream, part, period, stopping), part.Key, stopping).ConfigureAwait(false);
             }
         }
 
@@ -140,7 +142,7 @@ internal sealed class StreamMaintenance(
         }
     }
 
-    private async Task TrimAsync(StreamPart part, TimeSpan period, CancellationToken stopping)
+    private async Task TrimAsync(EventStream stream, StreamPart part, TimeSpan period, CancellationToken stopping)
     {
         if (await IsErasingAsync(part, stopping).ConfigureAwait(false))
         {
@@ -155,7 +157,7 @@ internal sealed class StreamMaintenance(
                 removed, part.Key, period);
         }
 
-        await FindForgottenGroupsAsync(part, period, stopping).ConfigureAwait(false);
+        await FindForgottenGroupsAsync(stream, part, period, stopping).ConfigureAwait(false);
     }
 
     // Trimming would make a running erasure start its copy of the stream again.
@@ -165,16 +167,15 @@ internal sealed class StreamMaintenance(
         return deployment.RunAsync(copy, database => database.KeyExistsAsync(copy), repeatable: true, stopping);
     }
 
-    private async Task FindForgottenGroupsAsync(StreamPart part, TimeSpan period, CancellationToken stopping)
+    private async Task FindForgottenGroupsAsync(EventStream stream, StreamPart part, TimeSpan period, CancellationToken stopping)
     {
         List<string> problems = [];
-        foreach (var group in await RedisGroup.ListNamesAsync(deployment, [part], stopping).ConfigureAwait(false))
+        foreach (var status in await monitor.ReadAsync(stream, part, stopping).ConfigureAwait(false))
         {
-            var status = await new RedisGroup(deployment, part, group).DescribeAsync(stopping).ConfigureAwait(false);
             if (status is { IsPaused: false } && status.SilentFor > period && status.SilentFor > s_minSilence)
             {
                 problems.Add(
-                    $"Group {group} keeps {part.Stream} from being trimmed, because no consumer reads its events. "
+                    $"Group {status.Group} keeps {part.Stream} from being trimmed, because no consumer reads its events. "
                     + "If it is no longer used, delete it with IConsumerGroups.DeleteAsync.");
             }
         }
