@@ -12,6 +12,7 @@ internal static class ShopRedisExtensions
     private const string TopologyKey = "Redis:Topology";
     private const string ModeKey = "Redis:Mode";
     private const string TlsKey = "Redis:Tls";
+    private const string FsyncKey = "Redis:AppendFsync";
 
     /// <summary>Reads the setting <c>Redis:Topology</c>.</summary>
     /// <exception cref="InvalidOperationException">
@@ -46,11 +47,12 @@ internal static class ShopRedisExtensions
         return builder.ExecutionContext.IsPublishMode ? ShopTopology.Existing : configured;
     }
 
-    /// <summary>Adds the shop's users, and applies the settings <c>Redis:Tls</c>, <c>Redis:KeepData</c> and <c>Redis:Regions</c>.</summary>
+    /// <summary>Adds the shop's users, and applies the settings in the section <c>Redis</c>.</summary>
     public static IResourceBuilder<IResourceWithConnectionString> WithShopSettings(this IResourceBuilder<RedisSentinelResource> sentinel)
     {
         var builder = sentinel.ApplicationBuilder;
-        sentinel.WithTlsOfShop();
+        var persistence = builder.Configuration.ReadPersistence();
+        sentinel.WithTopology(options => options with { Persistence = persistence }).WithTlsOfShop();
         if (builder.Configuration.HasRegions())
         {
             // One replica in each region is enough for local use, because every process runs twice. Regions have their own passwords.
@@ -64,17 +66,19 @@ internal static class ShopRedisExtensions
         return builder.Configuration.KeepsData() ? sentinel.WithDataVolume() : sentinel;
     }
 
-    /// <summary>Adds the shop's users, and applies the settings <c>Redis:Tls</c> and <c>Redis:KeepData</c>.</summary>
+    /// <summary>Adds the shop's users, and applies the settings in the section <c>Redis</c>.</summary>
     public static IResourceBuilder<IResourceWithConnectionString> WithShopSettings(this IResourceBuilder<RedisClusterResource> cluster)
     {
-        cluster.WithTlsOfShop()
+        var persistence = cluster.ApplicationBuilder.Configuration.ReadPersistence();
+        cluster.WithCluster(options => options with { Persistence = persistence })
+            .WithTlsOfShop()
             .WithPassword()
             .WithShopUsers();
         return cluster.ApplicationBuilder.Configuration.KeepsData() ? cluster.WithDataVolume() : cluster;
     }
 
     /// <summary>Adds the shop's users, and applies the setting <c>Redis:KeepData</c>.</summary>
-    /// <exception cref="InvalidOperationException"><c>Redis:Tls</c> is set, which this topology does not support.</exception>
+    /// <exception cref="InvalidOperationException"><c>Redis:Tls</c> is set, or <c>Redis:AppendFsync</c> is <c>no</c>.</exception>
     public static IResourceBuilder<IResourceWithConnectionString> WithShopSettings(this IResourceBuilder<RedisResource> single)
     {
         var configuration = single.ApplicationBuilder.Configuration;
@@ -84,8 +88,12 @@ internal static class ShopRedisExtensions
                 $"{TlsKey} works only with the topologies 'sentinel' and 'cluster'. With 'single', Aspire enables TLS if the developer "
                 + "certificate is trusted.");
         }
+        if (configuration.ReadPersistence() == RedisPersistence.AofNoFsync)
+        {
+            throw new InvalidOperationException($"{FsyncKey} 'no' needs replicas. Use the topology 'sentinel' or 'cluster'.");
+        }
         // By default, Aspire's Redis saves only snapshots, so a crash would lose the latest orders.
-        single.WithArgs("--appendonly", "yes")
+        single.WithArgs("--appendonly", "yes", "--appendfsync", "always")
             .WithRedisInsight()
             .WithStatusRows()
             .WithShopUsers();
@@ -135,6 +143,13 @@ internal static class ShopRedisExtensions
         => redis.ApplicationBuilder.Configuration.HasTls() ? redis.WithTls() : redis;
 
     public static bool KeepsData(this IConfiguration configuration) => configuration.GetValue<bool>("Redis:KeepData");
+
+    private static RedisPersistence ReadPersistence(this ConfigurationManager configuration) => configuration[FsyncKey] switch
+    {
+        null or "" or "always" => RedisPersistence.AofAlways,
+        "no" => RedisPersistence.AofNoFsync,
+        var other => throw new InvalidOperationException($"{FsyncKey} is '{other}'; it must be always or no."),
+    };
 
     private static bool HasTls(this IConfiguration configuration) => configuration.GetValue<bool>(TlsKey);
 

@@ -121,6 +121,9 @@ public sealed class ModelTests
 
     [Theory]
     [InlineData("Redis:Topology is 'ring'; it must be sentinel, single or cluster", "--Redis:Topology=ring")]
+    [InlineData("Redis:AppendFsync is 'everysec'", "--Redis:AppendFsync=everysec")]
+    [InlineData("Redis:AppendFsync 'no' needs replicas", "--Redis:AppendFsync=no", "--Redis:Topology=single")]
+    [InlineData("regions require 'appendfsync always'", "--Redis:AppendFsync=no", "--Redis:Regions=true")]
     [InlineData("Redis:Regions requires Redis:Topology 'sentinel', but it is 'cluster'", "--Redis:Topology=cluster", "--Redis:Regions=true")]
     [InlineData("Orders:Partitions is '0'; it must be a number from 1 to 128", "--Orders:Partitions=0")]
     [InlineData("Redis:Mode must be auto or container", "--Redis:Topology=single", "--Redis:Mode=executable")]
@@ -150,6 +153,19 @@ public sealed class ModelTests
     {
         var error = await Assert.ThrowsAnyAsync<Exception>(() => BuildAsync("--Redis:Mode=cluster"));
         Assert.Contains("Redis:Mode is 'cluster'", error.ToString(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task One_setting_selects_appendfsync_no_for_Sentinel_and_for_a_cluster()
+    {
+        await using var withSentinels = await BuildAsync("--Redis:Mode=executable", "--Redis:AppendFsync=no");
+        await using var withCluster = await BuildAsync("--Redis:Mode=executable", "--Redis:AppendFsync=no", "--Redis:Topology=cluster");
+
+        var sentinel = withSentinels.Resources.OfType<RedisSentinelResource>().Single();
+        var cluster = withCluster.Resources.OfType<RedisClusterResource>().Single();
+        Assert.Equal(RedisPersistence.AofNoFsync, sentinel.Options.Persistence);
+        Assert.Equal(RedisPersistence.AofNoFsync, cluster.Options.Persistence);
+        Assert.Throws<ArgumentException>("Persistence", () => withCluster.CreateResourceBuilder(cluster).WithReplicas(0));
     }
 
     [Fact]

@@ -46,6 +46,8 @@ public sealed class ChaosOptionsTests
     [InlineData("--faults", "5", "--topology", "cluster", "--only", "KillSentinel")]
     [InlineData("--faults", "5", "--topology", "single", "--only", "KillReplica")]
     [InlineData("--faults", "5", "--topology", "single", "--durability", "replica")]
+    [InlineData("--faults", "5", "--topology", "single", "--fsync", "no")]
+    [InlineData("--faults", "5", "--fsync", "everysec")]
     public void Error_names_the_invalid_argument(params string[] arguments)
     {
         var error = Assert.Throws<ArgumentException>(() => ChaosOptions.Parse(arguments));

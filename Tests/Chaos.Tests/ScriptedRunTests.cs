@@ -67,6 +67,31 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
         Assert.All(result.Observations.Counters, counter => Assert.NotEmpty(counter.Acknowledged));
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(8)]
+    public async Task Writes_survive_a_quick_restart_and_reboots_without_fsync(int partitions)
+    {
+        var result = await RunAsync(
+            [
+                new(FaultKind.RestartPrimaryAtOnce, 0, TimeSpan.FromSeconds(1.5)),
+                new(FaultKind.RebootReplica, 0, TimeSpan.FromSeconds(1)),
+                new(FaultKind.RebootPrimary, 0, TimeSpan.Zero),
+            ],
+            Durability.Replica, partitions, AppendFsync.No);
+
+        Assert.Empty(result.Violations);
+        Assert.Equal([false, true, true], result.Faults.Select(fault => fault.RemovedBytes > 0));
+    }
+
+    [Fact]
+    public async Task Checker_reports_the_loss_if_a_primary_without_fsync_reboots_at_once()
+    {
+        var result = await RunAsync([new(FaultKind.RebootPrimaryAtOnce, 0, TimeSpan.Zero)], Durability.Replica, fsync: AppendFsync.No);
+
+        Assert.Contains(result.Violations, v => v.Kind == ViolationKind.CounterWentBack);
+    }
+
     [Fact]
     public async Task Shop_keeps_its_orders_through_clock_skew_and_the_replacement_of_Sentinels()
     {
@@ -115,7 +140,8 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
         Assert.NotEmpty(result.Acknowledgements);
     }
 
-    private async Task<ChaosResult> RunAsync(IReadOnlyList<Fault> plan, Durability durability, int partitions = 1)
+    private async Task<ChaosResult> RunAsync(
+        IReadOnlyList<Fault> plan, Durability durability, int partitions = 1, AppendFsync fsync = AppendFsync.Always)
     {
         using var directory = new TemporaryDirectory();
 
@@ -124,7 +150,7 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
         var path = root is null ? directory.Path : Directory.CreateDirectory(Path.Combine(root, $"chaos-{Guid.NewGuid():N}")).FullName;
         var result = await ChaosRun.RunAsync(
             plan, Seed, Customers.DefaultRate, durability, partitions, partitions > 1 ? ShopTopology.Cluster : ShopTopology.Sentinel,
-            path, new Silent(), CancellationToken.None);
+            path, new Silent(), CancellationToken.None, fsync: fsync);
         using var table = new StringWriter();
         Report.ResultTable.Write(table, result);
         output.WriteLine(table.ToString());

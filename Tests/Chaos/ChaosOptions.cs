@@ -7,14 +7,14 @@ namespace AspireRedis.Chaos;
 
 /// <summary>The command-line options of a chaos run.</summary>
 internal sealed record ChaosOptions(int Faults, int Seed, IReadOnlyList<FaultKind> Kinds, int Rate, Durability Durability, int Partitions,
-    ShopTopology Topology, string? Json, string? Plot)
+    ShopTopology Topology, AppendFsync Fsync, string? Json, string? Plot)
 {
     private const int PartitionsOfCluster = 8;
 
     public const string Usage =
         """
         usage: eng/chaos --faults N [--seed S] [--topology sentinel|cluster|single] [--only KIND,...] [--rate N]
-                         [--durability replica|memory] [--partitions N] [--json FILE] [--plot FILE]
+                         [--durability replica|memory] [--fsync always|no] [--partitions N] [--json FILE] [--plot FILE]
 
           --faults N      The number of faults, from 1 to 10000.
           --seed S        Repeats the faults of an earlier run, with the same kinds, targets and durations.
@@ -23,8 +23,10 @@ internal sealed record ChaosOptions(int Faults, int Seed, IReadOnlyList<FaultKin
           --only KIND     The kinds of faults, such as KillPrimary,FreezeService. Default: all, except for the following.
                           SwitchOver makes a planned switchover. RollServices and RollServers restart all services or servers in turn.
                           ClockBehindNaiveConsumer and ReplaceSentinelsWithoutReset are control experiments that must report violations.
+                          So must RebootPrimaryAtOnce with --fsync no.
           --rate N        The number of new customers per second, from 1 to 1000. Default: 20.
           --durability D  The durability level: replica (default), or memory, which loses orders in a failover.
+          --fsync F       The setting appendfsync: always (default), or no. With no, a reboot removes the unsynced writes of a server.
           --partitions N  The number of partitions of the shop's keys, from 1 to 64. Default: 1, or 8 on a cluster.
           --json FILE     Writes the result as JSON.
           --plot FILE     Draws the orders and faults over time as SVG.
@@ -33,7 +35,7 @@ internal sealed record ChaosOptions(int Faults, int Seed, IReadOnlyList<FaultKin
     /// <exception cref="ArgumentException">An argument is missing, unknown or out of range. The message contains its name.</exception>
     public static ChaosOptions Parse(IReadOnlyList<string> arguments)
     {
-        var given = new Arguments(arguments, "--faults --seed --topology --only --rate --durability --partitions --json --plot");
+        var given = new Arguments(arguments, "--faults --seed --topology --only --rate --durability --fsync --partitions --json --plot");
         var topology = given.Choice("--topology", Enum.GetValues<ShopTopology>()) ?? ShopTopology.Sentinel;
         var options = new ChaosOptions(
             given.Number("--faults", 1, 10_000) ?? throw new ArgumentException("--faults is missing."),
@@ -43,7 +45,9 @@ internal sealed record ChaosOptions(int Faults, int Seed, IReadOnlyList<FaultKin
             given.Choice("--durability", Durability.Replica, Durability.Memory)
                 ?? (topology == ShopTopology.Single ? Durability.Memory : Durability.Replica),
             given.Number("--partitions", 1, 64) ?? (topology == ShopTopology.Cluster ? PartitionsOfCluster : 1),
-            topology, given.File("--json"), given.File("--plot"));
+            topology,
+            given.Choice("--fsync", Enum.GetValues<AppendFsync>()) ?? AppendFsync.Always,
+            given.File("--json"), given.File("--plot"));
         if (options.Kinds.Except(FaultPlan.Possible(options.Topology)).ToArray() is [var impossible, ..])
         {
             throw new ArgumentException($"--only: {impossible} is not available with --topology {options.Topology.ToString().ToLowerInvariant()}.");
@@ -51,6 +55,10 @@ internal sealed record ChaosOptions(int Faults, int Seed, IReadOnlyList<FaultKin
         if (options is { Topology: ShopTopology.Single, Durability: not Durability.Memory })
         {
             throw new ArgumentException("--durability must be memory with --topology single, because a single server has no replicas.");
+        }
+        if (options is { Topology: ShopTopology.Single, Fsync: AppendFsync.No })
+        {
+            throw new ArgumentException("--fsync must be always with --topology single, because a single server has no replicas.");
         }
         if (options is { Topology: ShopTopology.Cluster, Partitions: 1 })
         {

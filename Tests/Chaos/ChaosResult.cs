@@ -20,6 +20,9 @@ internal sealed record FaultRecord(Fault Fault, string Target, DateTimeOffset Be
 {
     public TimeSpan? Recovery => Whole - End;
 
+    /// <summary>Gets the number of unsynced bytes that the fault removed from append-only files.</summary>
+    public long RemovedBytes { get; init; }
+
     /// <summary>Gets the number of failed requests between <see cref="Begin"/> and <see cref="Whole"/>.</summary>
     public int Failed { get; init; }
 

@@ -39,16 +39,18 @@ internal sealed class ChaosRun(
     /// The minimum interval from the start of one fault to the start of the next. The next fault also waits until the shop has recovered.
     /// </param>
     /// <param name="watch">An optional observer that measures the shop during the run.</param>
+    /// <param name="fsync">The setting <c>appendfsync</c> of the servers.</param>
     /// <exception cref="TimeoutException">The shop did not start in time.</exception>
     public static async Task<ChaosResult> RunAsync(
         IReadOnlyList<Fault> plan, int seed, int rate, Durability durability, int partitions, ShopTopology topology, string directory,
-        IChaosProgress progress, CancellationToken cancellationToken, TimeSpan interval = default, IRunWatch? watch = null)
+        IChaosProgress progress, CancellationToken cancellationToken, TimeSpan interval = default, IRunWatch? watch = null,
+        AppendFsync fsync = AppendFsync.Always)
     {
         // These faults need a second replica that can take over.
         var needsTwo = plan.Any(fault => fault.Kind
             is FaultKind.SplitNetwork or FaultKind.SplitThenKillPrimary or FaultKind.FailOverTwice or FaultKind.FailOverTwiceAndReturn);
         await using var shop = await ShopUnderTest.StartAsync(
-            directory, durability, partitions, topology, replicasPerShard: needsTwo ? 2 : 1, cancellationToken);
+            directory, durability, partitions, topology, replicasPerShard: needsTwo ? 2 : 1, fsync, cancellationToken);
         return await new ChaosRun(shop, plan, seed, rate, progress, interval, watch).RunAsync(cancellationToken);
     }
 
@@ -120,6 +122,7 @@ internal sealed class ChaosRun(
     private async Task DoAsync(int number, CancellationToken cancellationToken)
     {
         var target = "";
+        var removedBefore = shop.RemovedBytes;
         var begin = _clock.GetUtcNow();
         var end = begin;
         DateTimeOffset? whole = null;
@@ -147,6 +150,7 @@ internal sealed class ChaosRun(
         var answers = _history.AnswersSince(begin).ToList();
         var record = new FaultRecord(plan[number], target, begin, end, whole, _history.LongestSilence(begin, _clock.GetUtcNow()))
         {
+            RemovedBytes = shop.RemovedBytes - removedBefore,
             Failed = answers.Count(a => a.Failed),
             LongestAnswer = answers.Select(a => a.Took).DefaultIfEmpty().Max(),
         };

@@ -33,11 +33,12 @@ return await Arguments.RunAsync(() => ChaosOptions.Parse(args), ChaosOptions.Usa
 static Task<int> RunAsync(ChaosOptions options) => KeptDirectory.RunAsync("aspire-redis-chaos-", async (directory, stopping) =>
 {
     Console.WriteLine($"{options.Faults} faults, seed {options.Seed}, {options.Topology}, durability {options.Durability}, "
-        + $"partitions {options.Partitions}; "
+        + $"partitions {options.Partitions}, appendfsync {options.Fsync}; "
         + $"data and logs in {directory}");
     var result = await ChaosRun.RunAsync(
         FaultPlan.Create(options.Seed, options.Faults, options.Kinds), options.Seed, options.Rate, options.Durability,
-        options.Partitions, options.Topology, directory, new ConsoleProgress(Console.Out, options.Faults), stopping);
+        options.Partitions, options.Topology, directory, new ConsoleProgress(Console.Out, options.Faults), stopping,
+        fsync: options.Fsync);
     ResultTable.Write(Console.Out, result);
     if (options.Json is not null)
     {

@@ -9,6 +9,7 @@ public sealed class DurabilityModelTests
     [ProgramTheory(RequiredProgram.Spin)]
     [InlineData("")]
     [InlineData("ADDRESS")]
+    [InlineData("NO_FSYNC")]
     public async Task No_acknowledged_write_is_lost(string defines)
     {
         var result = await Spin.CheckAsync(Model, defines);
@@ -23,6 +24,7 @@ public sealed class DurabilityModelTests
     [InlineData("NO_CONTACT")]
     [InlineData("NO_OFFSET")]
     [InlineData("EVERYSEC")]
+    [InlineData("NO_FSYNC EARLY_REBOOT")]
     [InlineData("UNEQUAL")]
     [InlineData("KEEPS_PRIORITY")]
     public async Task Write_is_lost_without_a_rule_or_a_safe_setting(string defines)

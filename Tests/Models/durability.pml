@@ -10,12 +10,15 @@
  * Clients do not affect each other, so one client and one of its writes are enough. It can restart at any time, reach any side of a
  * split, and write to any server that considers itself a primary. The writes of other clients only move the offsets.
  *
+ * With NO_FSYNC (appendfsync no), a restart of the process keeps the write, and a reboot of the machine loses it.
+ *
  * Each of these variants must lose the write:
  *   OLD_POLICY       a replica stops counting when it disappears, or when one Sentinel reports it
  *   NO_CONTACT       a silent replica stops counting although the Sentinels have not reached the primary since
  *   NO_OFFSET        a silent replica stops counting although its offset is higher than that of the write
  *   UNCONFIGURED     behind one address, a new process is not told the number of replicas
  *   EVERYSEC         a primary can restart without its last writes
+ *   EARLY_REBOOT     with NO_FSYNC, a primary is back from a reboot before its failover
  *   UNEQUAL          server 2 has a better priority than the others
  *   KEEPS_PRIORITY   a former primary keeps its priority
  */
@@ -109,7 +112,12 @@ inline append(s) {
 inline startHistory() {
     EACH(i) {
         outdated[i] = i != primary;
+#ifdef NO_FSYNC
+        /* A replica that stayed with a rebooted former primary has copied its loss. A new history does not repair that. */
+        unnoticed[i] = i != primary && (unnoticed[i] || (!wasPrimary[i] && missing[i]))
+#else
         unnoticed[i] = i != primary && !wasPrimary[i] && missing[i]
+#endif
     }
 }
 
@@ -225,6 +233,13 @@ inline report(s, at) {
 #define MAY_FAIL_OVER (place[primary] != MAJORITY)
 #endif
 
+/* Assumption: after a reboot, a primary starts only when it has been replaced. Until then, it is alone. */
+#ifdef EARLY_REBOOT
+#define MAY_REBOOT(s) true
+#else
+#define MAY_REBOOT(s) (s != primary)
+#endif
+
 /* A write fails when its server restarts or is demoted, which leaves nothing to check. */
 #define IS_WRITING_TO(s) (state == waiting && target == s)
 #define IS_AWAITED(s) (state != acknowledged && s != target)
@@ -238,6 +253,9 @@ active [SERVERS] proctype server() {
     :: d_step { _pid != primary && place[primary] == MAJORITY -> place[_pid] = MINORITY; place[primary] = MINORITY; check() }
     :: d_step { linked[_pid] -> linked[_pid] = false; check() }
     :: d_step { !IS_WRITING_TO(_pid) -> restart(_pid); check() }
+#ifdef NO_FSYNC
+    :: d_step { !IS_WRITING_TO(_pid) && MAY_REBOOT(_pid) -> hasWrite[_pid] = false; restart(_pid); check() }
+#endif
 
     /* Another client writes. */
     :: d_step { IS_PRIMARY(_pid) && writes < WRITES - (state == unsent) -> append(_pid); check() }

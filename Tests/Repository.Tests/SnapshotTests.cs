@@ -55,7 +55,7 @@ public sealed partial class SnapshotTests
     [GeneratedRegex("""([cC]onfiguration\[|GetSection\(|BindConfiguration\(|GetValue<[^>]+>\(|GetEnvironmentVariable\()\$?"(?<name>[^"]+)""")]
     private static partial Regex Setting();
 
-    [GeneratedRegex("""const string (Setting|Section|\w*Variable|Key|(Topology|Mode|Tls|Latency)Key) = "(?<name>[A-Z][^"]+)""")]
+    [GeneratedRegex("""const string (Setting|Section|\w*Variable|Key|(Topology|Mode|Tls|Fsync|Latency)Key) = "(?<name>[A-Z][^"]+)""")]
     private static partial Regex SettingConstant();
 
     [GeneratedRegex("""(class|record) (?<name>\w+(Options|Definition|CoordinationSettings))\b(?<body>.*?)(^}|\z)""", RegexOptions.Singleline | RegexOptions.Multiline)]

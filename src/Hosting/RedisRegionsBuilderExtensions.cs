@@ -29,7 +29,7 @@ public static class RedisRegionsBuilderExtensions
     /// <param name="activeRegion">The name of the region that is initially active. Default <c>home</c>.</param>
     /// <returns>The resource builder for the regions.</returns>
     /// <exception cref="InvalidOperationException">
-    /// The deployment has a password, has no Sentinels, or already has a standby region.
+    /// The deployment has a password, has no Sentinels, uses <see cref="RedisPersistence.AofNoFsync"/>, or already has a standby.
     /// </exception>
     /// <exception cref="ArgumentException">Both regions have the same name.</exception>
     public static IResourceBuilder<RedisRegionsResource> WithStandbyRegion(
@@ -64,6 +64,11 @@ public static class RedisRegionsBuilderExtensions
         if (active.Options.Sentinels == 0)
         {
             throw new InvalidOperationException($"{active.Name} has no Sentinels, which a standby region requires.");
+        }
+
+        if (active.Options.Persistence == RedisPersistence.AofNoFsync)
+        {
+            throw new InvalidOperationException($"{active.Name} has 'appendfsync no', but regions require 'appendfsync always'.");
         }
 
         var application = builder.ApplicationBuilder;

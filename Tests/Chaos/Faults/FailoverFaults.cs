@@ -17,6 +17,8 @@ internal sealed class FailoverFaults(
     FaultActions actions,
     Func<RedisNode, CancellationToken, Task<RedisNode>> untilReplaced)
 {
+    private static readonly TimeSpan s_unsyncedPeriod = TimeSpan.FromSeconds(2);
+
     private CancellationToken CancellationToken => actions.CancellationToken;
 
     /// <inheritdoc cref="FaultKind.SplitNetwork"/>
@@ -35,6 +37,7 @@ internal sealed class FailoverFaults(
     /// <inheritdoc cref="FaultKind.SplitThenKillPrimary"/>
     public async Task SplitThenKillPrimaryAsync(RedisNode primary, RedisNode replica, RedisNode bystander)
     {
+        var unsynced = await UnsyncedWrites.BeginAsync(shop.Servers[primary], CancellationToken);
         using (Split([replica, bystander]))
         {
             // Otherwise, the replica would receive the delayed writes when the network heals.
@@ -42,6 +45,7 @@ internal sealed class FailoverFaults(
             await StartServicesAsync();
             await actions.LastAsync();
             shop.Servers[primary].Kill();
+            shop.RemovedBytes += unsynced.LoseWithMachine();
         }
 
         await untilReplaced(primary, CancellationToken);
@@ -52,11 +56,32 @@ internal sealed class FailoverFaults(
     {
         actions.Target(primary.Name);
         var server = shop.Servers[primary];
-        var disk = await SlowDisk.BeginAsync(server, CancellationToken);
+        var unsynced = await UnsyncedWrites.BeginAsync(server, CancellationToken);
         await actions.LastAsync();
         server.Kill();
-        disk.LoseUnwritten();
+        shop.RemovedBytes += unsynced.LoseWithProcess();
         await server.StartAsync(CancellationToken);
+    }
+
+    /// <inheritdoc cref="FaultKind.RebootPrimary"/>
+    public async Task RebootPrimaryAsync(RedisNode primary)
+    {
+        await CutPowerAsync(primary);
+        var successor = await untilReplaced(primary, CancellationToken);
+        await actions.LastAsync();
+        await StartAsReplicaAsync(primary, successor);
+    }
+
+    /// <summary>Kills a server, and removes its unsynced writes. These include acknowledged values of counters.</summary>
+    public async Task CutPowerAsync(RedisNode node)
+    {
+        actions.Target(node.Name);
+        var server = shop.Servers[node];
+        var unsynced = await UnsyncedWrites.BeginAsync(server, CancellationToken);
+        await Task.Delay(s_unsyncedPeriod, CancellationToken);
+        await shop.UntilCountingAsync(CancellationToken);
+        server.Kill();
+        shop.RemovedBytes += unsynced.LoseWithMachine();
     }
 
     /// <inheritdoc cref="FaultKind.FailOverTwice"/>
@@ -64,8 +89,7 @@ internal sealed class FailoverFaults(
     /// <param name="firstReturns">true to restart the first primary before the second failover, which could then choose it.</param>
     public async Task FailOverTwiceAsync(RedisNode primary, bool firstReturns)
     {
-        actions.Target(primary.Name);
-        shop.Servers[primary].Kill();
+        await CutPowerAsync(primary);
         shop.StartLateCounters();
         var second = await untilReplaced(primary, CancellationToken);
         await actions.LastAsync();

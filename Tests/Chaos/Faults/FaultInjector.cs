@@ -41,6 +41,16 @@ internal abstract class FaultInjector(ShopUnderTest shop)
             case FaultKind.RestartPrimaryAtOnce:
                 await failovers.RestartAtOnceAsync(primary);
                 break;
+            case FaultKind.RebootPrimary:
+                await failovers.RebootPrimaryAsync(primary);
+                break;
+            case FaultKind.RebootPrimaryAtOnce:
+                await failovers.CutPowerAsync(primary);
+                break;
+            case FaultKind.RebootReplica:
+                await failovers.CutPowerAsync(Replica());
+                await actions.LastAsync();
+                break;
             case FaultKind.FailOverTwice or FaultKind.FailOverTwiceAndReturn:
                 await failovers.FailOverTwiceAsync(primary, firstReturns: fault.Kind == FaultKind.FailOverTwiceAndReturn);
                 break;

@@ -39,8 +39,20 @@ internal enum FaultKind
     /// </summary>
     SplitThenKillPrimary,
 
-    /// <summary>Kills a primary that has a <see cref="SlowDisk"/>, and restarts it before a failover can begin.</summary>
+    /// <summary>Kills a primary that has a slow disk, and restarts it before a failover can begin.</summary>
     RestartPrimaryAtOnce,
+
+    /// <summary>Kills the primary, removes its <see cref="UnsyncedWrites"/>, and restarts it after the failover.</summary>
+    RebootPrimary,
+
+    /// <summary>Kills a replica, removes its <see cref="UnsyncedWrites"/>, and restarts it.</summary>
+    RebootReplica,
+
+    /// <summary>
+    /// A control experiment that runs only if requested. Like <see cref="RebootPrimary"/>, but the server is back before the failover.
+    /// With <c>appendfsync no</c>, the checker must report lost writes.
+    /// </summary>
+    RebootPrimaryAtOnce,
 
     /// <summary>Kills the primary, starts new processes, and kills the promoted replica just after its promotion.</summary>
     FailOverTwice,

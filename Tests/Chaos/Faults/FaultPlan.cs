@@ -12,7 +12,7 @@ internal static class FaultPlan
     private static readonly FaultKind[] s_onlyWhenAskedFor =
     [
         FaultKind.SwitchOver, FaultKind.RollServices, FaultKind.RollServers, FaultKind.ClockBehindNaiveConsumer,
-        FaultKind.ReplaceSentinelsWithoutReset,
+        FaultKind.ReplaceSentinelsWithoutReset, FaultKind.RebootPrimaryAtOnce,
     ];
 
     private static readonly FaultKind[] s_ofClusters =
@@ -29,7 +29,7 @@ internal static class FaultPlan
     [
         FaultKind.IsolatePrimary, FaultKind.KillReplica, FaultKind.FreezeReplica, FaultKind.FreezeReplicas, FaultKind.CutReplica,
         FaultKind.FillReplicaDisk, FaultKind.SwitchOver, FaultKind.SplitNetwork, FaultKind.SplitThenKillPrimary, FaultKind.FailOverTwice,
-        FaultKind.FailOverTwiceAndReturn,
+        FaultKind.FailOverTwiceAndReturn, FaultKind.RebootPrimary, FaultKind.RebootReplica,
     ];
 
     /// <summary>Returns the faults that a topology supports.</summary>
@@ -59,6 +59,9 @@ internal static class FaultPlan
         [FaultKind.SplitNetwork] = (3, 5),
         [FaultKind.SplitThenKillPrimary] = (4, 7),
         [FaultKind.RestartPrimaryAtOnce] = (1, 2),
+        [FaultKind.RebootPrimary] = (0, 3),
+        [FaultKind.RebootReplica] = (0.2, 5),
+        [FaultKind.RebootPrimaryAtOnce] = (0, 0),
         [FaultKind.FailOverTwice] = (0, 0.5),
         [FaultKind.FailOverTwiceAndReturn] = (0, 0.5),
         [FaultKind.KillReplica] = (0.2, 5),

@@ -17,6 +17,7 @@ internal static class ResultJson
             durability = options.Durability.ToString().ToLowerInvariant(),
             partitions = options.Partitions,
             topology = options.Topology.ToString().ToLowerInvariant(),
+            appendFsync = options.Fsync.ToString().ToLowerInvariant(),
             seconds = Math.Round((result.End - result.Begin).TotalSeconds, 1),
             faults = result.Faults.Count,
             faultsByKind = Enum.GetValues<FaultKind>().ToDictionary(k => k.ToString(), k => result.Faults.Count(f => f.Fault.Kind == k)),

@@ -27,6 +27,7 @@ internal static class ResultTable
         output.WriteLine($"{"orders acknowledged",-22}{result.Acknowledgements.Count}");
         output.WriteLine($"{"orders stored",-22}{result.Observations.Orders.Count}");
         output.WriteLine($"{"mails",-22}{result.Observations.Mails.Count}");
+        output.WriteLine($"{"unsynced bytes lost",-22}{result.Faults.Sum(f => f.RemovedBytes)}");
         output.WriteLine($"{"counters",-22}{result.Observations.Counters.Count}");
         output.WriteLine($"{"values acknowledged",-22}{result.Observations.Counters.Sum(c => c.Acknowledged.Count)}");
         output.WriteLine();

@@ -100,6 +100,9 @@ internal sealed class ShopUnderTest : IAsyncDisposable
     /// <summary>Gets the partitions of the shop's keys.</summary>
     public ShopPartitions Partitions { get; }
 
+    /// <summary>Gets or sets the number of unsynced bytes that faults have removed from append-only files.</summary>
+    public long RemovedBytes { get; set; }
+
     public string MailDirectory => _shop.MailDirectory;
 
     /// <summary>Returns the settings that the services need in every run with faults.</summary>
@@ -119,12 +122,15 @@ internal sealed class ShopUnderTest : IAsyncDisposable
     /// <param name="partitions">The number of partitions of the shop's keys.</param>
     /// <param name="on">The topology of the Redis servers.</param>
     /// <param name="replicasPerShard">The number of replicas of each primary in a cluster.</param>
+    /// <param name="fsync">The setting <c>appendfsync</c> of the servers.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. Cancellation stops all started processes.</param>
     public static async Task<ShopUnderTest> StartAsync(
-        string directory, Durability durability, int partitions, ShopTopology on, int replicasPerShard, CancellationToken cancellationToken)
+        string directory, Durability durability, int partitions, ShopTopology on, int replicasPerShard, AppendFsync fsync,
+        CancellationToken cancellationToken)
     {
         // Must be called before any server starts, so that a later fault can simulate a full disk.
         DiskLimit.PrepareForChildren();
+        var persistence = fsync == AppendFsync.No ? RedisPersistence.AofNoFsync : RedisPersistence.AofAlways;
         if (on == ShopTopology.Cluster)
         {
             var cluster = RedisClusterTopology.Create(new RedisClusterOptions
@@ -133,6 +139,7 @@ internal sealed class ShopUnderTest : IAsyncDisposable
                 Bind = SimulatedNetwork.Actual,
                 ServerSettings = s_serverSettings,
                 ReplicasPerPrimary = replicasPerShard,
+                Persistence = persistence,
             }.ForShop());
             return await StartAsync(
                 new ShopUnderTest(directory, cluster.Nodes, cluster.BusPortOf, durability, partitions),
@@ -143,9 +150,9 @@ internal sealed class ShopUnderTest : IAsyncDisposable
             Host = SimulatedNetwork.Announced,
             Bind = SimulatedNetwork.Actual,
             ServerSettings = s_serverSettings,
+            Persistence = persistence,
         }.ForShop();
-        var topology = RedisTopology.Create(on == ShopTopology.Sentinel ? options
-            : options with { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.AofAlways });
+        var topology = RedisTopology.Create(on == ShopTopology.Sentinel ? options : options with { Replicas = 0, Sentinels = 0 });
         return await StartAsync(
             new ShopUnderTest(directory, topology.Nodes, busPort: null, durability, partitions),
             async redis => await LocalRedis.StartAsync(topology, redis, cancellationToken), cancellationToken);

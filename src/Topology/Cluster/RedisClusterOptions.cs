@@ -61,6 +61,10 @@ public sealed record RedisClusterOptions : RedisNodeOptions
             "must not be negative or greater than the number of slots");
         Require(ReplicasPerPrimary >= 0, nameof(ReplicasPerPrimary), "must not be negative");
         Require(
+            Persistence != RedisPersistence.AofNoFsync || ReplicasPerPrimary > 0,
+            nameof(Persistence),
+            "can be AofNoFsync only with replicas");
+        Require(
             NodeTimeout >= MinimumNodeTimeout && NodeTimeout.TotalMilliseconds <= int.MaxValue,
             nameof(NodeTimeout),
             $"must be at least {MinimumNodeTimeout.TotalMilliseconds:0} ms and at most {int.MaxValue} ms");

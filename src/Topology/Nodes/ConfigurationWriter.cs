@@ -76,7 +76,7 @@ internal sealed class ConfigurationWriter
                 // With an append-only file, snapshots are only a second copy of the data, so one per hour is enough.
                 Raw("save 3600 1");
                 Raw("appendonly yes");
-                Line("appendfsync", persistence == RedisPersistence.AofAlways ? "always" : "everysec");
+                Line("appendfsync", AppendFsyncOf(persistence));
                 break;
         }
     }
@@ -98,6 +98,13 @@ internal sealed class ConfigurationWriter
     }
 
     public override string ToString() => _text.ToString();
+
+    private static string AppendFsyncOf(RedisPersistence persistence) => persistence switch
+    {
+        RedisPersistence.AofAlways => "always",
+        RedisPersistence.AofNoFsync => "no",
+        _ => "everysec",
+    };
 
     private static string Quote(string value)
     {

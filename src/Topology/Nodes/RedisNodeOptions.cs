@@ -7,8 +7,8 @@ namespace AspireRedis.Hosting;
 public abstract record RedisNodeOptions
 {
     /// <summary>
-    /// Gets what the servers write to disk. Default <see cref="RedisPersistence.AofAlways"/>. With any other value, a primary that
-    /// restarts before a failover can erase durable writes from its replicas.
+    /// Gets what the servers write to disk. Default <see cref="RedisPersistence.AofAlways"/>. The faster choice is
+    /// <see cref="RedisPersistence.AofNoFsync"/>. With the other values, a crash of the primary's process can erase durable writes.
     /// </summary>
     public RedisPersistence Persistence { get; init; } = RedisPersistence.AofAlways;
 
@@ -33,7 +33,7 @@ public abstract record RedisNodeOptions
     /// <summary>Gets additional Redis users, for example one for each service.</summary>
     internal IReadOnlyList<RedisUser> ServiceUsers { get; init; } = [];
 
-    internal bool HasAppendOnlyFile => Persistence is RedisPersistence.AofEverySecond or RedisPersistence.AofAlways;
+    internal bool HasAppendOnlyFile => Persistence is not (RedisPersistence.None or RedisPersistence.Rdb);
 
     /// <summary>Gets the administrator's credentials; null if there is no password.</summary>
     internal virtual RedisLogin? Login => Password is { } password ? new(null, password) : null;

@@ -18,4 +18,11 @@ public enum RedisPersistence
 
     /// <summary>The server writes hourly snapshots and an append-only file, which it flushes to disk before each reply.</summary>
     AofAlways,
+
+    /// <summary>
+    /// The server hands each write to the kernel before it replies, but does not wait for the disk (<c>appendfsync no</c>). A crash of
+    /// Redis loses nothing. About 30 s of acknowledged writes can be lost if all machines lose power, or if a primary is back from a
+    /// reboot before its failover. Requires replicas, and Sentinels or a cluster. Regions and Redlock nodes do not support it.
+    /// </summary>
+    AofNoFsync,
 }

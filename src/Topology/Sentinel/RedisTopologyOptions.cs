@@ -95,6 +95,19 @@ public sealed record RedisTopologyOptions : RedisNodeOptions
         Require(LockNodes >= 0, nameof(LockNodes), "must not be negative");
         ValidateFailover();
         ValidateRegion();
+        ValidatePersistence();
+    }
+
+    private void ValidatePersistence()
+    {
+        if (Persistence != RedisPersistence.AofNoFsync)
+        {
+            return;
+        }
+
+        Require(LockNodes == 0, nameof(Persistence), "cannot be AofNoFsync for Redlock nodes or witnesses");
+        Require(Users is null, nameof(Persistence), "cannot be AofNoFsync in a region");
+        Require(Replicas > 0 && Sentinels > 0, nameof(Persistence), "can be AofNoFsync only with replicas and Sentinels");
     }
 
     private void ValidateFailover()

@@ -23,6 +23,20 @@ public sealed class UnsuitableServerTests
         await host.UntilHealthAsync("redis-server", HealthStatus.Healthy);
     }
 
+    [Fact]
+    public async Task Appendfsync_no_is_accepted_only_with_a_failover()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Persistence = RedisPersistence.AofNoFsync });
+        await own.Redis.UpdatePrioritiesAsync();
+
+        await using var withSentinels = await TestHost.StartAsync(own.ConnectionString);
+        await using var direct = await TestHost.StartAsync(await own.Redis.DirectConnectionStringAsync());
+
+        await direct.UntilHealthAsync("redis-server", HealthStatus.Degraded, "appendfsync");
+        await Eventually.TrueAsync(() => !withSentinels.Get<RedisBackend>().Readings.IsEmpty, "the primary has been read");
+        await withSentinels.UntilHealthAsync("redis-server", HealthStatus.Healthy);
+    }
+
     [ProgramFact(RequiredProgram.Python)]
     public async Task Server_without_stream_support_is_unhealthy_even_if_it_starts_late()
     {

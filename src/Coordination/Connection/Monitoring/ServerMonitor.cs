@@ -99,10 +99,11 @@ internal sealed class ServerMonitor(
             reading = reading with { FreeDisk = freeDisk };
         }
 
-        if (reading.MostReplicas > 0)
+        reading = reading with
         {
-            reading = reading with { AppendFsync = await ReadAppendFsyncAsync(primary).ConfigureAwait(false) };
-        }
+            AppendFsync = await ReadAppendFsyncAsync(primary).ConfigureAwait(false),
+            SupportsNoFsync = (deployment.IsCluster || primary.Follower is not null) && deployment.Guard is null,
+        };
 
         if (before is not { UnsupportedReason: null } || before.RunId != reading.RunId)
         {

@@ -99,6 +99,9 @@ internal sealed record ServerReading
     /// <summary>The setting <c>appendfsync</c>; null if it is not known.</summary>
     public string? AppendFsync { get; init; }
 
+    /// <summary>Whether Sentinels or a cluster replace the primary, and the deployment is not a region.</summary>
+    public bool SupportsNoFsync { get; init; }
+
     /// <summary>The highest number of in-sync replicas that this instance has seen.</summary>
     public int MostReplicas { get; }
 

@@ -67,14 +67,19 @@ internal static class ServerRules
                 "has no append-only file, so a crash can lose committed data: set appendonly to yes");
         }
 
-        // With another setting, Redis can send a write to the replicas before it is in the file.
+        // With everysec, Redis can send a write to the replicas before it is in the file.
         var isReplicated = server.MostReplicas > 0 || !server.Replication.IsPrimary;
-        if (isReplicated && !server.LacksAppendOnlyFile && server.AppendFsync is { } fsync and not "always")
+        if (isReplicated && !server.LacksAppendOnlyFile && server.AppendFsync == "everysec")
         {
             yield return new(
                 ServerRule.Fsync,
                 "can erase durable writes from its replicas if it restarts as the primary: "
-                + $"change appendfsync from {fsync} to always");
+                + "change appendfsync from everysec to always");
+        }
+
+        if (server.AppendFsync == "no" && !(isReplicated && server.SupportsNoFsync))
+        {
+            yield return new(ServerRule.NoFsync, "can lose 30 s of writes in a reboot: change appendfsync from no to always");
         }
 
         if (server.FailedWrites.Count > 0)
@@ -128,6 +133,7 @@ internal enum ServerRule
     Connections,
     AppendOnlyFile,
     Fsync,
+    NoFsync,
     DiskWrites,
     DiskSpace,
     Replication,

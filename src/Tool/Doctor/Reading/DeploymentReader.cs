@@ -75,6 +75,8 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
     private async Task<IEnumerable<EndPoint>> ReadServerAsync(NodeSession node, CancellationToken cancellationToken)
     {
         var server = await ServerReader.ReadAsync(node, choice.Options.Ssl, cancellationToken);
+        var hasFailover = Service is not null || server.Info.Find("cluster_enabled") == "1";
+        server = server with { SupportsNoFsync = hasFailover && choice.Standby is null };
         if (!_servers.TryAdd(server.Info.Find("run_id") ?? server.Address, server))
         {
             return [];

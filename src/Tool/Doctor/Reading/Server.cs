@@ -36,6 +36,9 @@ internal sealed record Server(
     /// <summary>Gets a value indicating whether a vendor operates the server. Its settings and replicas are then out of reach.</summary>
     public bool IsManaged { get; init; }
 
+    /// <inheritdoc cref="ServerReading.SupportsNoFsync"/>
+    public bool SupportsNoFsync { get; init; }
+
     /// <summary>Gets the Redis version that the server is compatible with.</summary>
     public string Version => Info.Find("redis_version") ?? "";
 
@@ -66,6 +69,7 @@ internal sealed record Server(
             {
                 FreeDisk = Machine?.FreeDisk,
                 AppendFsync = Setting("appendfsync"),
+                SupportsNoFsync = SupportsNoFsync,
             };
             var limits = new ServerHealthOptions
             {

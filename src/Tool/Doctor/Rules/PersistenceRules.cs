@@ -18,7 +18,7 @@ internal static class PersistenceRules
             Severity.Warning,
             "When the machine fails, up to 30 s of writes are lost.",
             "CONFIG SET appendfsync always",
-            Rule.Servers(s => s.Setting("appendfsync") == "no", _ => "appendfsync is no")),
+            Rule.Shared(ServerRule.NoFsync)),
         new(
             "quick-restart",
             Severity.Error,
