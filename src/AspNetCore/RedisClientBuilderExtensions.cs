@@ -27,7 +27,7 @@ public static class RedisClientBuilderExtensions
     /// shard has no replica, or while a slot moves key by key.
     /// </item>
     /// <item>
-    /// <c>redis-server</c> is degraded if a primary exceeds one of the <see cref="ServerHealthOptions"/>, and unhealthy
+    /// <c>redis-server</c> is degraded if a server has an unsafe setting or is short of resources, and unhealthy
     /// if the library does not support it.
     /// </item>
     /// <item>
@@ -117,12 +117,7 @@ public static class RedisClientBuilderExtensions
             ServiceDescriptor.Singleton<IPostConfigureOptions<ConsumerGroupOptions>, ConsumerSettings>());
         services.AddOptions<DurableWriterOptions>().BindConfiguration("Redis:DurableWriter");
         services.AddOptions<ConsumerHealthOptions>().BindConfiguration("Consumer:Health");
-        services.AddOptions<ServerHealthOptions>()
-            .BindConfiguration("Redis:Health")
-            .Validate(
-                options => options.MaxMemory is > 0 and <= 1,
-                "Redis:Health:MaxMemory must be greater than 0 and at most 1.")
-            .ValidateOnStart();
+        services.AddOptions<ServerHealthOptions>().BindConfiguration("Redis:Health");
     }
 
     // This has no effect unless the application adds OpenTelemetry tracing and metrics.

@@ -2,13 +2,12 @@ using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Tool.Doctor;
 using AspireRedis.Tool.Doctor.Reading;
-using AspireRedis.Tool.Doctor.Rules;
 using StackExchange.Redis;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests.Doctor;
 
-/// <summary>Uses every feature on each imitation of a managed service. docs/guides/managed-redis.md shows the same results.</summary>
+/// <summary>Uses the basic features on each imitation of a managed service. docs/guides/managed-redis.md shows the same results.</summary>
 public sealed class ManagedServiceTests
 {
     private const string NoWait = "durability Replica: .*WAIT.*";
@@ -29,7 +28,7 @@ public sealed class ManagedServiceTests
 
         var deployment = await new DeploymentReader(new(RedisConnectionString.Parse(redis.ConnectionString), null)).ReadAsync(default);
 
-        Assert.Equal(findings, string.Join(' ', Rule.Examine(deployment).Select(finding => finding.Rule.Id)));
+        Assert.Equal(findings, string.Join(' ', ServerRule.Examine(deployment.Facts).Select(finding => finding.Rule.Id)));
     }
 
     [ProgramTheory(RequiredProgram.Python)]

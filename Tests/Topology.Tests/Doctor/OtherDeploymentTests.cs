@@ -1,8 +1,8 @@
+using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Tool;
 using AspireRedis.Tool.Doctor;
-using AspireRedis.Tool.Doctor.Rules;
 using StackExchange.Redis;
 using Xunit;
 
@@ -29,7 +29,7 @@ public sealed class OtherDeploymentTests
 
         cluster[replica].Kill();
         await cluster[primary].ExecuteAsync(default, "CONFIG", "SET", "cluster-require-full-coverage", "no");
-        await FoundAsync("not-reached", "shard-without-replica");
+        await FoundAsync("no-replica", "not-reached");
         cluster[primary].Kill();
         await FoundAsync("not-reached", "slots");
 
@@ -42,14 +42,16 @@ public sealed class OtherDeploymentTests
     {
         DiskLimit.PrepareForChildren();
         await using var own = await OwnServers.StartAsync();
-        Assert.Equal(["no-replica"], await Examination.OfAsync(own.ConnectionString));
+        Assert.Empty(await Examination.OfAsync(own.ConnectionString));
+        await own.Server.ExecuteAsync(default, "CONFIG", "SET", "appendfsync", "no");
+        Assert.Equal(["no-fsync"], await Examination.OfAsync(own.ConnectionString));
 
         // With "appendfsync always", the server would exit instead.
         await own.Server.ExecuteAsync(default, "CONFIG", "SET", "appendfsync", "everysec");
         DiskLimit.Fill(own.Server.ProcessId);
         await own.Server.ExecuteAsync(default, "SET", "a", new string('a', 100_000));
 
-        await Eventually.HoldsAsync(async () => Assert.Equal(["disk-failure", "no-replica"], await Examination.OfAsync(own.ConnectionString)),
+        await Eventually.HoldsAsync(async () => Assert.Equal(["disk-failure"], await Examination.OfAsync(own.ConnectionString)),
             "the server cannot write its append-only file");
         DiskLimit.Free(own.Server.ProcessId);
     }
@@ -58,11 +60,11 @@ public sealed class OtherDeploymentTests
     public async Task Doctor_tool_reports_checks_that_the_user_lacks_permission_to_run()
     {
         await using var own = await OwnServers.StartAsync();
-        await own.Server.ExecuteAsync(default, "ACL", "SETUSER", "poor", "on", ">secret", "+info", "+ping", "+time");
+        await own.Server.ExecuteAsync(default, "ACL", "SETUSER", "poor", "on", ">secret", "+info", "+ping");
 
         var (exitCode, output, _) = await Examination.RunAsync([$"{own.ConnectionString},user=poor,password=secret"]);
 
-        Assert.Equal(ExitCode.ProblemsFound, exitCode);
+        Assert.Equal(ExitCode.Success, exitCode);
         Assert.Contains($"{own.Server.Node.Address} rejects CONFIG GET: NOPERM", output, StringComparison.Ordinal);
         Assert.DoesNotContain("secret", output, StringComparison.Ordinal);
     }
@@ -113,7 +115,7 @@ public sealed class OtherDeploymentTests
         var (exitCode, output, _) = await Examination.RunAsync("--rules");
 
         Assert.Equal(ExitCode.Success, exitCode);
-        Assert.All(Rule.All, rule => Assert.Contains($"{rule.Id}\n", output, StringComparison.Ordinal));
-        Assert.All(Rule.All, rule => Assert.Contains(rule.Fix, output, StringComparison.Ordinal));
+        Assert.All(ServerRule.All, rule => Assert.Contains($"{rule.Id}\n", output, StringComparison.Ordinal));
+        Assert.All(ServerRule.All, rule => Assert.Contains(rule.Advice, output, StringComparison.Ordinal));
     }
 }

@@ -1,10 +1,9 @@
+using System.Net;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Tool;
-using AspireRedis.Tool.Doctor.Reading;
-using AspireRedis.Tool.Doctor.Rules;
 using StackExchange.Redis;
 using Xunit;
 
@@ -15,36 +14,21 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
 {
     private const string Service = "shop";
 
-    // Tests cannot reproduce problems that require another machine, clock or kernel. Instead, these functions modify the data that was read
+    // Tests cannot reproduce problems that require another machine or version. Instead, these functions modify the data that was read
     // from a healthy deployment.
-    private static readonly Dictionary<string, Func<Deployment, Deployment>> s_elsewhere = new()
+    private static readonly Dictionary<string, Func<DeploymentFacts, DeploymentFacts>> s_elsewhere = new()
     {
-        ["version"] = d => Each(d, s => s with { Info = With(s.Info, "redis_version", "6.2.14") }),
-        // All Valkey versions report Redis version 7.2.4, so this function changes the Valkey version.
-        ["versions-differ"] = d => First(d, s => s with { Info = With(s.Info, "valkey_version", "8.1.2") }),
-        ["clocks"] = d => First(d, s => s with { Clock = s.Clock + TimeSpan.FromSeconds(2) }),
-        ["far-away"] = d => First(d, s => s with { IsLocal = false, IsEncrypted = true, RoundTrip = TimeSpan.FromMilliseconds(20) }),
-        ["no-tls"] = d => First(d, s => s with { IsLocal = false }),
-        ["one-machine"] = d => d with { Sentinels = [.. d.Sentinels.Select(s => s with { IsLocal = false, IsOpen = false })] },
-        ["huge-pages"] = d => Each(d, s => s with { Machine = new Machine(true, 1, null) }),
-        ["overcommit"] = d => Each(d, s => s with
+        ["version"] = d => WithInfo(d, "redis_version", "6.2.14"),
+        ["no-tls"] = d => d with { Access = [d.Access[0] with { LacksTls = true }] },
+        ["one-machine"] = d => d with
         {
-            Machine = new Machine(false, 0, null),
-            Info = With(With(s.Info, "maxmemory", "0"), "used_memory", $"{s.Info.Number("total_system_memory") * 6 / 10}"),
-        }),
-        ["priority"] = d => d with { Servers = [d.Servers[0], WithPriority(d.Servers[1], "50"), d.Servers[2]] },
-        ["former-primary"] = d => First(d, s => WithPriority(s, "100")),
-        ["low-memory"] = d => First(d, s => s with { Machine = null, Info = With(s.Info, "used_memory", s.Info["maxmemory"]) }),
-        ["disk-space"] = d => Each(d, s => s with { Machine = new Machine(false, 1, FreeDisk: 1000) }),
-        ["few-sentinels"] = d => d with { Sentinels = [.. d.Sentinels.Take(2).Select(s => s with { Known = 2 })] },
-        ["replica-behind"] = d => d with
-        {
-            Servers = [d.Servers[0], d.Servers[1] with { Info = With(d.Servers[1].Info, "master_link_status", "down") }, d.Servers[2]],
+            Sentinels = [d.Sentinels[0] with { Others = [("a", new DnsEndPoint("host", 1)), ("b", new DnsEndPoint("host", 2))] }],
         },
+        ["priority"] = d => WithInfo(d, "slave_priority", "50"),
+        ["low-memory"] = d => WithInfo(d, "maxmemory", "1000"),
+        ["disk-space"] = d => d with { Servers = [.. d.Servers.Select(s => s with { FreeDisk = 1000 })] },
+        ["replica-behind"] = d => WithInfo(d, "master_link_status", "down"),
     };
-
-    private static Server WithPriority(Server server, string priority)
-        => server with { Settings = With(server.Settings, "replica-priority", priority) };
 
     private LocalRedis Redis => fixture.Redis;
 
@@ -66,19 +50,12 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
 
     [Theory]
     [InlineData("eviction", "maxmemory-policy", "volatile-lru")]
-    [InlineData("no-maxmemory", "maxmemory", "0")]
-    [InlineData("maxmemory-too-high", "maxmemory", "100000gb")]
     [InlineData("no-append-only-file", "appendonly", "no")]
     [InlineData("quick-restart", "appendfsync", "everysec")]
     [InlineData("", "appendfsync", "no")]
     [InlineData("min-replicas", "min-replicas-to-write", "2")]
+    [InlineData("former-primary", "replica-priority", "100")]
     [InlineData("no-candidate", "replica-priority", "0")]
-    [InlineData("small-backlog", "repl-backlog-size", "1mb")]
-    [InlineData("slow-copy", "repl-diskless-sync-delay", "5")]
-    [InlineData("replica-buffer", "client-output-buffer-limit", "replica 32mb 8mb 60")]
-    [InlineData("subscriber-buffer", "client-output-buffer-limit", "pubsub 0 0 0")]
-    [InlineData("idle-timeout", "timeout", "1000")]
-    [InlineData("keep-alive", "tcp-keepalive", "0")]
     // Makes the server also listen on an address that this machine does not have. Other machines can therefore not connect to the server.
     [InlineData("no-password", "bind", "127.0.0.1 -198.51.100.1")]
     public async Task Doctor_tool_reports_a_wrong_server_setting(string ids, string setting, string value)
@@ -97,6 +74,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
 
     [Theory]
     [InlineData("quorum", "quorum", "1", "2")]
+    [InlineData("few-sentinels", "quorum", "3", "2")]
     [InlineData("down-after", "down-after-milliseconds", "1500", "2000")]
     public async Task Doctor_tool_reports_a_wrong_Sentinel_setting(
         string id, string setting, string value, string before)
@@ -119,11 +97,11 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     {
         var deployment = await Examination.ReadAsync(fixture.ConnectionString);
 
-        Assert.Equal([id], Rule.Examine(s_elsewhere[id](deployment)).Select(f => f.Rule.Id));
+        Assert.Equal([id], ServerRule.Examine(s_elsewhere[id](deployment.Facts)).Select(f => f.Rule.Id));
     }
 
     [Fact]
-    public async Task Doctor_tool_reports_a_service_user_with_too_many_or_too_few_permissions()
+    public async Task Doctor_tool_reports_a_service_user_with_all_permissions()
     {
         var primary = Redis[Redis.Topology.Primary];
         await using (await ConnectAsync("Orders"))
@@ -132,15 +110,11 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
         }
 
         await primary.ExecuteAsync(default, "ACL", "SETUSER", "orders", "on", ">secret", "~job:*", "+@all", "-@dangerous");
-        await using (var orders = await ConnectAsync("Orders,user=orders,password=secret"))
+        await using (await ConnectAsync("Orders,user=orders,password=secret"))
         {
-            await Assert.ThrowsAsync<RedisServerException>(() => orders.GetDatabase().StringSetAsync("order:1", "placed"));
-            var (_, output, _) = await Examination.RunAsync([fixture.ConnectionString]);
-            Assert.Contains("orders lacks ~order:1", output, StringComparison.Ordinal);
-            Assert.Equal(["missing-permission"], await Examination.OfAsync(fixture.ConnectionString));
+            Assert.Empty(await Examination.OfAsync(fixture.ConnectionString));
         }
         await primary.ExecuteAsync(default, "ACL", "DELUSER", "orders");
-        await primary.ExecuteAsync(default, "ACL", "LOG", "RESET");
 
         Task<ConnectionMultiplexer> ConnectAsync(string name)
             => ConnectionMultiplexer.ConnectAsync(
@@ -149,19 +123,37 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
 
     [Fact]
     public async Task Doctor_tool_discovers_all_servers_from_any_one_of_them_without_Sentinels()
-        => Assert.Equal(["no-sentinels"], await Examination.OfAsync(Redis.Topology.ConnectionStringOf(Redis.Topology.Replicas[0])));
+    {
+        var deployment = await Examination.ReadAsync(Redis.Topology.ConnectionStringOf(Redis.Topology.Replicas[0]));
+
+        Assert.StartsWith("1 primary, 2 replicas without Sentinels", deployment.Describe(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Doctor_tool_reports_appendfsync_no_in_a_region()
+    {
+        var primary = Redis[Redis.Topology.Primary];
+        await primary.ExecuteAsync(default, "SET", "redis:region", "permit");
+        await SetAsync("appendfsync", "no");
+
+        var findings = await Examination.OfAsync(fixture.ConnectionString);
+
+        await primary.ExecuteAsync(default, "DEL", "redis:region");
+        await SetAsync("appendfsync", "always");
+        Assert.Equal(["no-fsync"], findings);
+    }
 
     [Fact]
     public async Task Doctor_tool_changes_nothing_in_the_deployment()
     {
         var primary = Redis[Redis.Topology.Primary];
-        await primary.ExecuteAsync(default, "CONFIG", "SET", "timeout", "1000");
+        await primary.ExecuteAsync(default, "CONFIG", "SET", "maxmemory-policy", "volatile-lru");
         var before = await StateAsync();
 
         Assert.NotEmpty(await Examination.OfAsync(fixture.ConnectionString));
 
         Assert.Equal(before, await StateAsync());
-        await primary.ExecuteAsync(default, "CONFIG", "SET", "timeout", "0");
+        await primary.ExecuteAsync(default, "CONFIG", "SET", "maxmemory-policy", "noeviction");
 
         async Task<List<string?>> StateAsync()
         {
@@ -208,11 +200,12 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
         }
     }
 
-    private static Deployment Each(Deployment deployment, Func<Server, Server> change)
-        => deployment with { Servers = [.. deployment.Servers.Select(change)] };
-
-    private static Deployment First(Deployment deployment, Func<Server, Server> change)
-        => deployment with { Servers = [change(deployment.Servers[0]), .. deployment.Servers.Skip(1)] };
-
-    private static NodeFields With(NodeFields info, string field, string value) => new([.. info.All, new(field, value)]);
+    /// <summary>Changes a field in the <c>INFO</c> of the last replica.</summary>
+    private static DeploymentFacts WithInfo(DeploymentFacts facts, string field, string value)
+    {
+        var replica = facts.Servers[^1];
+        var info = new NodeFields([.. replica.Info.All, new(field, value)]);
+        var changed = new ServerReading(EndPointCollection.TryParse(replica.Node), info, before: null, replica.At);
+        return facts with { Servers = [.. facts.Servers.SkipLast(1), changed] };
+    }
 }

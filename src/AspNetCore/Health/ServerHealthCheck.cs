@@ -1,11 +1,10 @@
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using StackExchange.Redis;
 
 namespace AspireRedis.AspNetCore;
 
 /// <summary>
-/// Warns of problems that can soon affect a primary, such as low memory, low disk space or missing replicas. The result
+/// Applies each <see cref="ServerRule"/> whose facts this instance may read. The result
 /// is unhealthy only if the library cannot work with a server at all. If Redis fails, the health check <c>redis</c>
 /// reports it. This check sends no commands, but uses the latest readings from <see cref="ServerMonitor"/>.
 /// </summary>
@@ -27,44 +26,47 @@ internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, 
             return HealthCheckResult.Unhealthy($"{unsupported.Node} is not supported. {unsupported.UnsupportedReason}");
         }
 
-        var problems = servers.SelectMany(FindProblems);
-        var durabilityProblems = redis.Deployment.Primaries.SelectMany(FindDurabilityProblems);
-        return DeploymentHealthCheck.ResultOf(problems.Union(durabilityProblems));
-    }
-
-    private IEnumerable<string> FindProblems(ServerReading reading)
-    {
-        var age = clock.GetUtcNow() - reading.At;
-        if (age > s_maxReadingAge)
+        List<string> problems = [];
+        List<ServerReading> recent = [];
+        foreach (var server in servers)
         {
-            return [$"{reading.Node} has not reported its state for {age.TotalSeconds:0} s."];
-        }
-
-        return ServerRules.Check(reading, options).Select(problem => $"{reading.Node} {problem.Description}.");
-    }
-
-    private static IEnumerable<string> FindDurabilityProblems(RedisPrimary primary)
-    {
-        if (primary.FailedVerdict is { } verdict)
-        {
-            yield return $"Durable writes fail, because they wait for {verdict.DescribeAwaited()}. "
-                + "See docs/guides/runbooks.md, section 'Replica missing'.";
-        }
-
-        foreach (var view in primary.Follower?.RecentViews() ?? [])
-        {
-            if (view.Quorum < view.Majority)
+            var age = clock.GetUtcNow() - server.At;
+            if (age > s_maxReadingAge)
             {
-                yield return $"A quorum of {view.Quorum} lets a minority of the Sentinels replace a healthy primary: "
-                    + $"set it to {view.Majority}.";
+                problems.Add($"{server.Node} has not reported its state for {age.TotalSeconds:0} s.");
             }
-
-            foreach (var replica in view.Replicas)
+            else
             {
-                if (ServerRules.CheckPriority(replica.Priority) is { } problem)
-                {
-                    yield return $"{EndPointCollection.ToString(replica.Node)} {problem}.";
-                }
+                recent.Add(server);
+            }
+        }
+
+        var findings = ServerRule.Examine(CollectFacts(recent));
+        problems.AddRange(findings.Select(finding => finding.ToString()));
+        return DeploymentHealthCheck.ResultOf(problems.Union(FindFailedWrites()));
+    }
+
+    private DeploymentFacts CollectFacts(List<ServerReading> servers)
+    {
+        var deployment = redis.Deployment;
+        var sentinels = deployment.IsCluster ? null : deployment.Primaries[0].Follower;
+        return new DeploymentFacts(servers, options)
+        {
+            HasSentinels = sentinels is not null,
+            Sentinels = [.. sentinels?.RecentViews() ?? []],
+            Cluster = deployment.IsCluster ? deployment.Cluster.Replicas.FindNewestView() : null,
+            IsRegion = deployment.Guard is not null,
+        };
+    }
+
+    private IEnumerable<string> FindFailedWrites()
+    {
+        foreach (var primary in redis.Deployment.Primaries)
+        {
+            if (primary.FailedVerdict is { } verdict)
+            {
+                yield return $"Durable writes fail, because they wait for {verdict.DescribeAwaited()}. "
+                    + "See docs/guides/runbooks.md, section 'Replica missing'.";
             }
         }
     }

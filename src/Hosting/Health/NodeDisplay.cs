@@ -77,11 +77,17 @@ internal sealed class NodeDisplay(RedisDeploymentResource deployment, RedisNode 
 
     private static List<string> FindProblems(RedisNodeReport report) => report switch
     {
-        { Reading: { } server } => [.. ServerRules.Check(server, s_limits).Select(problem => problem.Description)],
+        { Reading: { } server } => FindProblems(server),
         { Sentinel.Obstacle: { } obstacle } => [$"cannot start a failover: {obstacle}"],
         { Sentinel.Flags: not "master" and { } flags } => [$"reports the primary as '{flags}'"],
         _ => [],
     };
+
+    private static List<string> FindProblems(ServerReading server)
+    {
+        var findings = ServerRule.Examine(new DeploymentFacts([server], s_limits));
+        return [.. findings.SelectMany(finding => finding.Problems).Select(problem => problem.Description)];
+    }
 
     private IEnumerable<ResourcePropertySnapshot> SentinelProperties(RedisNodeReport report)
     {

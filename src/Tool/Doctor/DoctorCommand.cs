@@ -1,6 +1,6 @@
 using System.CommandLine;
+using AspireRedis.Coordination;
 using AspireRedis.Tool.Doctor.Reading;
-using AspireRedis.Tool.Doctor.Rules;
 
 namespace AspireRedis.Tool.Doctor;
 
@@ -23,7 +23,7 @@ internal static class DoctorCommand
         var rules = new Option<bool>("--rules") { Description = "List the rules and exit." };
         var trial = new Option<bool>("--try")
         {
-            Description = "Use each feature once with keys of its own, and delete these keys.",
+            Description = "Use the basic features once with new keys, and delete these keys.",
         };
         var command = new Command(
             Name,
@@ -77,11 +77,11 @@ internal static class DoctorCommand
         CancellationToken cancellationToken)
     {
         var deployment = await new DeploymentReader(choice).ReadAsync(cancellationToken);
-        var findings = Rule.Examine(deployment);
+        var findings = ServerRule.Examine(deployment.Facts);
         var json = new
         {
             Deployment = deployment.Describe(),
-            Findings = findings.Select(f => new { f.Rule.Id, f.Rule.Severity, f.What, f.Where, f.Rule.Reason, f.Fix }),
+            Findings = findings.Select(f => new { f.Rule.Id, f.Problems, f.Rule.Advice }),
             deployment.NotExamined,
         };
         parse.Write(json, Report.Of(deployment, findings));

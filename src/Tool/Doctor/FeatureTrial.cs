@@ -1,4 +1,4 @@
-using System.Collections.Concurrent;
+using System.Threading.Channels;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -7,14 +7,15 @@ using StackExchange.Redis;
 namespace AspireRedis.Tool.Doctor;
 
 /// <summary>
-/// Uses each feature of the library once. The names of all keys contain a random text, by which they are deleted afterwards.
+/// Uses the basic features once. Jobs and processes consist of transactions and events.
+/// The names of all keys contain a random text, by which they are deleted afterwards.
 /// </summary>
-internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, IChannelHandler<FeatureTrial.TrialMessage>, IRecurringJob
+internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, IChannelHandler<FeatureTrial.TrialMessage>
 {
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(15);
 
     private readonly string _name = $"doctor-{Guid.NewGuid():N}";
-    private readonly ConcurrentDictionary<string, TaskCompletionSource> _receipts = new();
+    private readonly Channel<TrialMessage> _received = Channel.CreateUnbounded<TrialMessage>();
     private readonly List<TrialResult> _results = [];
     private IServiceProvider? _services;
 
@@ -48,18 +49,10 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
     }
 
     public Task HandleAsync(TrialEvent message, EventContext context, CancellationToken cancellationToken)
-    {
-        if (message.Text == "poison")
-        {
-            throw new PermanentFailureException("The trial needs a dead letter.");
-        }
+        => throw new PermanentFailureException("The trial needs a dead letter.");
 
-        return MarkReceived(message.Text);
-    }
-
-    public Task HandleAsync(TrialMessage message, CancellationToken cancellationToken) => MarkReceived(message.Text);
-
-    public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken) => MarkReceived("job");
+    public async Task HandleAsync(TrialMessage message, CancellationToken cancellationToken)
+        => await _received.Writer.WriteAsync(message, cancellationToken);
 
     private static void Expect(bool condition, string failure)
     {
@@ -95,10 +88,7 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
                 channel.Name = $"{_name}-sharded";
                 channel.Sharded = true;
             })
-            .AddHandler<TrialEvent, FeatureTrial>(_name)
-            .Record<RecurringJobState>(record => record.Name($"{_name}-job"))
-            .Record<RecurringJobDeclaration>(record => record.Name($"{_name}-declaration"))
-            .AddRecurringJob<FeatureTrial>(_name, "* * * * * *");
+            .AddHandler<TrialEvent, FeatureTrial>(_name);
         return builder.Build();
     }
 
@@ -115,9 +105,6 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
         await TryAsync("shared locks", token => UseLockAsync(exclusiveLocks, "shared", token), stopping);
         await TryAsync("semaphores", token => UseLockAsync(semaphores, "permit", token), stopping);
         await TryAsync("events", UseEventsAsync, stopping);
-        await TryAsync("timers", UseTimersAsync, stopping);
-        await TryAsync("dead letters", UseDeadLettersAsync, stopping);
-        await TryAsync("jobs", token => WaitForAsync("job", token), stopping);
         await TryAsync("rate limits", UseRateLimitsAsync, stopping);
         await TryAsync("channels", token => UseChannelAsync(new TrialMessage("message"), token), stopping);
         await TryAsync(
@@ -159,22 +146,12 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
         }
     }
 
+    /// <summary>Follows an event and a timer through their handler, until both are dead letters.</summary>
     private async Task UseEventsAsync(CancellationToken token)
     {
         await Get<IEventPublisher>().PublishAsync(new TrialEvent("event"), token);
-        await WaitForAsync("event", token);
-    }
-
-    private async Task UseTimersAsync(CancellationToken token)
-    {
         await Get<IRedisStore>().WriteAsync(tx => tx.Schedule(new TrialEvent("timer"), TimeSpan.FromMilliseconds(100)), null, token);
-        await WaitForAsync("timer", token);
-    }
-
-    private async Task UseDeadLettersAsync(CancellationToken token)
-    {
-        await Get<IEventPublisher>().PublishAsync(new TrialEvent("poison"), token);
-        while (await Get<IDeadLetters>().ListAsync(_name, cancellationToken: token) is { Items.Count: 0 })
+        while (await Get<IDeadLetters>().ListAsync(_name, cancellationToken: token) is { Items.Count: < 2 })
         {
             await Task.Delay(50, token);
         }
@@ -209,7 +186,7 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
         var channels = Get<IChannels>();
         await using var subscription = await channels.SubscribeAsync<T>(this, token);
         await channels.SendAsync(message, token);
-        await WaitForAsync(message.Text, token);
+        Expect(await _received.Reader.ReadAsync(token) == message, "Another message has arrived.");
     }
 
     private async Task WriteAsync(Durability level, CancellationToken token)
@@ -266,17 +243,6 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
             while (cursor != "0");
         }
     }
-
-    private Task MarkReceived(string text)
-    {
-        ReceiptOf(text).TrySetResult();
-        return Task.CompletedTask;
-    }
-
-    private Task WaitForAsync(string text, CancellationToken token) => ReceiptOf(text).Task.WaitAsync(token);
-
-    private TaskCompletionSource ReceiptOf(string text)
-        => _receipts.GetOrAdd(text, _ => new(TaskCreationOptions.RunContinuationsAsynchronously));
 
     internal sealed record Counter(int Value);
 

@@ -21,7 +21,6 @@ public sealed class ServerHealthTests
             .OfType<ServerMonitor>().Single();
         var database = host.Services.GetRequiredService<RedisDeployment>().Database;
         var limits = host.Services.GetRequiredService<IOptions<ServerHealthOptions>>().Value;
-        limits.RemindFor = TimeSpan.FromMilliseconds(1);
         await monitor.RefreshAsync(default);
         var healthy = await CheckAsync(host);
         Assert.Equal((HealthStatus.Healthy, null), (healthy.Status, healthy.Description));
@@ -29,7 +28,6 @@ public sealed class ServerHealthTests
         await database.StringSetAsync("large", new string('a', 5_000_000));
         await FoundAsync("of memory", LimitAsync);
 
-        limits.RemindFor = TimeSpan.FromMinutes(5);
         await SetAsync("maxmemory-policy", "allkeys-lru");
         // The limit is smaller than the large value, so Redis must evict that value.
         await SetAsync("maxmemory", "4mb");
@@ -77,22 +75,51 @@ public sealed class ServerHealthTests
         }, problem);
     }
 
-    [Fact]
-    public async Task Memory_threshold_outside_the_valid_range_fails_startup()
+    [Theory]
+    [InlineData("")]
+    [InlineData(",user=reader,password=secret")]
+    public async Task Priority_of_the_primary_degrades_health_if_the_user_may_read_it(string login)
     {
-        var e = await Assert.ThrowsAsync<OptionsValidationException>(() => StartAsync("127.0.0.1:1", ("Redis:Health:MaxMemory", "80")));
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1 });
+        foreach (var node in own.Redis.Processes.Values)
+        {
+            await node.ExecuteAsync(default, "ACL", "SETUSER", "reader", "on", ">secret", "~*", "&*", "+@all");
+        }
+        await using var host = await TestHost.StartAsync(own.ConnectionString + login);
 
-        Assert.Contains("Redis:Health:MaxMemory", e.Message, StringComparison.Ordinal);
+        await host.UntilHealthAsync("redis-server", HealthStatus.Degraded, "is the primary, and has replica-priority 100");
+
+        await own.Redis.UpdatePrioritiesAsync();
+        await host.UntilHealthAsync("redis-server", HealthStatus.Healthy);
     }
 
-    private static async Task<IHost> StartAsync(string connectionString, params (string Key, string Value)[] settings)
+    [Fact]
+    public async Task Monitor_adds_nothing_to_the_ACL_log_if_it_may_not_read_settings()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await own.Server.ExecuteAsync(default, "ACL", "SETUSER", "service", "on", ">secret", "~*", "&*", "+@all", "-config");
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration["ConnectionStrings:redis"] = $"{own.ConnectionString},user=service,password=secret";
+        builder.AddRedisCoordination();
+        using var host = builder.Build();
+        var redis = host.Services.GetRequiredService<RedisBackend>();
+        var monitor = host.Services.Deployment().CreateServerServices(redis).OfType<ServerMonitor>().Single();
+        // StackExchange.Redis tries CONFIG when it connects.
+        await redis.Deployment.RunAsync("key", database => database.PingAsync(), repeatable: true);
+        await own.Server.ExecuteAsync(default, "ACL", "LOG", "RESET");
+
+        await monitor.RefreshAsync(default);
+        await monitor.RefreshAsync(default);
+
+        Assert.Empty((object?[])(await own.Server.ExecuteAsync(default, "ACL", "LOG"))!);
+        var commands = (string)(await own.Server.ExecuteAsync(default, "INFO", "commandstats"))!;
+        Assert.Contains("cmdstat_eval:calls=1,", commands, StringComparison.Ordinal);
+    }
+
+    private static async Task<IHost> StartAsync(string connectionString)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
-        foreach (var (key, value) in settings)
-        {
-            builder.Configuration[key] = value;
-        }
         builder.AddRedisCoordination();
         var host = builder.Build();
         await host.StartAsync();

@@ -127,8 +127,8 @@ public sealed class UnusualFailoverTests
         await using var servers = await OwnServers.StartAsync(new() { Persistence = RedisPersistence.AofEverySecond, Quorum = 1 });
         using var host = await StartHostAsync(servers);
 
-        await AssertDegradedAsync(host, "change appendfsync from everysec to always");
-        await AssertDegradedAsync(host, "A quorum of 1");
+        await AssertDegradedAsync(host, "has appendfsync everysec");
+        await AssertDegradedAsync(host, "has a quorum of 1");
         await host.StopAsync();
     }
 

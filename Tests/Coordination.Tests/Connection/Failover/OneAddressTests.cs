@@ -75,7 +75,9 @@ public sealed class OneAddressTests(ITestOutputHelper output)
         {
             var health = (await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync()).Entries;
             Assert.Equal((HealthStatus.Healthy, HealthStatus.Degraded), (health["redis"].Status, health["redis-server"].Status));
-            Assert.EndsWith("change its maxmemory-policy from volatile-lru to noeviction.", health["redis-server"].Description);
+            Assert.EndsWith(
+                "volatile-lru. When its memory is full, Redis deletes locks and data. Set maxmemory-policy to noeviction.",
+                health["redis-server"].Description);
         }, "the server has been checked");
         var store = app.Services.GetRequiredService<IRedisStore>();
         await Assert.ThrowsAsync<DurabilityNotSupportedException>(

@@ -46,6 +46,15 @@ internal sealed class ClusterReplicas
         }
     }
 
+    /// <summary>Returns the newest report of a voter; null if there is none yet.</summary>
+    public ClusterView? FindNewestView()
+    {
+        lock (_lock)
+        {
+            return _views.Values.Where(view => IsVoter(view.Self)).MaxBy(view => view.At);
+        }
+    }
+
     private static bool IsVoter(ClusterNodeState node) => node.IsPrimary && node.Slots.Count > 0;
 
     private ReplicaEvidence Collect(string primaryId)

@@ -1,8 +1,14 @@
+using System.Net;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>Finds Redis servers that run on this machine outside a container. This works only on Linux.</summary>
 internal static class LocalServer
 {
+    /// <summary>Returns whether an address is <c>localhost</c> or a loopback address.</summary>
+    public static bool IsLoopback(EndPoint? node)
+        => node is DnsEndPoint { Host: "localhost" } || (node is IPEndPoint ip && IPAddress.IsLoopback(ip.Address));
+
     /// <summary>Returns whether a server's process runs on this machine. Call this only for servers with a loopback address.</summary>
     /// <param name="processId">The field <c>process_id</c> of <c>INFO</c>.</param>
     public static bool Is(string processId)

@@ -28,10 +28,11 @@ internal sealed class ServerMonitor(
     string? key = null)
     : BackgroundService
 {
+    private static readonly RedisScript s_mayReadSettings = RedisScript.Load<ServerMonitor>("may-read-settings", repeatable: true);
+
     private readonly TagList _tags = key is null ? default : new TagList { { "redis.deployment", key } };
     private bool? _quorum;
     private bool _isDenied;
-    private bool _isConfigRefused;
 
     /// <summary>Gets or sets the time between two readings. Tests shorten it before the host starts.</summary>
     public TimeSpan Interval { get; set; } = TimeSpan.FromSeconds(5);
@@ -99,12 +100,7 @@ internal sealed class ServerMonitor(
             reading = reading with { FreeDisk = freeDisk };
         }
 
-        reading = reading with
-        {
-            AppendFsync = await ReadAppendFsyncAsync(primary).ConfigureAwait(false),
-            SupportsNoFsync = (deployment.IsCluster || primary.Follower is not null) && deployment.Guard is null,
-        };
-
+        reading = await WithSettingsAsync(reading, primary).WaitAsync(cancellationToken).ConfigureAwait(false);
         if (before is not { UnsupportedReason: null } || before.RunId != reading.RunId)
         {
             var reason = await CheckAsync(primary, before, cancellationToken).ConfigureAwait(false);
@@ -203,24 +199,27 @@ internal sealed class ServerMonitor(
         }
     }
 
-    /// <summary>Returns a primary's setting <c>appendfsync</c>; null if this instance cannot read it.</summary>
-    private async Task<string?> ReadAppendFsyncAsync(RedisPrimary primary)
+    /// <summary>Adds a primary's settings to its reading, if this instance may read them.</summary>
+    private static async Task<ServerReading> WithSettingsAsync(ServerReading reading, RedisPrimary primary)
     {
-        // CONFIG GET reveals passwords, so the user of a service lacks it. An attempt would only fill the ACL log.
-        if (_isConfigRefused || primary.Options.User is not (null or "" or "default"))
-        {
-            return null;
-        }
-
         try
         {
-            var setting = await primary.Database.ExecuteAsync("CONFIG", "GET", "appendfsync").ConfigureAwait(false);
-            return setting.Length == 2 ? (string?)setting[1] : null;
+            // CONFIG GET reveals passwords, so the user of a service usually lacks it.
+            var mayRead = reading.MayReadSettings
+                ?? (bool)await primary.Database.ExecuteAsync("EVAL", s_mayReadSettings.Text, 0).ConfigureAwait(false);
+            if (!mayRead)
+            {
+                return reading with { MayReadSettings = false };
+            }
+
+            var reply = await primary.Database.ExecuteAsync("CONFIG", ["GET", .. ServerReading.SettingNames]).ConfigureAwait(false);
+            var settings = reply.ToDictionary().Select(setting => KeyValuePair.Create(setting.Key, $"{setting.Value}"));
+            return reading with { MayReadSettings = true, Settings = new NodeFields(settings) };
         }
         catch (Exception e) when (e is RedisServerException or RedisCommandException)
         {
-            _isConfigRefused = RedisFailure.Of(e) == RedisFailureKind.Final;
-            return null;
+            var isRefused = RedisFailure.Of(e) == RedisFailureKind.Final;
+            return isRefused ? reading with { MayReadSettings = false } : reading;
         }
     }
 

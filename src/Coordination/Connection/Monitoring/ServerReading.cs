@@ -21,6 +21,17 @@ internal sealed record ServerReading
         ["rdb_last_bgsave_status"] = "rdb",
     };
 
+    /// <summary>The names of the settings that the rules need. Other settings can contain passwords.</summary>
+    public static IReadOnlyList<string> SettingNames { get; } =
+    [
+        "appendfsync",
+        "cluster-node-timeout",
+        "cluster-replica-validity-factor",
+        "cluster-require-full-coverage",
+        "min-replicas-to-write",
+        "replica-priority",
+    ];
+
     /// <summary>Parses a reply to <c>INFO</c>.</summary>
     /// <param name="node">The address of the server; null if it is unknown.</param>
     /// <param name="info">The default sections of <c>INFO</c>.</param>
@@ -29,6 +40,7 @@ internal sealed record ServerReading
     public ServerReading(EndPoint? node, NodeFields info, ServerReading? before, DateTimeOffset at)
     {
         At = at;
+        Info = info;
         Node = node is null ? "" : EndPointCollection.ToString(node);
         RunId = info.Find("run_id");
         Memory = Number("used_memory");
@@ -40,7 +52,7 @@ internal sealed record ServerReading
 
         LacksAppendOnlyFile = info.Find("aof_enabled") == "0";
         FailedWrites = [.. Writes.Where(w => info.Find(w.Key) == "err").Select(w => w.Value)];
-        if (node is IPEndPoint ip && IPAddress.IsLoopback(ip.Address) && info.Find("process_id") is { } process)
+        if (LocalServer.IsLoopback(node) && info.Find("process_id") is { } process)
         {
             FreeDisk = LocalServer.FreeDiskOf(process);
         }
@@ -54,6 +66,7 @@ internal sealed record ServerReading
         Rejected = Number("rejected_connections");
         if (before is not null && before.RunId == RunId)
         {
+            MayReadSettings = before.MayReadSettings;
             NewlyEvicted = Evicted - before.Evicted;
             NewlyRejected = Rejected - before.Rejected;
         }
@@ -96,11 +109,26 @@ internal sealed record ServerReading
     /// <summary>The setting <c>replica-priority</c> of a replica; null for a primary.</summary>
     public long? Priority { get; }
 
-    /// <summary>The setting <c>appendfsync</c>; null if it is not known.</summary>
-    public string? AppendFsync { get; init; }
+    /// <summary>The fields of <c>INFO</c>.</summary>
+    public NodeFields Info { get; }
 
-    /// <summary>Whether Sentinels or a cluster replace the primary, and the deployment is not a region.</summary>
-    public bool SupportsNoFsync { get; init; }
+    /// <summary>The product and its version, such as <c>Redis 8.0.2</c> or <c>Valkey 9.1.0</c>.</summary>
+    public string Product => Info.Find("valkey_version") is { } valkey ? $"Valkey {valkey}" : $"Redis {Info.Find("redis_version")}";
+
+    /// <summary>The result of <c>CONFIG GET</c>; empty if the settings are not known.</summary>
+    public NodeFields Settings { get; init; } = new([]);
+
+    /// <summary>Whether this server process lets this instance run <c>CONFIG GET</c>; null if that is not known yet.</summary>
+    public bool? MayReadSettings { get; init; }
+
+    /// <summary>The setting <c>appendfsync</c>; null if it is not known, or if there is no append-only file.</summary>
+    public string? AppendFsync => LacksAppendOnlyFile ? null : Settings.Find("appendfsync");
+
+    /// <summary>The number of replicas, including those that a vendor does not list; null if it is not known.</summary>
+    public long? ConnectedReplicas => Info.FindNumber("connected_slaves");
+
+    /// <summary>Whether the server is a replica or has had one.</summary>
+    public bool IsReplicated => MostReplicas > 0 || !Replication.IsPrimary;
 
     /// <summary>The highest number of in-sync replicas that this instance has seen.</summary>
     public int MostReplicas { get; }

@@ -16,6 +16,9 @@ internal sealed class ServerRequirements(
 {
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
 
+    /// <summary>Returns true if the library cannot work with this Redis version. An unknown version is accepted.</summary>
+    public static bool IsTooOld(string? version) => Version.TryParse(version, out var parsed) && parsed.Major < 7;
+
     /// <summary>Throws if a primary is too old, has no streams, or does not support a level of durability.</summary>
     /// <exception cref="NotSupportedException">The library cannot work with the server.</exception>
     /// <exception cref="DurabilityNotSupportedException">The server does not support the level.</exception>
@@ -27,7 +30,7 @@ internal sealed class ServerRequirements(
         var capabilities = await primary.CapabilitiesAsync(cancellationToken).ConfigureAwait(false);
         var (_, info) = await primary.InfoAsync("server", cancellationToken).ConfigureAwait(false);
         var version = NodeFields.OfInfo(info).Find("redis_version");
-        if (ServerRules.IsTooOld(version))
+        if (IsTooOld(version))
         {
             throw new NotSupportedException(
                 $"The server runs Redis {version}, but this library needs Redis 7.0 or newer, or Valkey.");

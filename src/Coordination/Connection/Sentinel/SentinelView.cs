@@ -31,6 +31,9 @@ internal sealed record SentinelView(
     /// </summary>
     public IReadOnlyList<(EndPoint? Node, string Flags)> Listed { get; init; } = [];
 
+    /// <summary>Gets the address of the Sentinel that sent the report.</summary>
+    public string Reporter { get; init; } = "";
+
     /// <summary>Gets the time after which the Sentinel considers an unresponsive primary down.</summary>
     public TimeSpan DownAfter { get; init; }
 
@@ -72,7 +75,7 @@ internal sealed record SentinelView(
             ["SENTINEL", "REPLICAS", service],
             ["SENTINEL", "SENTINELS", service],
             ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", service]).ConfigureAwait(false);
-        return Of(replies, at) with { Obstacle = obstacle };
+        return Of(replies, at) with { Obstacle = obstacle, Reporter = sentinel.Name };
     }
 
     /// <summary>

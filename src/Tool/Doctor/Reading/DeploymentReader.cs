@@ -1,4 +1,5 @@
 using System.Net;
+using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
@@ -7,17 +8,23 @@ namespace AspireRedis.Tool.Doctor.Reading;
 /// <summary>Finds all nodes of a deployment, starting with the endpoints in the connection string, and reads their state.</summary>
 internal sealed class DeploymentReader(ConnectionChoice choice)
 {
+    // Only the servers of a region have this key.
+    private const string WritePermitKey = "redis:region";
+
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(3);
 
     private readonly SortedSet<string> _notExamined = new(StringComparer.Ordinal);
     private readonly List<(string Node, string Reason)> _unreachable = [];
 
     // A node can have several addresses, so these collections use its ID.
-    private readonly Dictionary<string, Sentinel> _sentinels = [];
-    private readonly Dictionary<string, Server> _servers = [];
+    private readonly Dictionary<string, SentinelView> _sentinels = [];
+    private readonly Dictionary<string, ServerReading> _servers = [];
 
     private readonly HashSet<EndPoint> _monitoredServers = [];
+    private readonly List<NodeAccess> _access = [];
     private ClusterView? _cluster;
+    private bool _isManaged = true;
+    private bool _isRegion;
 
     private string? Service => string.IsNullOrEmpty(choice.Options.ServiceName) ? null : choice.Options.ServiceName;
 
@@ -43,13 +50,17 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
             throw Unreachable("No Redis server responds");
         }
 
-        return new Deployment(
-            Service,
-            [.. _servers.Values.OrderBy(s => !s.IsPrimary).ThenBy(s => s.Address, StringComparer.Ordinal)],
-            [.. _sentinels.Values.OrderBy(s => s.Address, StringComparer.Ordinal)],
-            _cluster,
-            _unreachable,
-            [.. _notExamined]);
+        var readings = _servers.Values.OrderBy(s => !s.Replication.IsPrimary).ThenBy(s => s.Node, StringComparer.Ordinal);
+        var facts = new DeploymentFacts([.. readings], new ServerHealthOptions { RequireAppendOnlyFile = !_isManaged })
+        {
+            HasSentinels = Service is not null,
+            Sentinels = [.. _sentinels.Values],
+            Cluster = _cluster,
+            IsRegion = _isRegion,
+            Unreachable = [.. _unreachable.Select(failure => failure.Node)],
+            Access = _access,
+        };
+        return new Deployment(Service, facts, _isManaged, [.. _notExamined]);
     }
 
     /// <returns>The other Sentinels that this one knows.</returns>
@@ -57,15 +68,8 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
     {
         var view = await SentinelView.ReadAsync(node.Link, Service!, TimeProvider.System, cancellationToken);
         var others = view.Others.Select(other => other.Node).ToList();
-        var sentinel = new Sentinel(
-            node.Link.Name,
-            node.IsLocal,
-            node.IsOpen,
-            view.Quorum,
-            view.DownAfter,
-            others.Count + 1,
-            view.Obstacle);
-        _sentinels.TryAdd(view.Id, sentinel);
+        _sentinels.TryAdd(view.Id, view);
+        _access.Add(new NodeAccess(node.Link.Name, LacksPassword: node.IsOpen && !node.IsLocal, LacksTls: false, []));
         _monitoredServers.Add(view.Primary);
         _monitoredServers.UnionWith(view.Listed.Select(listed => listed.Node!).Except(others));
         return others;
@@ -74,12 +78,18 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
     /// <returns>The other servers that this one knows.</returns>
     private async Task<IEnumerable<EndPoint>> ReadServerAsync(NodeSession node, CancellationToken cancellationToken)
     {
-        var server = await ServerReader.ReadAsync(node, choice.Options.Ssl, cancellationToken);
-        var hasFailover = Service is not null || server.Info.Find("cluster_enabled") == "1";
-        server = server with { SupportsNoFsync = hasFailover && choice.Standby is null };
-        if (!_servers.TryAdd(server.Info.Find("run_id") ?? server.Address, server))
+        var server = await ServerReader.ReadAsync(node, cancellationToken);
+        if (!_servers.TryAdd(server.RunId ?? server.Node, server))
         {
             return [];
+        }
+
+        // Vendors remove CONFIG, or let it report only a few settings.
+        _isManaged &= server.Settings.All.Count == 0 && !node.LacksPermission;
+        _access.Add(await ServerReader.ReadAccessAsync(node, server, choice.Options.Ssl, cancellationToken));
+        if (Service is not null && server.Replication.IsPrimary)
+        {
+            _isRegion |= await node.TryAsync(cancellationToken, "GET", WritePermitKey) is not null;
         }
 
         if (server.Info.Find("cluster_enabled") == "1")
@@ -90,12 +100,12 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
         }
 
         // Sentinels list all servers. Without Sentinels, primaries and replicas list each other.
-        if (Service is not null || server.IsManaged)
+        if (Service is not null || _isManaged)
         {
             return [];
         }
 
-        if (server.IsPrimary)
+        if (server.Replication.IsPrimary)
         {
             return server.Info.Replicas.Select(replica => replica.Address!);
         }
@@ -118,10 +128,8 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
             {
                 var reached = choice.Map?.Of(address) ?? address;
                 await using var link = new NodeLink(address, reached, choice.Options, s_timeout);
-                var isLocal = reached is DnsEndPoint { Host: "localhost" }
-                    || (reached is IPEndPoint ip && IPAddress.IsLoopback(ip.Address));
                 var isOpen = await IsOpenAsync(address, reached, cancellationToken);
-                var node = new NodeSession(link, isLocal, isOpen, _notExamined);
+                var node = new NodeSession(link, LocalServer.IsLoopback(reached), isOpen, _notExamined);
                 await node.TryAsync(cancellationToken, "CLIENT", "SETNAME", NodeSession.ClientName);
 
                 var others = await readAsync(node, cancellationToken);

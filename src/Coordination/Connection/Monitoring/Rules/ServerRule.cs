@@ -1,0 +1,51 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Finds one way in which a deployment can lose data, become unavailable, or be open to strangers. The health check
+/// <c>redis-server</c>, the AppHost's dashboard and the doctor all use these rules. A rule finds nothing if its facts are unknown.
+/// </summary>
+/// <param name="Id">The identifier for scripts and documentation.</param>
+/// <param name="Advice">The effect of the problem, and its fix.</param>
+/// <param name="Find">Returns each occurrence of the problem.</param>
+internal sealed record ServerRule(string Id, string Advice, ProblemSearch Find)
+{
+    public static IReadOnlyList<ServerRule> All { get; } =
+        [.. ResourceRules.All, .. ReplicationRules.All, .. SentinelRules.All, .. ClusterRules.All, .. AccessRules.All];
+
+    /// <summary>Applies all rules, and returns one finding for each rule that is broken.</summary>
+    public static List<ServerFinding> Examine(DeploymentFacts facts)
+    {
+        var findings = All.Select(rule => new ServerFinding(rule, [.. rule.Find(facts).Distinct()]));
+        return [.. findings.Where(finding => finding.Problems.Count > 0)];
+    }
+
+    /// <summary>Returns a search for the servers that meet a condition.</summary>
+    public static ProblemSearch Servers(Func<ServerReading, bool> isWrong, Func<ServerReading, string> describe)
+        => facts => facts.Servers.Where(isWrong).Select(server => new ServerProblem(server.Node, describe(server)));
+
+    /// <summary>Returns a search for the servers on which a numeric setting has a wrong value.</summary>
+    public static ProblemSearch Setting(string name, Func<long, bool> isWrong) => Servers(
+        server => server.Settings.FindNumber(name) is { } value && isWrong(value),
+        server => $"has {name} {server.Settings[name]}");
+
+    /// <summary>Returns a search that applies only to some deployments.</summary>
+    public static ProblemSearch When(Func<DeploymentFacts, bool> applies, ProblemSearch search)
+        => facts => applies(facts) ? search(facts) : [];
+}
+
+/// <summary>Returns each occurrence of one kind of problem.</summary>
+internal delegate IEnumerable<ServerProblem> ProblemSearch(DeploymentFacts facts);
+
+/// <summary>One occurrence of a problem.</summary>
+/// <param name="Subject">The address of a node, or the name of another part of the deployment.</param>
+/// <param name="Description">The rest of a sentence that starts with the subject.</param>
+internal sealed record ServerProblem(string Subject, string Description)
+{
+    public override string ToString() => $"{Subject} {Description}.";
+}
+
+/// <summary>A broken rule with all occurrences of its problem.</summary>
+internal sealed record ServerFinding(ServerRule Rule, IReadOnlyList<ServerProblem> Problems)
+{
+    public override string ToString() => $"{string.Join(' ', Problems)} {Rule.Advice}";
+}
