@@ -5,7 +5,6 @@ using AspireRedis.Chaos.Regions;
 using AspireRedis.Chaos.Report;
 using AspireRedis.Chaos.Soak;
 using AspireRedis.Chaos.TransactionHistory;
-using AspireRedis.Tool;
 
 if (args is ["region-drill", .. var drill])
 {
@@ -22,10 +21,6 @@ if (args is ["transaction-history", .. var transactions])
 if (args is ["soak", .. var soak])
 {
     return await SoakProgram.RunAsync(soak);
-}
-if (args is ["tool", .. var tool])
-{
-    return await CommandLine.RunAsync(tool, StoredShop.CheckAsync);
 }
 
 return await Arguments.RunAsync(() => ChaosOptions.Parse(args), ChaosOptions.Usage, RunAsync);

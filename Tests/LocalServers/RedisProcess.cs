@@ -40,6 +40,24 @@ public sealed class RedisProcess : IAsyncDisposable
     /// </summary>
     public string LogFile => Path.Combine(Directory, "redis.log");
 
+    /// <summary>Gets the options with which <c>redis-cli</c> connects to the node as an administrator.</summary>
+    public IReadOnlyList<string> CliOptions
+    {
+        get
+        {
+            List<string> options = ["-u", $"redis://{Node.Address}"];
+            if (_layout.Login is { } login)
+            {
+                options.AddRange(["--no-auth-warning", "--user", login.User ?? "default", "--pass", login.Password]);
+            }
+            if (_layout.Tls is { } tls)
+            {
+                options.AddRange(["--tls", "--cacert", tls.CaFile, "--cert", tls.CertificateFile, "--key", tls.KeyFile]);
+            }
+            return options;
+        }
+    }
+
     /// <summary>Gets the ID of the most recent <c>redis-server</c> process, even if that process has exited.</summary>
     public int ProcessId => _child?.Id ?? throw new InvalidOperationException($"{Node} was never started.");
 

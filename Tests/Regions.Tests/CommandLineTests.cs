@@ -13,9 +13,9 @@ public sealed class CommandLineTests
     [InlineData("'us'", "promote", "eu", "us")]
     [InlineData("'--config'", "status", "--config")]
     [InlineData("'--file' is required", "failback", "eu")]
-    [InlineData("'--to' is required", "backup", "eu")]
+    [InlineData("'--to' is required", "backup", "--dir", ".")]
     [InlineData("'--from' is required", "restore")]
-    [InlineData("'eu'", "restore", "eu", "--from", "copy")]
+    [InlineData("'/no/such/folder'", "restore", "--dir", "/no/such/folder")]
     [InlineData("./run --regions", "status", "--config", "/no/such/file")]
     public async Task Error_names_the_invalid_arguments(string message, params string[] arguments)
     {

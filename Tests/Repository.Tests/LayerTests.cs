@@ -30,7 +30,7 @@ public sealed partial class LayerTests
         ["src/Hosting"] = ["Resources < Containers", "Resources < Executables", "Resources < Health < Commands < Rows"],
         ["src/Regions"] =
         [
-            "Diagnostics < Options < Witnesses < Servers < Replication < Backups < Operations < Agent",
+            "Diagnostics < Options < Witnesses < Servers < Replication < Operations < Agent",
             "Replication < WriteGuard",
         ],
         ["src/Topology"] = ["Security < Nodes < Probing < Sentinel < Regions", "Probing < Cluster"],

@@ -10,7 +10,6 @@ internal static class CommandLine
 {
     /// <summary>Runs a command.</summary>
     /// <param name="arguments">The command and its arguments.</param>
-    /// <param name="check">Checks the application's data after a restore; null for no check.</param>
     /// <param name="input">The reader for the operator's input; null for the console.</param>
     /// <param name="output">The writer for results; null for the console.</param>
     /// <param name="error">The writer for progress and errors; null for the console.</param>
@@ -18,7 +17,6 @@ internal static class CommandLine
     /// <returns>One of the values in <see cref="ExitCode"/>.</returns>
     public static async Task<int> RunAsync(
         IReadOnlyList<string> arguments,
-        RegionCheck? check = null,
         TextReader? input = null,
         TextWriter? output = null,
         TextWriter? error = null,
@@ -29,7 +27,7 @@ internal static class CommandLine
 
             Exit codes:
               0    success
-              1    the command found problems in the deployment or its data
+              1    the command found problems in the deployment
               2    an argument, the connection string or the configuration is invalid
               3    the command failed and changed nothing
               4    the command started a change and did not complete it
@@ -42,7 +40,7 @@ internal static class CommandLine
                 Description = "Print the result as JSON. Progress goes to standard error.",
             },
             DoctorCommand.Create(),
-            new RegionCommands(input ?? Console.In, check).Create(),
+            new RegionCommands(input ?? Console.In).Create(),
         };
         // By default, if an argument starts with '@', the parser reads more arguments from a file.
         var parse = root.Parse(arguments, new() { ResponseFileTokenReplacer = null });

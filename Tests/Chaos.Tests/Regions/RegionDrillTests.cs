@@ -3,7 +3,6 @@ using AspireRedis.Chaos.Regions;
 using AspireRedis.Chaos.Regions.Faults;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
-using AspireRedis.Regions;
 
 namespace AspireRedis.Chaos.Tests.Regions;
 
@@ -103,17 +102,6 @@ public sealed class RegionDrillTests : IDisposable
 
         Assert.Empty(result.Violations);
         Assert.InRange(result.Orders, 200, int.MaxValue);
-        Assert.True(result.Keys > result.Orders);
-        // A damaged backup must be rejected before the restore starts.
-        var file = Path.Combine(_directory.Path, "backup", "dump.rdb");
-        await using (var changed = new FileStream(file, FileMode.Open))
-        {
-            var (at, value) = (changed.Seek(changed.Length / 2, SeekOrigin.Begin), changed.ReadByte());
-            changed.Position = at;
-            changed.WriteByte((byte)~value);
-        }
-        var spoiled = await Assert.ThrowsAsync<RegionException>(() => RegionBackup.OpenAsync(Path.Combine(_directory.Path, "backup")));
-        Assert.Contains("checksum", spoiled.Message, StringComparison.Ordinal);
     }
 
     public void Dispose() => _directory.Dispose();

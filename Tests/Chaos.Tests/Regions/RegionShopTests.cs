@@ -162,7 +162,7 @@ public sealed class RegionShopTests : IDisposable
     {
         using var output = new StringWriter();
         using var progress = new StringWriter();
-        var exit = await CommandLine.RunAsync(["region", .. arguments], null, new StringReader(input), output, progress);
+        var exit = await CommandLine.RunAsync(["region", .. arguments], new StringReader(input), output, progress);
         return (exit, JsonDocument.Parse(output.ToString() is { Length: > 0 } json ? json : "{}").RootElement, progress.ToString());
     }
 

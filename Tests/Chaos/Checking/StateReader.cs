@@ -15,9 +15,6 @@ internal sealed class StateReader : IAsyncDisposable
 {
     private const int PageSize = 1000;
 
-    // The lowest value of Orders:RetentionPeriod.
-    private static readonly TimeSpan s_minRetentionPeriod = TimeSpan.FromDays(2);
-
     // If the shop renames a property, reading must fail. Otherwise, the checker would compare zeros.
     private static readonly JsonSerializerOptions s_json = new(JsonSerializerOptions.Web) { RespectRequiredConstructorParameters = true };
 
@@ -62,24 +59,6 @@ internal sealed class StateReader : IAsyncDisposable
         return [.. initial.Keys.Select(sku => products.GetValueOrDefault(sku) is not { } product ? new(sku, initial[sku], null, 0)
             : new StoredProduct(sku, initial[sku], product.OnHand - product.Reserved, sales.GetValueOrDefault(sku)?.UnitsSold ?? 0,
                 product.Reserved, unpaid[sku].Sum(items => items.Quantity)))];
-    }
-
-    /// <summary>Returns the SKUs of all stored products.</summary>
-    public async Task<IReadOnlyList<string>> SkusAsync() => [.. (await ReadAsync<ProductRecord>("product")).Keys];
-
-    /// <summary>Returns whether old orders may have been deleted. If so, the orders no longer show how many items were sold.</summary>
-    public async Task<bool> MayHaveDeletedOrdersAsync()
-    {
-        var old = (DateTimeOffset.UtcNow - s_minRetentionPeriod).ToUnixTimeMilliseconds();
-        foreach (var stream in new ShopStreams(_partitions).ItemsSold)
-        {
-            var info = (await Database.ExecuteAsync("XINFO", "STREAM", (RedisKey)stream)).ToDictionary();
-            if ((long)info["entries-added"] > (long)info["length"] || await Database.StreamRangeAsync(stream, maxId: old, count: 1) is [_])
-            {
-                return true;
-            }
-        }
-        return false;
     }
 
     public async Task<IReadOnlyList<HeldItems>> HeldAsync()

@@ -23,6 +23,7 @@ internal sealed class BackupDrill(RegionDrillOptions options, string directory, 
     private static readonly TimeSpan s_settleBound = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan s_syncBound = TimeSpan.FromMinutes(2);
 
+    private readonly string _file = Path.Combine(directory, "backup.tar.gz");
     private readonly History _history = new(TimeProvider.System);
 
     // Includes spare shelves, because the product is sold out for about a third of the customers.
@@ -36,42 +37,67 @@ internal sealed class BackupDrill(RegionDrillOptions options, string directory, 
 
     private async Task<BackupDrillResult> RunAsync(CancellationToken cancellationToken)
     {
-        var folder = Path.Combine(directory, "backup");
         var mails = new List<SentMail>();
-        JsonElement backup;
         TimeSpan placing;
+        TimeSpan saving;
         await using (var shop = await StartAsync("before", cancellationToken))
         {
             placing = await PlaceAsync(shop, cancellationToken);
-            backup = await ToolAsync(shop, ["backup", TwoRegionShop.FirstStandby, "--to", folder], cancellationToken);
+            saving = await BackUpAsync(shop, cancellationToken);
             mails.AddRange(await StateReader.MailsAsync(shop.MailDirectory));
         }
         await progress.WriteLineAsync("The old system was deleted. Restoring the backup into a new one.");
         await using var empty = await StartAsync("after", cancellationToken);
-        var restored = await ToolAsync(empty, ["restore", "--from", folder], cancellationToken);
-        var again = await ToolAsync(empty, ["restore", "--from", folder], cancellationToken);
-        var resumed = await ToolAsync(empty, ["resume"], cancellationToken);
+        var restoring = await RestoreAsync(empty, cancellationToken);
         await using var reader = await ReaderAsync(empty, cancellationToken);
+        await Poll.UntilAsync(_ => reader.UnsettledAsync(), s_settleBound, "all events are handled", cancellationToken);
+        await Poll.UntilAsync(token => BehindAsync(empty, token), s_syncBound, "all servers have the same data", cancellationToken);
         mails.AddRange(await StateReader.MailsAsync(empty.MailDirectory));
         var orders = await reader.OrdersAsync();
         var seen = new Observations(_history.Purchases, orders, await reader.ProductsAsync(_assortment.Initial), await reader.HeldAsync(),
             mails);
-        IEnumerable<string> violations =
-        [
-            .. restored.TryGetProperty("repeats", out _) ? Array.Empty<string>() : [$"The restore failed: {restored}"],
-            .. resumed.TryGetProperty("violations", out var found) ? found.EnumerateArray().Select(v => v.GetString()!)
-                : [$"The services were not resumed: {resumed}"],
-            .. again.TryGetProperty("changed", out var changed) && !changed.GetBoolean() ? Array.Empty<string>()
-                : [$"A second restore was not rejected: {again}"],
-            // Lists these last, because a failed restore causes a large number of them.
-            .. Checker.Check(seen).Select(v => $"{v.Kind}: {v.Detail}"),
-        ];
-        return new BackupDrillResult(orders.Count, Seconds(placing), backup.GetProperty("size").GetInt64(),
-            backup.GetProperty("durationSeconds").GetDouble(), restored.TryGetProperty("keys", out var keys) ? keys.GetInt64() : 0,
-            Number(restored, "durationSeconds"), Number(restored, "refusedSeconds"), [.. violations]);
-
-        static double? Number(JsonElement of, string name) => of.TryGetProperty(name, out var value) ? value.GetDouble() : null;
+        return new BackupDrillResult(orders.Count, Seconds(placing), new FileInfo(_file).Length, Seconds(saving), Seconds(restoring),
+            [.. Checker.Check(seen).Select(v => $"{v.Kind}: {v.Detail}")]);
     }
+
+    private async Task<TimeSpan> BackUpAsync(TwoRegionShop shop, CancellationToken cancellationToken)
+    {
+        var began = Stopwatch.GetTimestamp();
+        var server = ServersOf(shop[TwoRegionShop.FirstStandby]).Last();
+        await ToolAsync(shop, ["backup", "--dir", server.Directory, "--to", _file, "--", .. server.CliOptions], cancellationToken);
+        return Stopwatch.GetElapsedTime(began);
+    }
+
+    /// <summary>Follows the steps of "Restore the regions" in <c>docs/guides/runbooks.md</c>.</summary>
+    private async Task<TimeSpan> RestoreAsync(TwoRegionShop shop, CancellationToken cancellationToken)
+    {
+        var operations = new DrillOperations(shop, directory, progress);
+        var standby = shop[TwoRegionShop.FirstStandby];
+        await operations.UntilInSyncAsync(standby, cancellationToken);
+
+        var began = Stopwatch.GetTimestamp();
+        foreach (var service in shop.Sites.SelectMany(site => site.Services.Append(site.Agent)))
+        {
+            service.Kill();
+        }
+        var servers = shop.Sites.SelectMany(ServersOf).ToList();
+        await Task.WhenAll(servers.Select(server => server.StopAsync(cancellationToken)));
+        foreach (var server in servers)
+        {
+            await ToolAsync(shop, ["restore", "--dir", server.Directory, "--from", _file], cancellationToken);
+        }
+
+        await Task.WhenAll(servers.Select(server => server.StartAsync(cancellationToken)));
+        await operations.UntilLeaseIsOverAsync(standby, cancellationToken);
+        await ToolAsync(shop, ["promote", TwoRegionShop.FirstActive, "--accept-loss"], cancellationToken);
+        await Task.WhenAll(shop.Sites.Select(site => site.StartAsync(cancellationToken)));
+        await operations.UntilInSyncAsync(standby, cancellationToken);
+        await ToolAsync(shop, ["resume"], cancellationToken);
+        await shop.WaitUntilWholeAsync(cancellationToken);
+        return Stopwatch.GetElapsedTime(began);
+    }
+
+    private static IEnumerable<RedisProcess> ServersOf(RegionSite site) => site.Redis.Topology.Servers.Select(node => site.Redis[node]);
 
     private Task<TwoRegionShop> StartAsync(string name, CancellationToken cancellationToken)
         => TwoRegionShop.StartAsync(Directory.CreateDirectory(Path.Combine(directory, name)).FullName, options.Latency, options.Durability,
@@ -126,22 +152,16 @@ internal sealed class BackupDrill(RegionDrillOptions options, string directory, 
         return await StateReader.ConnectAsync(redis.Topology, await redis.CurrentPrimaryAsync(cancellationToken));
     }
 
-    private async Task<JsonElement> ToolAsync(TwoRegionShop shop, string[] arguments, CancellationToken cancellationToken)
+    private async Task ToolAsync(TwoRegionShop shop, string[] arguments, CancellationToken cancellationToken)
     {
         var configuration = Path.Combine(directory, "regions.json");
         await File.WriteAllTextAsync(configuration,
             JsonSerializer.Serialize(shop.Regions.ConfigurationOf(TwoRegionShop.FirstStandby, control: true)), cancellationToken);
-        using var output = new StringWriter();
-        await Poll.UntilAsync(
-            async token => (await JsonAsync(["status", "--json"], token)).GetProperty("missing").GetString(), s_syncBound,
-            "both regions are healthy", cancellationToken);
-        return await JsonAsync([.. arguments, "--json"], cancellationToken);
-
-        async Task<JsonElement> JsonAsync(string[] what, CancellationToken token)
+        var exitCode = await CommandLine.RunAsync(
+            ["region", "--config", configuration, .. arguments], TextReader.Null, progress, progress, cancellationToken);
+        if (exitCode != ExitCode.Success)
         {
-            output.GetStringBuilder().Clear();
-            await CommandLine.RunAsync(["region", .. what, "--config", configuration], StoredShop.CheckAsync, TextReader.Null, output, progress, token);
-            return JsonDocument.Parse(output.ToString()).RootElement;
+            throw new InvalidOperationException($"'region {arguments[0]}' failed with exit code {exitCode}.");
         }
     }
 
@@ -153,12 +173,10 @@ internal sealed class BackupDrill(RegionDrillOptions options, string directory, 
 /// <param name="PlacedS">The time taken to place the orders, in seconds.</param>
 /// <param name="Bytes">The size of the backup.</param>
 /// <param name="BackupS">The duration of the backup, in seconds.</param>
-/// <param name="Keys">The number of restored keys.</param>
-/// <param name="RestoreS">The duration of the restore in seconds, including the time to load the file. Null if the restore failed.</param>
-/// <param name="RefusedS">The time during the restore in which requests from services were rejected, in seconds.</param>
+/// <param name="RestoreS">The time from stopping the system until it is healthy again, in seconds.</param>
 /// <param name="Violations">The descriptions of all broken guarantees.</param>
-internal sealed partial record BackupDrillResult(int Orders, double PlacedS, long Bytes, double BackupS, long Keys, double? RestoreS,
-    double? RefusedS, IReadOnlyList<string> Violations)
+internal sealed partial record BackupDrillResult(int Orders, double PlacedS, long Bytes, double BackupS, double RestoreS,
+    IReadOnlyList<string> Violations)
 {
     [JsonIgnore]
     public bool IsGood => Violations.Count == 0;

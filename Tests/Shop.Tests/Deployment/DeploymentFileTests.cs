@@ -44,12 +44,6 @@ public sealed partial class DeploymentFileTests
     }
 
     [Fact]
-    public async Task Restore_lists_repeated_work_with_the_same_script_as_a_region()
-        => Assert.Equal(
-            await File.ReadAllTextAsync(Path.Combine(Repository.Root, "src", "Regions", "Backups", "list-repeats.lua")),
-            await File.ReadAllTextAsync(Path.Combine(ComposeShop.Source, "redis", "repeats.lua")));
-
-    [Fact]
     public async Task Each_alert_links_to_a_runbook()
     {
         var rules = await File.ReadAllTextAsync(Path.Combine(ComposeShop.Source, "prometheus", "alerts.yaml"));

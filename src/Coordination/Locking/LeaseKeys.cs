@@ -49,7 +49,7 @@ internal readonly struct LeaseKeys
     public RedisKey Companion(string suffix) => string.Concat(_stem, ":", suffix, _end);
 
     /// <summary>Returns true if a key may store the last fencing token of a lease.</summary>
-    public static bool IsFence(string key)
+    private static bool IsFence(string key)
     {
         var hasSuffix = key.EndsWith(":fence", StringComparison.Ordinal)
             || key.EndsWith("}:fence:", StringComparison.Ordinal);

@@ -408,16 +408,11 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         }
 
         await Promotion.JoinAsync(primary.Link, primary.Epoch, nodes, cancellationToken).ConfigureAwait(false);
-        _progress.Record(FindActiveProblem(primary, nodes));
+        _progress.Record(FindActiveProblem(nodes));
     }
 
-    private static string? FindActiveProblem(ServerState primary, RegionNodes nodes)
+    private static string? FindActiveProblem(RegionNodes nodes)
     {
-        if (primary.IsRestoring)
-        {
-            return "the region has only a part of a backup. If the restore has ended, repeat it";
-        }
-
         var idle = nodes.Sentinels.FirstOrDefault(s => s.IsIdle);
         return idle is null ? null : $"the Sentinel {idle.Link.Name} does not monitor the region";
     }

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -183,72 +182,36 @@ public sealed class RegionOperator : IAsyncDisposable
         }
     }
 
-    /// <summary>
-    /// Saves a snapshot of a region to a folder, while services continue to work. The region can be the active one or the standby. The data
-    /// comes from a replica, or from the primary if no replica is in sync.
-    /// </summary>
-    /// <param name="region">The region.</param>
-    /// <param name="directory">The folder, which must be empty or not exist.</param>
-    /// <param name="progress">Receives the number of bytes copied so far; null for no reports.</param>
-    /// <param name="cancellationToken">
-    /// The token to monitor for cancellation requests. A cancelled backup leaves no files in the folder.
-    /// </param>
-    /// <returns>The description of the backup, which is also in the folder.</returns>
-    /// <exception cref="ArgumentException">The region does not exist.</exception>
-    /// <exception cref="RegionException">The folder is not empty, no server in the region is in sync, or the copy failed.</exception>
-    /// <exception cref="OperationCanceledException">The operation was cancelled.</exception>
-    internal Task<RegionBackup> BackupAsync(
-        string region,
-        string directory,
-        IProgress<RegionProgress>? progress = null,
-        CancellationToken cancellationToken = default)
-        => new RegionSnapshot(Servers(region), _clock, _logger).TakeAsync(directory, progress, cancellationToken);
-
-    /// <summary>
-    /// Restores a backup into the active region, which replicates the data to the standby. Both regions must be empty, except for keys that
-    /// idle services create. During the restore, writes from services fail with <see cref="RegionNotActiveException"/>.
-    /// </summary>
-    /// <param name="loaded">A connection to a temporary <c>redis-server</c> that has loaded the snapshot and has no other data.</param>
-    /// <param name="progress">Receives the number of keys restored so far; null for no reports.</param>
-    /// <param name="cancellationToken">
-    /// The token to monitor for cancellation requests. Cancellation has no effect once the first key was written.
-    /// </param>
-    /// <exception cref="RegionException">
-    /// No region is active, its primary cannot be reached, a server in either region has data, another operation is running, or too few
-    /// witnesses are available. If <see cref="RegionException.IsChanged"/> is true, the regions may have only a part of the backup.
-    /// </exception>
-    /// <exception cref="OperationCanceledException">The operation was cancelled. Nothing has changed.</exception>
-    internal async Task<RegionRestoreResult> RestoreAsync(
-        NodeLink loaded,
-        IProgress<RegionProgress>? progress = null,
-        CancellationToken cancellationToken = default)
+    /// <summary>Checks that no server runs during a restore, because its data could replace the restored data.</summary>
+    /// <exception cref="RegionException">A server of either region responds.</exception>
+    internal async Task RequireStoppedServersAsync(CancellationToken cancellationToken)
     {
-        var operationLock = await LockOperationsAsync(cancellationToken).ConfigureAwait(false);
-        await using var lockScope = operationLock.ConfigureAwait(false);
-        var (last, holder) = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
-        if (last is not { } active || holder != active.Region)
+        foreach (var server in _regions.Values.SelectMany(region => region.Servers))
         {
-            throw new RegionException(
-                "No region accepts writes at the moment. Check that its agents are running, or promote a region.");
+            // A server answers this command even while it loads its data.
+            if (await server.TryAsync(cancellationToken, ["ROLE"]).ConfigureAwait(false) is not null)
+            {
+                throw new RegionException(
+                    $"{server.Name} is running. Stop the services, agents and servers of both regions first.");
+            }
         }
-
-        var restore = new RegionRestore(Servers(active.Region), Other(active.Region), _logger);
-        var result = await restore.RunAsync(active, loaded, progress, cancellationToken).ConfigureAwait(false);
-
-        var (lastAfterRestore, _) = await Witnesses.ReadAsync(CancellationToken.None).ConfigureAwait(false);
-        if (lastAfterRestore != last)
-        {
-            throw new RegionException(
-                "A different region became active during the restore, and may contain only part of the backup.",
-                isChanged: true);
-        }
-
-        return result;
     }
 
-    /// <inheritdoc cref="RegionRestore.ResumeAsync"/>
-    internal Task<bool> ResumeAsync(string region, CancellationToken cancellationToken = default)
-        => new RegionRestore(Servers(region), Other(region), _logger).ResumeAsync(cancellationToken);
+    /// <summary>Lets jobs and consumer groups run after a restore. Returns false if they were not waiting.</summary>
+    /// <exception cref="RegionException">The region has no primary with a write permit, or the primary failed.</exception>
+    internal async Task<bool> ResumeAsync(string region, CancellationToken cancellationToken = default)
+    {
+        var record = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
+        var primary = await Servers(region).FindPrimaryAsync(cancellationToken).ConfigureAwait(false);
+        if (primary is null || !primary.IsPrimaryOf(record))
+        {
+            throw new RegionException($"Region '{region}' has no primary with a write permit. Promote it first.");
+        }
+
+        var replies = await primary.Link.TryAsync(cancellationToken, ["DEL", RestoreHold.Key]).ConfigureAwait(false)
+            ?? throw new RegionException($"{primary.Link.Name} failed. Repeat the command.", isChanged: true);
+        return replies is [1L];
+    }
 
     /// <summary>Closes all connections.</summary>
     public async ValueTask DisposeAsync()

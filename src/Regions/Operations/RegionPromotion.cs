@@ -194,12 +194,12 @@ internal sealed class RegionPromotion(
             }
         }
 
-        var standby = await other.ReadServersAsync(cancellationToken).ConfigureAwait(false);
-        if (stamp.IsBefore(required) && !IsEmptiedByOperator(server, standby, required))
+        if (stamp.IsBefore(required))
         {
             return "it lacks data that the region has had";
         }
 
+        var standby = await other.ReadServersAsync(cancellationToken).ConfigureAwait(false);
         if (standby.FirstOrDefault(s => s.Stamp.Region == own.Name && stamp.IsBefore(s.Stamp)) is { } ahead)
         {
             return $"it lacks data that {ahead.Link.Name} in the standby has";
@@ -213,18 +213,6 @@ internal sealed class RegionPromotion(
         return hasRestarted && !flushesEveryWrite
             ? "it has restarted without 'appendfsync always', and may lack its last writes"
             : null;
-    }
-
-    /// <summary>Returns true if a command such as <c>FLUSHALL</c> has emptied both regions, as before a restore.</summary>
-    private bool IsEmptiedByOperator(ServerState server, IReadOnlyList<ServerState> standby, RegionStamp required)
-    {
-        // The uptime is rounded to seconds, so the server may have started a second later.
-        var startedAt = server.Time - ((server.Fields.Number("uptime_in_seconds") - 1) * 1_000_000);
-        return startedAt < required.Time
-            && required.Region == own.Name
-            && server.IsPrimary
-            && standby.Count == other.Servers.Count
-            && standby.Append(server).All(s => s.IsEmpty);
     }
 
     private IEnumerable<object[]> MonitorCommands(NodeLink primary)

@@ -46,7 +46,7 @@ internal sealed class RegionServers : IAsyncDisposable
             ["INFO", "server", "replication"],
             ["CONFIG", "GET", "*append*", "replica-priority", "masteruser", "masterauth", MinReplicas],
             ["ROLE"],
-            ["MGET", WritePermit.LastKey, WritePermit.FormerKey, WritePermit.HandOverKey, WritePermit.RestoringKey],
+            ["MGET", WritePermit.LastKey, WritePermit.FormerKey, WritePermit.HandOverKey],
             ["DBSIZE"]).ConfigureAwait(false);
         if (replies is not [string info, var settings, object?[] role, object?[] keys, long size])
         {
@@ -59,7 +59,6 @@ internal sealed class RegionServers : IAsyncDisposable
             Stamp = RegionStamp.Parse(keys[0] as string),
             Former = RegionStamp.Parse(keys[1] as string),
             HandOver = WritePermit.Parse(keys[2] as string),
-            IsRestoring = keys[3] is not null,
             IsEmpty = size == 0,
         };
     }

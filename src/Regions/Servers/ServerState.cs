@@ -23,9 +23,6 @@ internal sealed record ServerState(NodeLink Link, NodeFields Fields, NodeFields 
     /// <summary>Gets the write permit that is being handed over to the other region; null if there is none.</summary>
     public required WritePermit? HandOver { get; init; }
 
-    /// <summary>Gets a value indicating whether the server has only a part of a backup.</summary>
-    public bool IsRestoring { get; init; }
-
     public required bool IsEmpty { get; init; }
 
     public string RunId => Fields["run_id"];

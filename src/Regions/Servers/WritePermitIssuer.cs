@@ -59,11 +59,7 @@ internal sealed class WritePermitIssuer(TimeProvider clock, Func<long, Cancellat
 
     private static object[] Command(ServerState primary, WritePermit permit, string action, object argument)
     {
-        string[] keys =
-        [
-            WritePermit.Key, WritePermit.LastKey, WritePermit.FormerKey, WritePermit.HandOverKey,
-            WritePermit.RestoringKey,
-        ];
+        string[] keys = [WritePermit.Key, WritePermit.LastKey, WritePermit.FormerKey, WritePermit.HandOverKey];
         return ["EVAL", s_grant, keys.Length, .. keys, permit, primary.RunId, action, argument];
     }
 

@@ -1,5 +1,5 @@
 -- Grants, renews or closes a region's write permit, and writes a new stamp; see RegionStamp.
--- KEYS: permit, stamp, last stamp of the previously active region, permit that is being handed over, mark of an incomplete restore.
+-- KEYS: permit, stamp, last stamp of the previously active region, permit that is being handed over.
 -- ARGV: 'REGION EPOCH', run id of the server that the caller has checked, and 'until' with the expiry time in ms by the clock of this
 -- server, or 'close' with the permit of the successor.
 -- The expiry time is absolute. If a frozen server runs this command late, it cannot extend an expired permit.
@@ -30,7 +30,7 @@ if is_closing then
   stamp = stamp .. ' closed'
   -- The key stays, so that services can still confirm the writes that came before.
   redis.call('SET', KEYS[1], permit .. ' ' .. ARGV[4], 'XX', 'KEEPTTL')
-elseif redis.call('EXISTS', KEYS[5]) == 0 then
+else
   redis.call('SET', KEYS[1], permit, 'PXAT', ARGV[4])
 end
 redis.call('SET', KEYS[2], stamp)

@@ -33,12 +33,6 @@ internal readonly record struct WritePermit(string Region, long Epoch)
     /// </summary>
     public const string ActiveKey = "redis:region:active";
 
-    /// <summary>
-    /// The key that exists while the data is only a part of a backup. A server with this key gets no permit. The key
-    /// does not expire, so a restore that fails keeps the region closed. The value identifies the restore.
-    /// </summary>
-    public const string RestoringKey = "redis:region:restoring";
-
     /// <summary>Parses a permit. Returns null if the text has another format.</summary>
     public static WritePermit? Parse(string? text)
     {

@@ -1,22 +1,13 @@
 using System.CommandLine;
-using System.Diagnostics;
 using AspireRedis.Regions;
 using Microsoft.Extensions.Configuration;
 using StackExchange.Redis;
 
 namespace AspireRedis.Tool.Region;
 
-/// <summary>Checks the application's data in a region. Returns a description of each inconsistency.</summary>
-internal delegate Task<IReadOnlyList<string>> RegionCheck(
-    RegionOptions options,
-    string region,
-    TextWriter progress,
-    CancellationToken cancellationToken);
-
 /// <summary>The commands <c>aspireredis region ...</c>.</summary>
 /// <param name="input">The reader for the operator's confirmation.</param>
-/// <param name="check">Checks the application's data after a restore; null for no check.</param>
-internal sealed class RegionCommands(TextReader input, RegionCheck? check)
+internal sealed class RegionCommands(TextReader input)
 {
     private readonly Argument<string?> _region = new Argument<string?>("region")
     {
@@ -53,16 +44,28 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
             + "The default is the path that the server reports.",
     };
 
-    private readonly Option<string> _to = new("--to")
+    private readonly Option<DirectoryInfo> _directory = new Option<DirectoryInfo>("--dir")
     {
         Required = true,
-        Description = "The folder for the backup. It must be empty or new.",
+        Description = "The server's data folder, in which Redis keeps appendonlydir.",
+    }.AcceptExistingOnly();
+
+    private readonly Option<FileInfo> _to = new("--to")
+    {
+        Required = true,
+        Description = "The new backup file, such as shop.tar.gz.",
     };
 
-    private readonly Option<string> _from = new("--from")
+    private readonly Option<FileInfo> _from = new Option<FileInfo>("--from")
     {
         Required = true,
-        Description = "The folder of the backup.",
+        Description = "The backup file.",
+    }.AcceptExistingOnly();
+
+    private readonly Argument<string[]> _cliOptions = new("redis-cli-options")
+    {
+        Description = "After '--', the options with which redis-cli connects to the server. Use absolute paths. "
+            + "The password is in $REDISCLI_AUTH.",
     };
 
     public Command Create() => new("region", "Examines and operates a deployment with an active and a standby region.")
@@ -86,15 +89,15 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
             _file,
             _aof,
         }.Runs(FailbackAsync),
-        new Command("backup", "Copies a region's data while services continue to work.")
+        new Command("backup", "Saves and verifies the files of a running server on this machine.")
         {
-            _region,
+            _directory,
             _to,
+            _cliOptions,
         }.Runs(BackupAsync),
-        new Command(
-            "restore",
-            "Writes a backup into the active region. Both regions must be empty. Runs redis-server, or $REDIS_SERVER.")
+        new Command("restore", "Restores the files of a server on this machine. Stop all servers of both regions first.")
         {
+            _directory,
             _from,
         }.Runs(RestoreAsync),
         new Command("resume", "Lets the jobs and consumer groups run, which wait after a restore.")
@@ -187,118 +190,44 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
 
     private async Task<int> BackupAsync(ParseResult parse, CancellationToken cancellationToken)
     {
-        var started = Stopwatch.GetTimestamp();
-        var folder = Path.GetFullPath(parse.GetRequiredValue(_to));
-        var region = await ChooseRegionAsync(parse, cancellationToken);
-        await using var regions = OperatorIn(region, parse);
-        var backup = await regions.BackupAsync(region, folder, CreateProgressWriter(parse, "bytes"), cancellationToken);
+        var directory = parse.GetRequiredValue(_directory).FullName;
+        var file = parse.GetRequiredValue(_to).FullName;
+        using var script = new BackupScript(directory, file, parse.InvocationConfiguration.Error);
+        await script.BackUpAsync(parse.GetValue(_cliOptions) ?? [], cancellationToken);
 
-        var duration = ToSeconds(Stopwatch.GetElapsedTime(started));
-        var json = new
-        {
-            backup.Region,
-            backup.ActiveRegion,
-            backup.Epoch,
-            backup.Server,
-            backup.Offset,
-            backup.TakenAt,
-            backup.Size,
-            backup.Sha256,
-            folder,
-            DurationSeconds = duration,
-        };
-        var text = $"Saved {backup.Size} bytes from {region} ({backup.Server}) in {folder} within {duration} s: "
-            + $"epoch {backup.Epoch}, replication offset {backup.Offset}.";
-        parse.Write(json, text);
+        var size = new FileInfo(file).Length;
+        parse.Write(new { file, size }, $"Saved {size} bytes in {file}.");
         return ExitCode.Success;
     }
 
     private async Task<int> RestoreAsync(ParseResult parse, CancellationToken cancellationToken)
     {
-        var started = Stopwatch.GetTimestamp();
-        var result = await RestoreKeysAsync(parse, cancellationToken);
-        var duration = ToSeconds(Stopwatch.GetElapsedTime(started));
+        await using var regions = new RegionOperator(ReadOptions(parse));
+        await regions.RequireStoppedServersAsync(cancellationToken);
 
-        var json = new
-        {
-            result.Region,
-            result.Epoch,
-            result.Keys,
-            result.Replicas,
-            RefusedSeconds = ToSeconds(result.Duration),
-            DurationSeconds = duration,
-            result.Repeats,
-        };
-        var text = $"Restored {result.Keys} keys to {result.Region} and its {result.Replicas} replicas "
-            + $"within {duration} s. Services could not write for {ToSeconds(result.Duration)} s.\n"
-            + $"Jobs and consumer groups that may repeat work: {result.Repeats.Count}\n"
-            + string.Concat(result.Repeats.Select(line => $"  {line}\n"))
-            + "All jobs and groups wait. Pause those that must not run, and then run 'region resume'.";
-        parse.Write(json, text);
+        var directory = parse.GetRequiredValue(_directory).FullName;
+        var file = parse.GetRequiredValue(_from).FullName;
+        using var script = new BackupScript(directory, file, parse.InvocationConfiguration.Error);
+        await script.RestoreAsync(cancellationToken);
+
+        parse.Write(new { directory }, $"""
+            Restored the backup in {directory}. Do the same for every other server of both regions.
+            Then start the servers, and run 'region promote REGION --accept-loss' for the region that was last active.
+            All jobs and consumer groups wait until you run 'region resume'.
+            """);
         return ExitCode.Success;
     }
 
     private async Task<int> ResumeAsync(ParseResult parse, CancellationToken cancellationToken)
     {
-        var region = await FindActiveAsync(parse, cancellationToken);
+        var status = await ReadStatusAsync(parse, cancellationToken);
+        var region = status.ActiveRegion ?? throw RegionOperator.NoActiveRegion();
         await using var regions = OperatorIn(region, parse);
         var wereWaiting = await regions.ResumeAsync(region, cancellationToken);
-        var violations = await CheckDataAsync(region, parse, cancellationToken);
 
-        var verdict = violations switch
-        {
-            null => "The data was not checked.",
-            [] => "The data is consistent.",
-            _ => $"The data is inconsistent:\n  {string.Join("\n  ", violations)}",
-        };
         var text = wereWaiting ? "Jobs and consumer groups run again." : "No job or consumer group was waiting.";
-        parse.Write(new { region, wereWaiting, violations }, $"{text}\n{verdict}");
-        return violations is { Count: > 0 } ? ExitCode.ProblemsFound : ExitCode.Success;
-    }
-
-    private async Task<RegionRestoreResult> RestoreKeysAsync(ParseResult parse, CancellationToken cancellationToken)
-    {
-        var folder = parse.GetRequiredValue(_from);
-        var backup = await RegionBackup.OpenAsync(folder, cancellationToken);
-        await parse.InvocationConfiguration.Error.WriteLineAsync(
-            $"Loading the backup of {backup.Region} from {backup.TakenAt:u}.");
-        await using var snapshot = new SnapshotServer(Path.Combine(folder, RegionBackup.DataFile));
-        var loaded = await snapshot.LoadAsync(cancellationToken);
-
-        var active = await FindActiveAsync(parse, cancellationToken);
-        await using var regions = OperatorIn(active, parse);
-        return await regions.RestoreAsync(loaded, CreateProgressWriter(parse, "keys"), cancellationToken);
-    }
-
-    private async Task<string> FindActiveAsync(ParseResult parse, CancellationToken cancellationToken)
-    {
-        var status = await ReadStatusAsync(parse, cancellationToken);
-        return status.ActiveRegion
-            ?? throw new RegionException("No region is active. Wait for an agent to activate one, or promote one.");
-    }
-
-    /// <summary>Returns the inconsistencies in the restored data; null if there is no check.</summary>
-    private async Task<IReadOnlyList<string>?> CheckDataAsync(
-        string region,
-        ParseResult parse,
-        CancellationToken cancellationToken)
-    {
-        if (check is null)
-        {
-            return null;
-        }
-
-        try
-        {
-            return await check(ReadOptions(parse), region, parse.InvocationConfiguration.Error, cancellationToken);
-        }
-        catch (Exception e) when (e is RedisException or TimeoutException or OperationCanceledException)
-        {
-            throw new RegionException(
-                $"Jobs and consumer groups run in {region}, but the data could not be checked: {e.Message}",
-                isChanged: true,
-                e);
-        }
+        parse.Write(new { region, wereWaiting }, text);
+        return ExitCode.Success;
     }
 
     private static int Report(ParseResult parse, RegionPromotionResult result)
@@ -365,11 +294,8 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
             options.Name = region;
         }
 
-        return new RegionOperator(options, logger: CreateProgressWriter(parse, unit: ""));
+        return new RegionOperator(options, logger: new WarningWriter(parse.InvocationConfiguration.Error));
     }
-
-    private static ProgressWriter CreateProgressWriter(ParseResult parse, string unit)
-        => new(parse.InvocationConfiguration.Error, unit);
 
     private static double ToSeconds(TimeSpan time) => Math.Round(time.TotalSeconds, 3);
 }

@@ -67,10 +67,6 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         }
     }
 
-    /// <summary>Returns another client for the same node, with a connection of its own.</summary>
-    /// <param name="timeout">The timeout of the new client; null for that of this one.</param>
-    public NodeLink Copy(TimeSpan? timeout = null) => new(node, reachedAt, options, timeout ?? bound);
-
     /// <summary>Sends a command and returns its reply: a string, a number, an array of replies, or null.</summary>
     /// <inheritdoc cref="PipelineAsync" path="/exception"/>
     public async Task<object?> ExecuteAsync(CancellationToken cancellationToken, params object[] command)

@@ -132,7 +132,7 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
     /// <summary>Reads the next available bytes. The returned memory is valid until the next read.</summary>
     /// <param name="atMost">The maximum number of bytes to read.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    public async ValueTask<ReadOnlyMemory<byte>> ReadPartAsync(long atMost, CancellationToken cancellationToken)
+    private async ValueTask<ReadOnlyMemory<byte>> ReadPartAsync(long atMost, CancellationToken cancellationToken)
     {
         if (_start == _end)
         {

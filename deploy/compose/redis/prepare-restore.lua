@@ -1,5 +1,5 @@
--- Runs on a temporary server that has loaded a backup. No KEYS or ARGV. Returns one line for each consumer group, schedule and job that
--- has work to do. The services may have done this work after the backup, and then repeat it.
+-- Prepares a backup for a restore, on a temporary server that has loaded it. No KEYS or ARGV. Returns one line for each consumer group,
+-- schedule and job that has work to do. The services may have done this work after the backup, and then repeat it.
 local time = redis.call('TIME')
 local now = time[1] .. string.format('%03d', math.floor(time[2] / 1000))
 local lines = {}
@@ -50,6 +50,14 @@ each_key('*:schedule', 'zset', function(schedule)
     lines[#lines + 1] = 'all groups of ' .. stream .. ', scheduled events that are due: ' .. count
   end
 end)
+
+-- The write permits of the regions and the reports of the instances describe a deployment that no longer exists.
+for _, pattern in ipairs({ 'redis:region', 'redis:region:*', 'redis:{instances}*' }) do
+  for _, key in ipairs(redis.call('KEYS', pattern)) do redis.call('DEL', key) end
+end
+
+-- Jobs and consumer groups wait while this key exists.
+redis.call('SET', 'redis:restored', 1)
 
 table.sort(lines)
 return lines
