@@ -203,7 +203,7 @@ inline promoteStandby(e) {
 #define NEXT_ROUND e = 0; s = 0; own = 0; id = 0; ok = false; valid[me] = 0; goto round
 #define UNLESS_OK_NEXT_ROUND if :: ok -> ok = false :: else -> NEXT_ROUND fi
 
-/* RegionAgent.ReconcileActiveAsync in us. It may take a new epoch at any time. */
+/* ActiveAgentRole.ReconcileAsync in us. It may take a new epoch at any time. */
 proctype activeAgent(byte me) {
   byte e, s, own; bit id; bool ok;
 round:
@@ -253,7 +253,7 @@ round:
   atomic { standbyHasPassword = true; NEXT_ROUND }
 }
 #else
-/* RegionAgent.ReconcileActiveAsync in eu, which completes a switch or promotion as soon as one witness names eu. */
+/* ActiveAgentRole.ReconcileAsync in eu, which completes a switch or promotion as soon as one witness names eu. */
 proctype standbyAgent(byte me) {
   byte e, s, own; bit id; bool ok;
 round:

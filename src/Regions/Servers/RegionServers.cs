@@ -96,8 +96,7 @@ internal sealed class RegionServers : IAsyncDisposable
         return nodes.Primary;
     }
 
-    public bool ReplicatesFromOtherRegion(ServerState server)
-        => server.Primary is not null && !Region.HasServer(server.Primary);
+    public bool ReplicatesFromOtherRegion(ServerState server) => server.ReplicatesFromOutside(Region);
 
     /// <summary>
     /// Returns the server with the most recent data; null if none responds. In a standby, this is the main replica.

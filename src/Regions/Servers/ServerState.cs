@@ -48,6 +48,8 @@ internal sealed record ServerState(NodeLink Link, NodeFields Fields, NodeFields 
     public bool IsPrimaryOf(WitnessRecord record)
         => IsPrimary && Last == record.Last && Stamp.RunId == RunId && !Stamp.IsClosed && !Stamp.IsBefore(record.Stamp);
 
+    public bool ReplicatesFromOutside(RegionDefinition region) => Primary is not null && !region.HasServer(Primary);
+
     public bool IsCopyOf(ServerState source)
         => Info.IsLinked && source.Link.Node.Equals(Primary) && Info.Id == source.Info.Id;
 
