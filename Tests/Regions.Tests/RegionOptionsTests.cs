@@ -12,13 +12,19 @@ public sealed class RegionOptionsTests
         Assert.False(agent.IsWorking);
     }
 
+    [Fact]
+    public void Internal_timeouts_grow_with_the_options_that_they_must_cover()
+    {
+        var options = new RegionOptions { LeaseTtl = TimeSpan.FromSeconds(20), DownAfter = TimeSpan.FromSeconds(10) };
+
+        Assert.Equal(options.LeaseTtl, options.MaxPause);
+        Assert.Equal(options.DownAfter, options.FailoverTimeout);
+    }
+
     [Theory]
     [InlineData("Name")]
     [InlineData("Witnesses")]
     [InlineData("LeaseTtl")]
-    [InlineData("Interval")]
-    [InlineData("MaxPause")]
-    [InlineData("InitialRegion")]
     [InlineData("DownAfter")]
     public void Error_names_each_invalid_region_option(string option)
     {
@@ -33,15 +39,6 @@ public sealed class RegionOptionsTests
                 break;
             case "LeaseTtl":
                 options.LeaseTtl = TimeSpan.FromMilliseconds(999);
-                break;
-            case "Interval":
-                options.Interval = TimeSpan.FromSeconds(3);
-                break;
-            case "MaxPause":
-                options.MaxPause = TimeSpan.FromSeconds(1);
-                break;
-            case "InitialRegion":
-                options.InitialRegion = "c";
                 break;
             default:
                 options.DownAfter = TimeSpan.FromSeconds(1);

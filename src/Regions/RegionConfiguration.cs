@@ -13,25 +13,17 @@ namespace AspireRedis.Regions;
 public static class RegionConfiguration
 {
     /// <summary>The name of the configuration section: <c>Regions</c>. An AppHost with regions provides these settings.</summary>
-    public const string Section = "Regions";
-
-    /// <summary>Returns true if <c>Regions:Name</c> is set, which means that this instance belongs to a region; otherwise, false.</summary>
-    /// <param name="configuration">The configuration of the host.</param>
-    public static bool HasRegion(this IConfiguration configuration)
-    {
-        ArgumentNullException.ThrowIfNull(configuration);
-        return !string.IsNullOrWhiteSpace(configuration[$"{Section}:Name"]);
-    }
+    private const string Section = "Regions";
 
     /// <summary>
-    /// Binds the options to the section <see cref="Section"/>. The names of the settings are the property names, and the regions are in
+    /// Binds the options to the section <c>Regions</c>. The names of the settings are the property names, and the regions are in
     /// <c>Regions:Regions:0</c> and <c>Regions:Regions:1</c>. <see cref="RegionDefinition.Links"/> is a single value, because its keys
     /// contain colons: <c>Regions:Regions:0:Link</c> is <c>10.0.0.1:6379=link.example:7001,...</c>.
     /// </summary>
     /// <param name="options">The options to set.</param>
     /// <param name="configuration">The configuration of the host.</param>
     /// <exception cref="FormatException">A link is invalid. The message contains it.</exception>
-    public static void Bind(this RegionOptions options, IConfiguration configuration)
+    internal static void Bind(this RegionOptions options, IConfiguration configuration)
     {
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(configuration);
@@ -78,7 +70,7 @@ public static class RegionConfiguration
     }
 
     /// <summary>
-    /// Runs an agent in this host for the region in <c>Regions:Name</c>. The section <see cref="Section"/> must also
+    /// Runs an agent in this host for the region in <c>Regions:Name</c>. The section <c>Regions</c> must also
     /// define both regions and the witnesses. Adds the health check <c>region-agent</c>, and adds the library's traces and metrics to
     /// OpenTelemetry.
     /// </summary>
@@ -98,7 +90,6 @@ public static class RegionConfiguration
 
         AddMonitor(builder);
         builder.Services
-            .AddSingleton<RegionOperator>()
             .AddSingleton<RegionAgent>()
             .AddHostedService(provider => provider.GetRequiredService<RegionAgent>())
             .ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(CoordinationDiagnostics.Name))
@@ -107,6 +98,9 @@ public static class RegionConfiguration
             .AddCheck<RegionAgentHealthCheck>("region-agent", HealthStatus.Degraded, ["ready"]);
         return builder;
     }
+
+    private static bool HasRegion(this IConfiguration configuration)
+        => !string.IsNullOrWhiteSpace(configuration[$"{Section}:Name"]);
 
     private static void AddMonitor(IHostApplicationBuilder builder)
     {

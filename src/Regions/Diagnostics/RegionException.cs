@@ -1,7 +1,7 @@
 namespace AspireRedis.Regions;
 
 /// <summary>The exception that is thrown when an operation on a region is rejected or fails. The message contains the reason.</summary>
-public sealed class RegionException : Exception
+internal sealed class RegionException : Exception
 {
     /// <summary>Initializes a new instance of the <see cref="RegionException"/> class.</summary>
     /// <param name="message">The reason.</param>

@@ -10,7 +10,7 @@ namespace AspireRedis.Regions;
 /// </param>
 /// <param name="File">The path of the file.</param>
 /// <param name="Missing">A sentence for each kind of writes that the file may lack; empty if the file is complete.</param>
-public sealed record RegionFailbackResult(
+internal sealed record RegionFailbackResult(
     string Region,
     int Writes,
     bool IsExact,

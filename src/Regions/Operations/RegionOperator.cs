@@ -12,7 +12,7 @@ namespace AspireRedis.Regions;
 /// An operation can run in any instance that can connect to the witnesses and the necessary regions. If the instance dies, the agents
 /// complete or undo the operation, depending on whether the witnesses have already recorded a new active region. Safe for concurrent use.
 /// </remarks>
-public sealed class RegionOperator : IAsyncDisposable
+internal sealed class RegionOperator : IAsyncDisposable
 {
     private const string OperationLock = "region-operation";
 
@@ -29,18 +29,13 @@ public sealed class RegionOperator : IAsyncDisposable
     /// <param name="clock">The clock that measures lease times; null for the system clock.</param>
     /// <param name="logger">The logger; null to log nothing.</param>
     /// <exception cref="ArgumentException">An option is invalid. The message names it.</exception>
-    public RegionOperator(RegionOptions options, TimeProvider? clock = null, ILogger<RegionOperator>? logger = null)
-        : this(options, clock ?? TimeProvider.System, (ILogger?)logger ?? NullLogger.Instance)
-    {
-    }
-
-    internal RegionOperator(RegionOptions options, TimeProvider clock, ILogger logger)
+    public RegionOperator(RegionOptions options, TimeProvider? clock = null, ILogger? logger = null)
     {
         ArgumentNullException.ThrowIfNull(options);
         options.Validate(isService: false);
         _options = options;
-        _clock = clock;
-        _logger = logger;
+        _clock = clock ?? TimeProvider.System;
+        _logger = logger ?? NullLogger.Instance;
         Witnesses = new RegionWitnesses(options, _clock);
         Permits = new WritePermitIssuer(_clock, Witnesses.RecordExpiryAsync);
         _regions = options.Regions.ToDictionary(
@@ -48,20 +43,20 @@ public sealed class RegionOperator : IAsyncDisposable
             region => new RegionServers(region, fromOutside: region.Name != options.Name, options.NodeTimeout));
     }
 
-    internal RegionWitnesses Witnesses { get; }
+    public RegionWitnesses Witnesses { get; }
 
-    internal WritePermitIssuer Permits { get; }
+    public WritePermitIssuer Permits { get; }
 
     /// <summary>
     /// Gets or sets a callback for tests. The callback runs after each step of an operation, and receives the step's name in the trace.
     /// </summary>
-    internal Action<string>? StepDone { get; set; }
+    public Action<string>? StepDone { get; set; }
 
-    internal RegionServers Servers(string region) => _regions[_options[region].Name];
+    public RegionServers Servers(string region) => _regions[_options[region].Name];
 
-    internal RegionServers Other(string region) => _regions[_options.Regions.First(r => r.Name != region).Name];
+    public RegionServers Other(string region) => _regions[_options.Regions.First(r => r.Name != region).Name];
 
-    internal RegionPromotion Promotion(string region)
+    public RegionPromotion Promotion(string region)
         => new(Servers(region), Other(region), _options, Permits, _logger);
 
     /// <summary>Returns the state of both regions, without changing anything.</summary>
@@ -152,7 +147,7 @@ public sealed class RegionOperator : IAsyncDisposable
         => FailbackAsync(region, file, (_, path, _) => Task.FromResult(appendOnlyDirectory ?? path), cancellationToken);
 
     /// <summary>Performs a failback for a caller that must first fetch the append-only file, for example from a container.</summary>
-    internal async Task<RegionFailbackResult> FailbackAsync(
+    public async Task<RegionFailbackResult> FailbackAsync(
         string region,
         string file,
         AppendOnlyFileLocator locateFiles,
@@ -184,7 +179,7 @@ public sealed class RegionOperator : IAsyncDisposable
 
     /// <summary>Checks that no server runs during a restore, because its data could replace the restored data.</summary>
     /// <exception cref="RegionException">A server of either region responds.</exception>
-    internal async Task RequireStoppedServersAsync(CancellationToken cancellationToken)
+    public async Task RequireStoppedServersAsync(CancellationToken cancellationToken)
     {
         foreach (var server in _regions.Values.SelectMany(region => region.Servers))
         {
@@ -199,7 +194,7 @@ public sealed class RegionOperator : IAsyncDisposable
 
     /// <summary>Lets jobs and consumer groups run after a restore. Returns false if they were not waiting.</summary>
     /// <exception cref="RegionException">The region has no primary with a write permit, or the primary failed.</exception>
-    internal async Task<bool> ResumeAsync(string region, CancellationToken cancellationToken = default)
+    public async Task<bool> ResumeAsync(string region, CancellationToken cancellationToken = default)
     {
         var record = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
         var primary = await Servers(region).FindPrimaryAsync(cancellationToken).ConfigureAwait(false);
@@ -224,7 +219,7 @@ public sealed class RegionOperator : IAsyncDisposable
         await Witnesses.DisposeAsync().ConfigureAwait(false);
     }
 
-    internal RegionStandby StandbyOf(string region) => new(Servers(region), Other(region), _options, _logger);
+    public RegionStandby StandbyOf(string region) => new(Servers(region), Other(region), _options, _logger);
 
     private RegionReport ReportOf(RegionNodes region, WitnessRecord record, ServerState? primary)
     {
@@ -321,6 +316,6 @@ public sealed class RegionOperator : IAsyncDisposable
         }
     }
 
-    internal static RegionException NoActiveRegion()
+    public static RegionException NoActiveRegion()
         => new("The witnesses know no active region. Start the agents and all servers of both regions.");
 }

@@ -8,7 +8,7 @@ namespace AspireRedis.Regions;
 /// <param name="Primary">The server that now accepts writes.</param>
 /// <param name="Held">The time during which neither region accepted writes because of the operation.</param>
 /// <param name="Duration">The duration of the operation.</param>
-public sealed record RegionPromotionResult(
+internal sealed record RegionPromotionResult(
     string Region,
     long Epoch,
     EndPoint Primary,

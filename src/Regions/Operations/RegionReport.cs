@@ -18,7 +18,7 @@ namespace AspireRedis.Regions;
 /// The time by which the standby's data is behind the last renewal of the active region's lease; null if the standby has
 /// no current data of that region.
 /// </param>
-public sealed record RegionReport(
+internal sealed record RegionReport(
     string Name,
     bool IsActive,
     string? Head,

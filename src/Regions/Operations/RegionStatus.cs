@@ -7,7 +7,7 @@ namespace AspireRedis.Regions;
 /// <param name="WitnessesReady">The number of witnesses that can vote.</param>
 /// <param name="Witnesses">The number of witnesses.</param>
 /// <param name="Regions">The state of each region.</param>
-public sealed record RegionStatus(
+internal sealed record RegionStatus(
     string? ActiveRegion,
     long Epoch,
     string? LeaseHolder,

@@ -15,6 +15,7 @@ public sealed class RegionOptions
 
     /// <summary>
     /// Gets the regions. Agents and operators need both regions. A service needs only its own, or both for <c>Durability.Region</c>.
+    /// The first region becomes active at the first start.
     /// </summary>
     public IList<RegionDefinition> Regions { get; } = [];
 
@@ -29,12 +30,6 @@ public sealed class RegionOptions
     /// promoted only after this time. This time must be longer than a failover within the region. Default 5 s; 1 s to 1 min.
     /// </summary>
     public TimeSpan LeaseTtl { get; set; } = TimeSpan.FromSeconds(5);
-
-    /// <summary>
-    /// Gets or sets the interval at which services and agents check the state of the region. Default 250 ms; 20 ms to 6 s, and for agents
-    /// at most a quarter of <see cref="LeaseTtl"/>.
-    /// </summary>
-    public TimeSpan Interval { get; set; } = TimeSpan.FromMilliseconds(250);
 
     /// <summary>
     /// Gets or sets the time to wait for a response from a server, a Sentinel or a witness. Default 1 s; 50 ms to 1 min.
@@ -60,31 +55,33 @@ public sealed class RegionOptions
     public TimeSpan MaxLag { get; set; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// Gets or sets the region that becomes active at the first start. Null, the default, means the first of <see cref="Regions"/>.
-    /// </summary>
-    public string? InitialRegion { get; set; }
-
-    /// <summary>
-    /// Gets or sets the maximum time for which a planned switch pauses writes. If the standby has not caught up after half of this time,
-    /// the switch is undone. Agents wait this long before they complete or undo an interrupted operation. Default 5 s;
-    /// <see cref="LeaseTtl"/> to 1 min.
-    /// </summary>
-    public TimeSpan MaxPause { get; set; } = TimeSpan.FromSeconds(5);
-
-    /// <summary>
     /// Gets or sets the <c>down-after-milliseconds</c> setting for the Sentinels of a promoted region. Default 2 s; at least 1.5 s.
     /// </summary>
     public TimeSpan DownAfter { get; set; } = TimeSpan.FromSeconds(2);
 
+    /// <summary>Gets or sets the interval at which services and agents check the state of the region.</summary>
+    internal TimeSpan Interval { get; set; } = TimeSpan.FromMilliseconds(250);
+
     /// <summary>
-    /// Gets or sets the <c>failover-timeout</c> setting for the Sentinels of a promoted region. Default 5 s; at least
-    /// <see cref="DownAfter"/>.
+    /// Gets or sets the maximum time for which a planned switch pauses writes. Agents wait this long before they complete or undo an
+    /// interrupted operation. It is at least <see cref="LeaseTtl"/>, so that the write permit of a lost primary expires first.
     /// </summary>
-    public TimeSpan FailoverTimeout { get; set; } = TimeSpan.FromSeconds(5);
+    internal TimeSpan MaxPause
+    {
+        get => field > LeaseTtl ? field : LeaseTtl;
+        set;
+    } = TimeSpan.FromSeconds(5);
+
+    /// <summary>Gets or sets the Sentinels' <c>failover-timeout</c>, which is at least <see cref="DownAfter"/>.</summary>
+    internal TimeSpan FailoverTimeout
+    {
+        get => field > DownAfter ? field : DownAfter;
+        set;
+    } = TimeSpan.FromSeconds(5);
 
     internal RegionDefinition Own => this[Name];
 
-    internal string Initial => InitialRegion ?? Regions[0].Name;
+    internal string Initial => Regions[0].Name;
 
     /// <exception cref="ArgumentException">The region does not exist.</exception>
     internal RegionDefinition this[string name]
@@ -100,11 +97,7 @@ public sealed class RegionOptions
             region.Validate();
         }
 
-        RequireRegion(Name, nameof(Name));
-        Require(
-            Interval.TotalMilliseconds is >= 20 and <= 6000,
-            nameof(Interval),
-            "must be between 20 ms and 6 s");
+        Require(Regions.Any(r => r.Name == Name), nameof(Name), $"is '{Name}', but no region with that name is configured");
         Require(
             NodeTimeout.TotalMilliseconds is >= 50 and <= 60_000,
             nameof(NodeTimeout),
@@ -115,7 +108,6 @@ public sealed class RegionOptions
         }
 
         ValidateRegionsAreSeparate();
-        RequireRegion(Initial, nameof(InitialRegion));
         ValidateTimes();
         Require(
             WitnessOptions().Validate().Count >= 3,
@@ -158,20 +150,10 @@ public sealed class RegionOptions
     private void ValidateTimes()
     {
         Require(LeaseTtl.TotalSeconds is >= 1 and <= 60, nameof(LeaseTtl), "must be between 1 s and a minute");
-        Require(Interval <= LeaseTtl / 4, nameof(Interval), $"must be at most a quarter of {nameof(LeaseTtl)}");
         OptionRange.CheckTime(PromoteAfter, TimeSpan.Zero);
         OptionRange.CheckTime(MaxLag, TimeSpan.Zero);
-        Require(
-            MaxPause >= LeaseTtl && MaxPause <= TimeSpan.FromMinutes(1),
-            nameof(MaxPause),
-            $"must be between {nameof(LeaseTtl)} and a minute, "
-            + "because an agent waits this long for the write permit of a lost primary to expire");
         OptionRange.CheckTime(DownAfter, TimeSpan.FromMilliseconds(1500));
-        OptionRange.CheckTime(FailoverTimeout, DownAfter);
     }
-
-    private void RequireRegion(string name, string option)
-        => Require(Regions.Any(r => r.Name == name), option, $"is '{name}', but no region with that name is configured");
 
     private static void Require(bool condition, string option, string requirement)
     {

@@ -15,7 +15,7 @@ namespace AspireRedis.Regions;
 /// write permit was still valid.
 /// </summary>
 /// <remarks>
-/// The monitor queries every server in its own region once per <see cref="RegionOptions.Interval"/>. The monitor does not connect to the
+/// The monitor queries every server in its own region four times a second. The monitor does not connect to the
 /// other region or the witnesses, because the region's agent stores their state on the servers. Safe for concurrent use.
 /// </remarks>
 public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncDisposable
