@@ -15,7 +15,7 @@ public sealed class PackageTests(PackedPackages packages)
     [Fact]
     public void Exactly_the_expected_packages_are_built_with_symbols()
         => Assert.Equal(
-            s_packages.SelectMany(p => new[] { $"{p}.{packages.Version}.nupkg", $"{p}.{packages.Version}.snupkg" })
+            s_packages.Append("AspireRedis.Tool").SelectMany(p => new[] { $"{p}.{packages.Version}.nupkg", $"{p}.{packages.Version}.snupkg" })
                 .Append($"AspireRedis.Templates.{packages.Version}.nupkg").Order(StringComparer.Ordinal),
             Directory.EnumerateFiles(packages.Feed).Select(f => Path.GetFileName(f)).Order(StringComparer.Ordinal));
 

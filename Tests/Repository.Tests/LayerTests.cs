@@ -33,6 +33,7 @@ public sealed partial class LayerTests
             "Diagnostics < Options < Witnesses < Servers < Replication < Operations < Agent",
             "Replication < WriteGuard",
         ],
+        ["src/Tool"] = ["Running < Region < Doctor"],
         ["src/Topology"] = ["Security < Nodes < Probing < Sentinel < Regions", "Probing < Cluster"],
     };
 
@@ -134,7 +135,7 @@ public sealed partial class LayerTests
             var code = CommentOrText().Replace(string.Join('\n', SourceTree.Lines(path)), " ");
             var folders = path[(package.Length + 1)..].Split('/');
             var usings = new Regex($@"^using {Regex.Escape(root)}\.(?<name>\w+)", RegexOptions.Multiline);
-            return new SourceFile(path, folders.Length > 1 ? folders[0] : "", Names(DeclaredNamespace(), code).Single(),
+            return new SourceFile(path, folders.Length > 1 ? folders[0] : "", Names(DeclaredNamespace(), code).SingleOrDefault(root),
                 Names(usings, code), Names(DeclaredType(), code), Names(Word(), code));
         }
 

@@ -138,7 +138,7 @@ internal sealed class RegionCommands(TextReader input)
     {
         var region = await ChooseRegionAsync(parse, cancellationToken);
         await using var regions = OperatorIn(region, parse);
-        return Report(parse, await regions.SwitchAsync(region, cancellationToken));
+        return WriteResult(parse, await regions.SwitchAsync(region, cancellationToken));
     }
 
     private async Task<int> PromoteAsync(ParseResult parse, CancellationToken cancellationToken)
@@ -151,7 +151,7 @@ internal sealed class RegionCommands(TextReader input)
         }
 
         await using var regions = OperatorIn(region, parse);
-        return Report(parse, await regions.PromoteAsync(region, parse.GetValue(_acceptLoss), cancellationToken));
+        return WriteResult(parse, await regions.PromoteAsync(region, parse.GetValue(_acceptLoss), cancellationToken));
     }
 
     private async Task ConfirmPromotionAsync(
@@ -230,7 +230,7 @@ internal sealed class RegionCommands(TextReader input)
         return ExitCode.Success;
     }
 
-    private static int Report(ParseResult parse, RegionPromotionResult result)
+    private static int WriteResult(ParseResult parse, RegionPromotionResult result)
     {
         var json = new
         {
@@ -258,7 +258,7 @@ internal sealed class RegionCommands(TextReader input)
         {
             throw new ArgumentException(
                 $"{path} does not exist. "
-                + "Start the regions with './run --regions', or pass their configuration file with --config.");
+                + "Pass the regions' configuration file with --config. In a clone, './run --regions' creates one.");
         }
 
         try

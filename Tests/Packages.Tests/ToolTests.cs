@@ -1,0 +1,61 @@
+using System.Diagnostics;
+using AspireRedis.Harness;
+
+namespace AspireRedis.Packages.Tests;
+
+/// <summary>Installs the operator's tool from the packed folder, and uses it outside the repository.</summary>
+[Collection(PackedPackagesCollection.Name)]
+[Trait("Speed", "Long")]
+public sealed class ToolTests(PackedPackages packages)
+{
+    private const string StoppedRegions = """
+        {
+          "Regions": {
+            "Name": "us",
+            "Regions": [
+              { "Name": "us", "ConnectionString": "127.0.0.1:1,serviceName=us,password=a", "Servers": "127.0.0.1:2" },
+              { "Name": "eu", "ConnectionString": "127.0.0.1:3,serviceName=eu,password=b", "Servers": "127.0.0.1:4" }
+            ],
+            "Witnesses": "127.0.0.1:5,127.0.0.1:6,127.0.0.1:7"
+          }
+        }
+        """;
+
+    private readonly string _folder = Path.Combine(packages.Projects, "tool");
+
+    [Fact]
+    public async Task Installed_tool_backs_up_and_restores_a_server()
+    {
+        await DotNet.RunAsync(packages.Projects,
+            "tool", "install", "AspireRedis.Tool", "--version", packages.Version, "--source", packages.Feed, "--tool-path", _folder);
+        await File.WriteAllTextAsync(Path.Combine(_folder, "regions.json"), StoppedRegions);
+        await using var servers = await OwnServers.StartAsync(
+            new() { Replicas = 0, Sentinels = 0, ServerSettings = ["appendfsync always"] });
+        var server = servers.Server;
+        await server.ExecuteAsync(default, "SET", "order", "saved");
+
+        await RunAsync(["region", "backup", "--dir", server.Directory, "--to", "shop.tar.gz", "--", .. server.CliOptions]);
+        await server.ExecuteAsync(default, "SET", "order", "newer");
+        await server.StopAsync();
+        await RunAsync("region", "restore", "--dir", server.Directory, "--from", "shop.tar.gz", "--config", "regions.json");
+
+        await server.StartAsync();
+        Assert.Equal("saved", await server.ExecuteAsync(default, "GET", "order"));
+    }
+
+    private async Task RunAsync(params string[] arguments)
+    {
+        using var tool = Process.Start(new ProcessStartInfo(Path.Combine(_folder, "aspireredis"), arguments)
+        {
+            WorkingDirectory = _folder,
+            RedirectStandardError = true,
+            // The tool needs this variable if .NET is not in its default folder.
+            Environment = { ["DOTNET_ROOT"] = Path.GetDirectoryName(Environment.ProcessPath) },
+        })!;
+        using var bound = new CancellationTokenSource(TimeSpan.FromMinutes(2));
+        await using var killing = bound.Token.Register(() => tool.Kill(entireProcessTree: true));
+        var errors = await tool.StandardError.ReadToEndAsync(bound.Token);
+        await tool.WaitForExitAsync(bound.Token);
+        Assert.True(tool.ExitCode == 0, errors);
+    }
+}
