@@ -107,7 +107,7 @@ internal sealed class RunningShop : IAsyncDisposable
             var reason = $"{entry.GetProperty("reason")}";
             var subject = $"{entry.GetProperty("object")}";
 
-            // docs/guides/regions.md explains why these logins from the other region fail.
+            // docs/reference/regions.md explains why these logins from the other region fail.
             var isFromOtherRegion = reason == "auth" && user is "sentinel" or "ctl" or "region-standby";
             if (!isFromOtherRegion && !RefusedCommands.IsDispensable(subject))
             {
