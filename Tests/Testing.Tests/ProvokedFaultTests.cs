@@ -167,24 +167,6 @@ public sealed class ProvokedFaultTests : TestHosts
         Assert.Equal((RecurringJobOutcome.Cancelled, TimeSpan.Zero), (run.Outcome, run.Duration));
     }
 
-    [Fact]
-    public async Task Advancing_the_clock_wakes_a_handler_that_blocks_on_its_delay()
-    {
-        var start = _redis.Clock.GetUtcNow();
-        OnEvent = (_, _, token) =>
-        {
-            Task.Delay(TimeSpan.FromSeconds(2), _redis.Clock, token).Wait(token);
-            Notes.Enqueue($"{(_redis.Clock.GetUtcNow() - start).TotalSeconds}");
-            return Task.CompletedTask;
-        };
-        await StartHandlerAsync();
-        await Events.PublishAsync(new Credited("ann"));
-
-        await _redis.AdvanceAsync(TimeSpan.FromMinutes(1));
-
-        Assert.Equal(["2"], Notes);
-    }
-
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

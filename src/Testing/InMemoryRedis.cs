@@ -101,7 +101,7 @@ public sealed class InMemoryRedis
             {
                 throw new TimeoutException(
                     $"This work is still running after {IdleTimeout}: {string.Join("; ", busy.Distinct())}. "
-                    + "If it is a handler that calls Task.Delay with a fake clock, use a TestClock. "
+                    + "If it is a handler that calls Task.Delay with a fake clock, use a TestClock and await the delay. "
                     + "Otherwise, advance that clock first.");
             }
 

@@ -83,7 +83,7 @@ internal sealed class MemorySubscription(
     {
         while (state.Change(HasMoreWork))
         {
-            RunningWork.Current = _work;
+            using var work = _work!.Begin();
             await handleNextAsync(_buffer, _ended.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }

@@ -236,7 +236,7 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
         var work = new RunningWork(state, entries[0]);
         var run = new EventRun(group, part, $"{state.RunCount}", Stored.Generation, [.. entries.Select(Deliver)])
         {
-            OnStart = () => RunningWork.Current = work,
+            OnStart = work.Begin,
         };
         entries.ForEach(open => open.Run = run);
         state.Set(run.Fence, new StoredValue(EventRun.FenceVersion, ReadOnlyMemory<byte>.Empty));

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Common;
 
@@ -205,12 +206,22 @@ internal sealed class MemoryState
         });
     }
 
-    /// <summary>
-    /// Runs a call of a public interface. It continues on another thread, so that concurrent callers interleave.
-    /// </summary>
+    /// <summary>Continues on another thread, so that concurrent callers interleave.</summary>
+    /// <remarks>A handler with a pending delay keeps its thread, because it would look asleep without one.</remarks>
+    public ConfiguredTaskAwaitable Yield()
+    {
+        var keepsThread = RunningWork.Current is { } work
+            && work.BelongsTo(this)
+            && !_lock.IsHeldByCurrentThread
+            && Read(() => work.HasPendingDelay);
+        var options = keepsThread ? ConfigureAwaitOptions.None : ConfigureAwaitOptions.ForceYielding;
+        return Task.CompletedTask.ConfigureAwait(options);
+    }
+
+    /// <summary>Runs a call of a public interface.</summary>
     public async Task<T> CallAsync<T>(Func<T> change, CancellationToken cancellationToken)
     {
-        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        await Yield();
         cancellationToken.ThrowIfCancellationRequested();
         return Change(change);
     }

@@ -42,7 +42,7 @@ internal sealed class MemoryStorage(
         if (commit.Leases.Count == 0)
         {
             // Concurrent callers interleave, but commits under a lock keep their order.
-            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            await state.Yield();
         }
 
         var isReplyLost = false;

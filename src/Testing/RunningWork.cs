@@ -1,30 +1,45 @@
-using System.Runtime.CompilerServices;
-
 namespace AspireRedis.Testing;
 
 /// <summary>One call of a handler, which may be sleeping on a <see cref="TestClock"/>.</summary>
 /// <remarks>Use the properties only under the lock of <see cref="MemoryState"/>.</remarks>
-internal sealed class RunningWork(MemoryState state, OpenEntry? entry = null)
+internal sealed class RunningWork(MemoryState state, OpenEntry? entry = null) : IDisposable
 {
-    private static readonly AsyncLocal<RunningWork?> s_current = new();
+    private static readonly AsyncLocal<RunningWork?> s_current = new(CountThreads);
 
-    private readonly List<(Task Delay, DateTimeOffset End)> _delays = [];
+    private readonly List<DelayTimer> _delays = [];
     private readonly List<DateTimeOffset> _timers = [];
     private int _writes;
 
-    public static RunningWork? Current
-    {
-        get => s_current.Value;
-        set => s_current.Value = value;
-    }
+    // The number of threads that are running the handler's code.
+    private int _threads;
+    private volatile bool _hasEnded;
+
+    public static RunningWork? Current => s_current.Value;
 
     /// <summary>
     /// Gets a value indicating whether the handler is waiting for the clock, so that a test must not wait for it.
     /// </summary>
-    public bool IsAsleep => _delays.Exists(sleep => IsAwaited(sleep.Delay) && sleep.End > state.Now);
+    /// <remarks>
+    /// <c>Task.Delay</c> creates its timer first, and then subscribes to its token. In between, a timeout cannot cancel
+    /// the delay. Once the handler has released its thread, both steps are done.
+    /// </remarks>
+    public bool IsAsleep => Volatile.Read(ref _threads) == 0 && HasPendingDelay;
+
+    public bool HasPendingDelay => !_hasEnded && _delays.Exists(delay => delay.IsPendingAt(state.Now));
 
     /// <summary>Gets the times at which the handler wakes up or is cancelled.</summary>
     public IEnumerable<DateTimeOffset> Deadlines => IsAsleep ? _timers.Where(deadline => deadline > state.Now) : [];
+
+    /// <summary>Makes this the current work of the calling method. Dispose it when the handler has returned.</summary>
+    public RunningWork Begin()
+    {
+        s_current.Value = this;
+        return this;
+    }
+
+    public void Dispose() => _hasEnded = true;
+
+    public bool BelongsTo(MemoryState other) => state == other;
 
     /// <summary>Counts a write, and returns true if it must fail. Each attempt completes one more than the one before.</summary>
     public bool TryFailWrite()
@@ -42,26 +57,32 @@ internal sealed class RunningWork(MemoryState state, OpenEntry? entry = null)
 
     /// <summary>Notes a timer that the handler has created.</summary>
     /// <param name="end">The time at which the timer fires.</param>
-    /// <param name="delay">The task of a <c>Task.Delay</c>; null for other timers, such as timeouts.</param>
-    public void AddTimer(DateTimeOffset end, Task? delay)
+    /// <param name="delay">The timer of a <c>Task.Delay</c>; null for other timers, such as timeouts.</param>
+    public void AddTimer(DateTimeOffset end, DelayTimer? delay)
     {
         state.Change(() =>
         {
             _timers.RemoveAll(time => time <= state.Now);
             _timers.Add(end);
-            _delays.RemoveAll(sleep => sleep.Delay.IsCompleted);
+            _delays.RemoveAll(earlier => !earlier.IsPendingAt(state.Now));
             if (delay is not null)
             {
-                _delays.Add((delay, end));
+                _delays.Add(delay);
             }
         });
     }
 
-    // Task.Delay creates its timer first, and then subscribes to its cancellation token. In between, a timeout cannot
-    // cancel the delay. Once the handler awaits the delay, both steps are done.
-    private static bool IsAwaited(Task delay) => ContinuationOf(delay) is not (null or List<object> { Count: 0 }) && !delay.IsCompleted;
+    /// <summary>Runs whenever a thread enters or leaves the code of a handler, for example at an await.</summary>
+    private static void CountThreads(AsyncLocalValueChangedArgs<RunningWork?> change)
+    {
+        if (change.CurrentValue is { } entered)
+        {
+            Interlocked.Increment(ref entered._threads);
+        }
 
-    // No public member tells whether a task is awaited. This field holds an empty list after the waiter has given up.
-    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "m_continuationObject")]
-    private static extern ref object? ContinuationOf(Task task);
+        if (change.PreviousValue is { } left)
+        {
+            Interlocked.Decrement(ref left._threads);
+        }
+    }
 }

@@ -6,8 +6,8 @@ namespace AspireRedis.Testing;
 /// A fake clock that lets <see cref="InMemoryRedis.AdvanceAsync"/> wake handlers that call <c>Task.Delay</c> with it.
 /// </summary>
 /// <remarks>
-/// <see cref="InMemoryRedis"/> does not wait for a handler while it awaits such a delay, even if the handler does
-/// other work in parallel. Safe for concurrent use.
+/// <see cref="InMemoryRedis"/> does not wait for a handler while such a delay is pending and no thread runs the
+/// handler's code. Safe for concurrent use.
 /// </remarks>
 public sealed class TestClock : FakeTimeProvider
 {
@@ -27,10 +27,15 @@ public sealed class TestClock : FakeTimeProvider
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {
         var timer = base.CreateTimer(callback, state, dueTime, period);
+        if (RunningWork.Current is not { } work)
+        {
+            return timer;
+        }
 
-        // Only the type of the state distinguishes a delay from a timeout, which runs while its handler is working.
-        var isDelay = state?.GetType().Name.StartsWith("DelayPromise", StringComparison.Ordinal) == true;
-        RunningWork.Current?.AddTimer(GetUtcNow() + dueTime, isDelay ? state as Task : null);
-        return timer;
+        // Only a delay puts a handler to sleep. A timeout runs while its handler is working.
+        var end = GetUtcNow() + dueTime;
+        var delay = DelayTimer.IsDelay(callback) ? new DelayTimer(timer, end) : null;
+        work.AddTimer(end, delay);
+        return delay ?? timer;
     }
 }

@@ -42,7 +42,8 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
     public IDisposable? Permit { get; set; }
 
     /// <summary>Gets a callback that runs in the worker's context. Only the queue in memory has one.</summary>
-    public Action? OnStart { get; init; }
+    /// <remarks>The worker disposes the result at the end of the run.</remarks>
+    public Func<IDisposable>? OnStart { get; init; }
 
     public AttemptLimit Limit { get; } = new(group.Clock);
 

@@ -28,7 +28,7 @@ internal sealed class Worker(GroupContext group, Action wake)
 
     public async Task RunAsync(EventRun run, IReadOnlyList<UnreadableEvents> unreadable)
     {
-        run.OnStart?.Invoke();
+        using var scope = run.OnStart?.Invoke();
         var started = Stopwatch.GetTimestamp();
         var calls = 0;
         while (run.TakeNext() is { Count: > 0 } events)
