@@ -41,66 +41,7 @@ public sealed class ClusterTests
 
     [Fact]
     [Trait("Speed", "Long")]
-    public Task Cluster_of_local_processes_supports_failover_and_slot_migration() => AssertOperableAsync("executable");
-
-    [Fact]
-    [Trait("Speed", "Long")]
-    public async Task Shard_is_added_and_another_removed_while_keys_are_written()
-    {
-        using var bound = new CancellationTokenSource(s_bound);
-        var builder = OwnModel.Create("executable");
-        builder.AddRedisCluster("redis").WithReplicas(0).WithCluster(o => o with { SpareShards = 1 });
-        await using var app = builder.Build();
-        await app.StartAsync(bound.Token);
-        await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
-        await using var deployment = await RedisDeployment.ConnectAsync((await app.GetConnectionStringAsync("redis", bound.Token))!);
-        var keys = Enumerable.Range(0, 1000).Select(i => (RedisKey)$"key:{i}").ToList();
-        Assert.Equal("16384 of 16384", Property("redis.slots"));
-        Assert.Null(Property("redis.shard-4"));
-        var refused = await CommandAsync("remove-shard", ("shard", "1"));
-        Assert.False(refused.Success);
-        Assert.Contains("three primaries", refused.Message, StringComparison.Ordinal);
-
-        using var enough = CancellationTokenSource.CreateLinkedTokenSource(bound.Token);
-        var round = 0;
-        var writing = Task.Run(async () =>
-        {
-            for (; !enough.IsCancellationRequested; round++)
-            {
-                foreach (var key in keys)
-                {
-                    await deployment.RunAsync(key, database => database.StringSetAsync(key, round), repeatable: true, bound.Token);
-                }
-            }
-        }, bound.Token);
-        var added = await CommandAsync("add-shard");
-        Assert.Equal("4096 slots moved to redis-shard-4-1.", added.Message);
-        var full = await CommandAsync("add-shard");
-        Assert.False(full.Success);
-        var removed = await CommandAsync("remove-shard", ("shard", "1"));
-        Assert.True(removed.Success, removed.Message);
-        await enough.CancelAsync();
-        await writing;
-
-        await app.ResourceNotifications.WaitForResourceAsync("redis", e => StartedAppHost.Property(e.Snapshot, "redis.shard-4") is not null
-            && StartedAppHost.Property(e.Snapshot, "redis.shard-1") is "no slots", bound.Token);
-        await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
-        Assert.True(round > 0);
-        foreach (var key in keys)
-        {
-            var value = await deployment.RunAsync(key, database => database.StringGetAsync(key), repeatable: true, bound.Token);
-            Assert.Equal(round - 1, (int)value);
-        }
-        await app.StopAsync(bound.Token);
-
-        Task<ExecuteCommandResult> CommandAsync(string command, params (string Name, string Value)[] arguments)
-            => app.ResourceCommands.ExecuteCommandAsync("redis", command, new InteractionInputCollection(
-                [.. arguments.Select(a => new InteractionInput { Name = a.Name, InputType = InputType.Number, Value = a.Value })]),
-                bound.Token);
-
-        string? Property(string name)
-            => app.ResourceNotifications.TryGetCurrentState("redis", out var now) ? StartedAppHost.Property(now.Snapshot, name) : null;
-    }
+    public Task Cluster_of_local_processes_supports_failover_and_switchover() => AssertOperableAsync("executable");
 
     internal static async Task AssertOperableAsync(string mode)
     {
@@ -131,11 +72,9 @@ public sealed class ClusterTests
         await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
 
         Assert.StartsWith("redis-shard-2-2 is now the primary", await CommandAsync("switchover", ("shard", "2")), StringComparison.Ordinal);
-        Assert.Equal("50 slots moved from redis-shard-3-1 to redis-shard-2-2.",
-            await CommandAsync("move-slots", ("from", "3"), ("to", "2"), ("count", "50")));
-        await ShownAsync("redis", s => Property(s, "redis.shard-2") is "redis-shard-2-2, 5461-10971");
-        await WriteAsync("moved");
-        Assert.False((await ExecuteAsync("move-slots", ("from", "3"), ("to", "4"), ("count", "50"))).Success);
+        await ShownAsync("redis", s => Property(s, "redis.shard-2") is "redis-shard-2-2, 5461-10921");
+        await WriteAsync("switched");
+        Assert.False((await ExecuteAsync("switchover", ("shard", "4"))).Success);
         await app.StopAsync(bound.Token);
 
         // Writes to all shards, because each key belongs to a different one.

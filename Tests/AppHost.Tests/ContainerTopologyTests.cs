@@ -13,7 +13,7 @@ public sealed class ContainerTopologyTests
         app => app.ShowsAsync("redis-failovers", "failovers 0"));
 
     [ContainerFact]
-    public Task Container_cluster_supports_failover_switchover_and_slot_migration()
+    public Task Container_cluster_supports_failover_and_switchover()
         => ClusterTests.AssertOperableAsync("container");
 
     [ContainerFact]

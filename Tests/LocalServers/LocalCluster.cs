@@ -6,8 +6,15 @@ namespace AspireRedis.LocalServers;
 /// <summary>Runs a Redis Cluster.</summary>
 public sealed class LocalCluster : LocalDeployment
 {
+    private readonly SlotMover _mover;
+
     private LocalCluster(RedisClusterTopology topology, string? directory)
-        : base(directory) => (Topology, Control) = (topology, new RedisClusterControl(topology));
+        : base(directory)
+    {
+        Topology = topology;
+        Control = new RedisClusterControl(topology);
+        _mover = new SlotMover(topology, Control);
+    }
 
     /// <summary>Gets the topology of the cluster.</summary>
     internal RedisClusterTopology Topology { get; }
@@ -16,7 +23,7 @@ public sealed class LocalCluster : LocalDeployment
 
     public override string ConnectionString => Topology.ConnectionString;
 
-    /// <summary>Gets the client that queries the nodes and moves slots.</summary>
+    /// <summary>Gets the client that queries the nodes.</summary>
     internal RedisClusterControl Control { get; }
 
     /// <inheritdoc cref="LocalRedis.StartAsync"/>
@@ -80,14 +87,14 @@ public sealed class LocalCluster : LocalDeployment
     /// The token to monitor for cancellation requests. To complete a cancelled move, call the method again.
     /// </param>
     internal Task MoveSlotAsync(int slot, RedisNode from, RedisNode to, CancellationToken cancellationToken = default)
-        => Control.MoveSlotAsync(slot, from, to, cancellationToken);
+        => _mover.MoveSlotAsync(slot, from, to, cancellationToken);
 
     /// <summary>Begins to move a slot, and stops after one key, as if the move had been interrupted.</summary>
     internal async Task MoveSlotPartlyAsync(int slot, RedisNode from, RedisNode to, CancellationToken cancellationToken = default)
     {
         await using var source = Control.LinkTo(from, TimeSpan.FromSeconds(60));
         await using var target = Control.LinkTo(to);
-        await RedisClusterControl.BeginMoveAsync(slot, source, target, cancellationToken);
-        await Control.TryMoveKeysAsync(slot, source, to, maxCount: 1, cancellationToken);
+        await SlotMover.BeginMoveAsync(slot, source, target, cancellationToken);
+        await _mover.TryMoveKeysAsync(slot, source, to, maxCount: 1, cancellationToken);
     }
 }

@@ -42,8 +42,8 @@ public sealed class RedisClusterResource : RedisDeploymentResource
     internal override RedisClusterControl Probe
         => LazyInitializer.EnsureInitialized(ref _control, () => new(Topology, ReachedAt));
 
-    /// <summary>Gets the number of shards, including those without slots.</summary>
-    internal int Shards => Options.Primaries + Options.SpareShards;
+    /// <summary>Gets the number of shards.</summary>
+    internal int Shards => Options.Primaries;
 
     internal override async Task<NodeLayout> LayOutAsync(
         Func<string, RedisRole, RedisAddress> place,

@@ -14,11 +14,8 @@ public sealed record RedisClusterOptions : RedisNodeOptions
     /// <summary>Gets the number of replicas per primary. Default 1.</summary>
     public int ReplicasPerPrimary { get; init; } = 1;
 
-    /// <summary>
-    /// Gets the number of additional shards that start without slots. You can move slots to them when the other shards are overloaded.
-    /// Default 0.
-    /// </summary>
-    public int SpareShards { get; init; }
+    /// <summary>Gets the number of additional shards that start without slots. Only tests have them.</summary>
+    internal int SpareShards { get; init; }
 
     /// <summary>
     /// Gets the time after which the other nodes consider an unresponsive node failed (<c>cluster-node-timeout</c>). A failover takes about
@@ -55,10 +52,6 @@ public sealed record RedisClusterOptions : RedisNodeOptions
             Primaries <= RedisClusterTopology.SlotCount,
             nameof(Primaries),
             "must not be greater than the number of slots");
-        Require(
-            SpareShards is >= 0 and <= RedisClusterTopology.SlotCount,
-            nameof(SpareShards),
-            "must not be negative or greater than the number of slots");
         Require(ReplicasPerPrimary >= 0, nameof(ReplicasPerPrimary), "must not be negative");
         Require(
             Persistence != RedisPersistence.AofNoFsync || ReplicasPerPrimary > 0,

@@ -160,8 +160,11 @@ public sealed class ClusterScalingTests
     private static async Task<object?[]> ChannelsAsync(LocalCluster cluster, RedisNode node, string pattern)
         => (object?[])(await cluster.Control.ExecuteAsync(node, default, "PUBSUB", "CHANNELS", pattern))!;
 
-    private static Task<int> MoveAsync(LocalCluster cluster, int first, int last, RedisNode from, RedisNode to)
-        => cluster.Control.MoveSlotsAsync(Enumerable.Range(first, last - first + 1).Select(slot => (slot, from, to)), _ => { }, default);
+    private static Task MoveAsync(LocalCluster cluster, int first, int last, RedisNode from, RedisNode to)
+        => Parallel.ForEachAsync(
+            Enumerable.Range(first, last - first + 1),
+            new ParallelOptions { MaxDegreeOfParallelism = 8 },
+            async (slot, token) => await cluster.MoveSlotAsync(slot, from, to, token));
 
     /// <summary>Removes the nodes of a shard with the same steps as <c>redis-cli --cluster del-node</c>.</summary>
     private static async Task RemoveShardAsync(LocalCluster cluster, RedisNode primary)
