@@ -1,9 +1,12 @@
 using System.Diagnostics;
+using System.Globalization;
 using System.Net.Sockets;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
 using AspireRedis.Regions;
+using Microsoft.AspNetCore.Diagnostics;
+using Microsoft.AspNetCore.Http.Metadata;
 using Polly;
 
 namespace AspireRedis.ServiceDefaults;
@@ -106,7 +109,7 @@ internal static class ProblemDetailsDefaults
         problem.Extensions["traceId"] = Activity.Current?.TraceId.ToString() ?? http.TraceIdentifier;
         problem.Detail ??= problem.Status switch
         {
-            StatusCodes.Status400BadRequest when context.Exception is BadHttpRequestException bad => Explain(bad),
+            StatusCodes.Status400BadRequest when context.Exception is BadHttpRequestException bad => Explain(bad, context),
             StatusCodes.Status400BadRequest when context.Exception is ArgumentException => "'cursor' must be 'next' from another page.",
             StatusCodes.Status401Unauthorized => "Send a valid key or token as 'Authorization: Bearer ...'.",
             StatusCodes.Status403Forbidden => "You are signed in but not allowed to do this.",
@@ -166,23 +169,40 @@ internal static class ProblemDetailsDefaults
     }
 
     /// <summary>Describes the invalid part of the request, because the exception's message would contain internal type names.</summary>
-    private static string Explain(BadHttpRequestException exception)
+    private static string Explain(BadHttpRequestException exception, ProblemDetailsContext context)
     {
         if (exception.InnerException is JsonException json)
         {
             return $"The JSON body is not valid at {json.Path ?? "$"}.";
         }
-        if (exception.Message.Contains("body", StringComparison.Ordinal))
+
+        var endpoint = context.AdditionalMetadata ?? EndpointMetadataCollection.Empty;
+        foreach (var parameter in endpoint.GetOrderedMetadata<IParameterBindingMetadata>())
         {
-            return "A JSON body is required.";
+            if (IsInvalidQueryParameter(parameter, context.HttpContext))
+            {
+                return $"The value of '{parameter.Name}' is not valid.";
+            }
         }
-        // The message has the format: Failed to bind parameter "int limit" from "many".
-        var parts = exception.Message.Split('"');
-        if (parts.Length < 2)
+
+        var needsBody = endpoint.GetMetadata<IAcceptsMetadata>() is not null;
+        return needsBody ? "A JSON body is required." : "The request is not valid.";
+    }
+
+    private static bool IsInvalidQueryParameter(IParameterBindingMetadata parameter, HttpContext http)
+    {
+        var route = http.Features.Get<IExceptionHandlerFeature>()?.RouteValues ?? [];
+        if (!parameter.HasTryParse || route.ContainsKey(parameter.Name))
         {
-            return "The request is not valid.";
+            return false;
         }
-        var parameter = parts[1].Split(' ')[^1];
-        return $"The value of '{parameter}' is not valid.";
+
+        if (!http.Request.Query.TryGetValue(parameter.Name, out var value))
+        {
+            return !parameter.IsOptional;
+        }
+
+        var isNumber = parameter.ParameterInfo.ParameterType == typeof(int);
+        return isNumber && !int.TryParse(value, CultureInfo.InvariantCulture, out _);
     }
 }
