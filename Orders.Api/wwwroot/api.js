@@ -1,10 +1,11 @@
 const timeoutMilliseconds = 30_000;
-const attempts = 4;
+const maxAttempts = 4;
 
 /** An error response from a service (RFC 9457). The status is 0 if there was no response. */
 export class Problem extends Error {
   constructor(status, body, retryAfter) {
-    super(body.detail ?? body.title ?? (status === 0 ? "The service does not answer." : `The service answers ${status}.`));
+    const fallback = status === 0 ? "The service does not answer." : `The service answers ${status}.`;
+    super(body.detail ?? body.title ?? fallback);
     this.status = status;
     this.type = body.type ?? "";
     this.activeRegion = body.activeRegion ?? null;
@@ -17,9 +18,10 @@ export class Problem extends Error {
   }
 
   /** Whether the same request may succeed later. */
-  get mayPass() {
+  get isTransient() {
     const isStillRunning = this.type.endsWith("idempotency-key-in-use");
-    return isStillRunning || [0, 429, 502, 504].includes(this.status) || (this.status === 503 && this.activeRegion === null);
+    const isUnavailable = this.status === 503 && this.activeRegion === null;
+    return isStillRunning || isUnavailable || [0, 429, 502, 504].includes(this.status);
   }
 }
 
@@ -30,13 +32,13 @@ export async function request(path, options = {}) {
   } catch {
     throw new Problem(0, {}, null);
   }
-  let body = null;
-  try {
-    body = await response.json();
-  } catch {
-    // Some responses have no body.
+
+  // Some responses have no body.
+  const body = await response.json().catch(() => null);
+  if (response.ok) {
+    return body;
   }
-  if (response.ok) return body;
+
   const seconds = Number.parseInt(response.headers.get("Retry-After") ?? "", 10);
   throw new Problem(response.status, body ?? {}, Number.isFinite(seconds) ? seconds : null);
 }
@@ -53,12 +55,15 @@ export async function placeOrder(order, onWait) {
   const body = JSON.stringify(order);
   const key = unresolved.get(body) ?? randomHex(16);
   unresolved.delete(body);
+  const headers = { "Content-Type": "application/json", "Idempotency-Key": key };
   for (let attempt = 1; ; attempt++) {
     try {
-      return await request("/orders", { method: "POST", headers: { "Content-Type": "application/json", "Idempotency-Key": key }, body });
+      return await request("/orders", { method: "POST", headers, body });
     } catch (problem) {
-      if (!(problem instanceof Problem) || !problem.mayPass) throw problem;
-      if (attempt === attempts) {
+      if (!problem.isTransient) {
+        throw problem;
+      }
+      if (attempt === maxAttempts) {
         unresolved.set(body, key);
         throw problem;
       }
@@ -70,6 +75,7 @@ export async function placeOrder(order, onWait) {
 }
 
 /** Returns random bytes as hexadecimal text. crypto.randomUUID is available only with HTTPS or on localhost. */
-export function randomHex(bytes) {
-  return Array.from(crypto.getRandomValues(new Uint8Array(bytes)), b => b.toString(16).padStart(2, "0")).join("");
+export function randomHex(length) {
+  const bytes = crypto.getRandomValues(new Uint8Array(length));
+  return Array.from(bytes, byte => byte.toString(16).padStart(2, "0")).join("");
 }

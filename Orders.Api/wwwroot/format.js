@@ -8,9 +8,15 @@ export const asTime = value => time.format(new Date(value));
 
 /** Formats a duration, for example as 38 ms, 0.21 s, 3.6 s or 15 min. */
 export function asDuration(milliseconds) {
-  if (milliseconds < 100) return `${Math.round(milliseconds)} ms`;
+  if (milliseconds < 100) {
+    return `${Math.round(milliseconds)} ms`;
+  }
+
   const seconds = milliseconds / 1000;
-  if (seconds >= 120) return `${Math.round(seconds / 60)} min`;
+  if (seconds >= 120) {
+    return `${Math.round(seconds / 60)} min`;
+  }
+
   return `${seconds.toFixed(seconds < 10 ? 2 : 1)} s`;
 }
 
@@ -18,7 +24,10 @@ export function asDuration(milliseconds) {
 export const asTimeSpan = text => asDuration(Date.parse(`1970-01-01T${text}Z`));
 
 export function asBytes(bytes) {
-  if (bytes < 1024) return `${bytes} B`;
+  if (bytes < 1024) {
+    return `${bytes} B`;
+  }
+
   const kibibytes = bytes / 1024;
   return kibibytes < 1024 ? `${whole.format(kibibytes)} KiB` : `${whole.format(kibibytes / 1024)} MiB`;
 }

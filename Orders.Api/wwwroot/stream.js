@@ -1,79 +1,100 @@
-// Server-sent events with reconnection. A browser reconnects on its own after the end of a connection, but gives up after an error
-// response. This module then opens a new connection.
+// Server-sent events with reconnection. A browser reconnects on its own after the end of a connection, but gives up
+// after an error response. This module then opens a new connection.
 
-const longestPauseMilliseconds = 10_000;
+const maxPauseMilliseconds = 10_000;
 
 /**
- * Follows a stream until the returned function is called. on has a handler for each type of event, which gets its data. onState is called
- * with "live", "lost" or, if the user may not read the stream, "closed". A closed stream is not opened again. If silence is set, a
- * connection without an event for this time in ms counts as lost.
+ * Follows a stream until the returned function is called.
+ * @param on A handler for each type of event, which gets its data.
+ * @param onState Gets "live", "lost" or, if the user may not read the stream, "closed". A closed stream stays closed.
+ * @param silenceMilliseconds If set, a connection without an event for this time counts as lost.
  */
-export function follow(path, { on, onState = () => {}, silence = 0 }) {
+export function follow(path, { on, onState, silenceMilliseconds }) {
   let source = null;
   let refusals = 0;
-  let again = 0;
-  let watch = 0;
-  let state = "";
-
-  const tell = next => {
-    if (next !== state) {
-      state = next;
-      onState(next);
-    }
-  };
-
-  const heard = () => {
-    clearTimeout(watch);
-    if (silence > 0) {
-      watch = setTimeout(() => {
-        tell("lost");
-        open();
-      }, silence);
-    }
-  };
+  let retryTimer;
+  let silenceTimer;
+  let state;
+  open();
+  return close;
 
   function open() {
-    source?.close();
-    clearTimeout(again);
-    const opened = source = new EventSource(path);
-    heard();
-    opened.addEventListener("open", () => {
-      refusals = 0;
-      tell("live");
-      heard();
-    });
-    opened.addEventListener("error", () => {
-      if (source !== opened) return;
-      tell("lost");
-      if (opened.readyState !== EventSource.CLOSED) return;
-      clearTimeout(watch);
-      // The event does not contain the reason, so another request is needed to find out.
-      void isForOthers(path).then(isClosed => {
-        if (source !== opened) return;
-        if (isClosed) return tell("closed");
-        // Adds a random delay, so that not all browsers reconnect at the same time when a service is available again.
-        const pause = Math.min(longestPauseMilliseconds, 1000 * 2 ** refusals++) * (0.75 + Math.random() / 2);
-        again = setTimeout(open, pause);
-      });
-    });
+    close();
+    source = new EventSource(path);
+    restartSilenceTimer();
+    source.addEventListener("open", onOpen);
+    source.addEventListener("error", onError);
     for (const [kind, handle] of Object.entries(on)) {
-      opened.addEventListener(kind, event => {
-        heard();
+      source.addEventListener(kind, event => {
+        restartSilenceTimer();
         handle(dataOf(event));
       });
     }
   }
 
-  open();
-  return () => {
+  function close() {
     source?.close();
     source = null;
-    clearTimeout(again);
-    clearTimeout(watch);
-  };
+    clearTimeout(retryTimer);
+    clearTimeout(silenceTimer);
+  }
+
+  function onOpen() {
+    refusals = 0;
+    setState("live");
+    restartSilenceTimer();
+  }
+
+  async function onError(event) {
+    const failed = event.target;
+    if (failed !== source) {
+      return;
+    }
+
+    setState("lost");
+    if (failed.readyState !== EventSource.CLOSED) {
+      return;
+    }
+
+    // The event does not contain the reason, so another request is needed to find out.
+    clearTimeout(silenceTimer);
+    const isDenied = await isAccessDenied(path);
+    if (failed !== source) {
+      return;
+    }
+    if (isDenied) {
+      setState("closed");
+      return;
+    }
+
+    // With jitter, the browsers do not all reconnect at the same time when a service is available again.
+    const pause = Math.min(maxPauseMilliseconds, 1000 * 2 ** refusals);
+    const jitter = 0.75 + Math.random() / 2;
+    refusals++;
+    retryTimer = setTimeout(open, pause * jitter);
+  }
+
+  function onSilence() {
+    setState("lost");
+    open();
+  }
+
+  function restartSilenceTimer() {
+    clearTimeout(silenceTimer);
+    if (silenceMilliseconds) {
+      silenceTimer = setTimeout(onSilence, silenceMilliseconds);
+    }
+  }
+
+  function setState(next) {
+    if (next !== state) {
+      state = next;
+      onState?.(next);
+    }
+  }
 }
 
-async function isForOthers(path) {
+async function isAccessDenied(path) {
   const request = new AbortController();
   const timeout = setTimeout(() => request.abort(), 5000);
   try {

@@ -37,13 +37,18 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
         await mine.Page.Keyboard.PressAsync("Enter");
 
         await Expect(mine.Page.Locator("#order-list > li").First).ToHaveAttributeAsync("data-status", "mailed");
-        await Expect(product.Locator("[data-ref=answer]")).ToHaveTextAsync("Order placed. Follow it below.");
+        await Expect(product.Locator(".answer")).ToHaveTextAsync("Order placed. Follow it below.");
         // Screen readers announce the result, and the focus stays on the button.
         await Expect(mine.Page.Locator("#said")).ToContainTextAsync("page-chair");
         Assert.True(await buy.EvaluateAsync<bool>("button => button === document.activeElement"));
         await Expect(Stock(mine.Page, "page-chair")).ToHaveTextAsync("6");
         await Expect(Stock(other.Page, "page-chair")).ToHaveTextAsync("6");
         Assert.Equal(6, await host.StockAsync("page-chair"));
+
+        // The focus also stays when a new product appears before this one.
+        await host.PutAsync("page-bench", 1);
+        await Expect(Product(mine.Page, "page-bench")).ToBeVisibleAsync();
+        await Expect(buy).ToBeFocusedAsync();
 
         // The page still shows the order after a reload.
         await mine.Page.ReloadAsync();
@@ -190,8 +195,8 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
         }));
         var product = Product(page, "page-hostile");
         await product.GetByRole(AriaRole.Button).ClickAsync();
-        await Expect(product.Locator("[data-ref=answer]")).ToHaveTextAsync("Too many orders at the moment: trying again in 2 s.");
-        await Expect(product.Locator("[data-ref=answer]")).ToHaveTextAsync("Order placed. Follow it below.");
+        await Expect(product.Locator(".answer")).ToHaveTextAsync("Too many orders at the moment: trying again in 2 s.");
+        await Expect(product.Locator(".answer")).ToHaveTextAsync("Order placed. Follow it below.");
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
@@ -201,7 +206,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
         List<string> keys = [];
         await using var opened = await OpenAsync(prepareAsync: page => page.RouteAsync("**/orders", AnswerAsync));
         var product = Product(opened.Page, "page-again");
-        var answer = product.Locator("[data-ref=answer]");
+        var answer = product.Locator(".answer");
 
         await product.GetByRole(AriaRole.Button).ClickAsync();
         await Expect(answer).ToContainTextAsync("We cannot confirm your order yet.");
@@ -233,7 +238,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
                 + JsonSerializer.Serialize(new { status, at = DateTimeOffset.UnixEpoch.AddMinutes(15 * i) }) + "\n\n")),
         })));
         await Product(opened.Page, "page-desk").GetByRole(AriaRole.Button).ClickAsync();
-        var payment = opened.Page.Locator("#order-list [data-ref=paid]");
+        var payment = opened.Page.Locator("#order-list [data-step=paid]");
 
         await Expect(payment).ToHaveTextAsync("Awaiting payment");
         await Expect(payment).ToHaveAttributeAsync("data-state", "next");
@@ -315,11 +320,11 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
         }
     }
 
-    private static ILocator Stock(IPage page, string sku) => Product(page, sku).Locator("[data-ref=stock]");
+    private static ILocator Stock(IPage page, string sku) => Product(page, sku).Locator(".stock strong");
 
     private static ILocator Product(IPage page, string sku)
         => page.Locator("#product-list > li",
-            new() { Has = page.Locator("[data-ref=sku]", new() { HasTextRegex = new Regex($"^{sku}$") }) });
+            new() { Has = page.Locator(".code", new() { HasTextRegex = new Regex($"^{sku}$") }) });
 
     private async Task<Opened> OpenAsync(
         ColorScheme colours = ColorScheme.Light, int width = 1280, int height = 900, Func<IPage, Task>? prepareAsync = null)

@@ -35,7 +35,7 @@ public sealed class DeployedTourTests(Chromium chromium) : IClassFixture<Chromiu
 
         var page = await visitor.OpenShopAsync(url);
         await page.GetByLabel("Buy one").First.ClickAsync();
-        await Expect(page.Locator("[data-ref=mailed]")).ToHaveAttributeAsync("data-state", "done");
+        await Expect(page.Locator("[data-step=mailed]")).ToHaveAttributeAsync("data-state", "done");
         await visitor.VisitOperationsAsync(url, await shop.RunAsync("cat secrets/operator-key"));
 
         var log = await shop.RunAsync("docker compose logs orders-api inventory-api notifications-worker");

@@ -1,5 +1,6 @@
 import { askForToken } from "./dialogs.js";
-import { notify } from "./dom.js";
+import { refreshNow } from "./navigation.js";
+import { notify } from "./widgets.js";
 
 const timeoutMilliseconds = 30_000;
 const tokenName = `token ${location.pathname}`;
@@ -12,8 +13,10 @@ export function signOut() {
   location.reload();
 }
 
-export const get = (name, parameters = {}, signal = undefined) =>
-  send(`${name}?${new URLSearchParams(Object.entries(parameters).filter(([, value]) => value != null))}`, { signal });
+export function get(name, parameters = {}, signal = undefined) {
+  const present = Object.entries(parameters).filter(([, value]) => value != null);
+  return send(`${name}?${new URLSearchParams(present)}`, { signal });
+}
 
 export const post = (action, body) => send(action, { method: "POST", body: JSON.stringify(body) });
 
@@ -24,35 +27,62 @@ export async function act(action, body, success) {
     notify(success);
     return true;
   } catch (error) {
-    notify(error.message, true);
+    notify(error.message, { isError: true });
     return false;
   } finally {
-    dispatchEvent(new Event("changed"));
+    refreshNow();
   }
 }
 
 async function send(path, options) {
   const token = sessionStorage.getItem(tokenName);
-  const response = await fetch(`api/${path}`, {
-    ...options,
-    signal: AbortSignal.any([AbortSignal.timeout(timeoutMilliseconds), options.signal].filter(Boolean)),
-    // With X-Requested-With, cookie authentication answers 401 instead of redirecting to its login page.
-    headers: { "Content-Type": "application/json", "X-Requested-With": "XMLHttpRequest", ...token && { Authorization: `Bearer ${token}` } },
-  }).catch(() => {
-    throw new Error(`The service does not answer.${options.method ? " The change may have been made." : ""}`);
-  });
-  if (response.ok) return response.json();
-  if (response.status === 401 && /^Bearer/i.test(response.headers.get("WWW-Authenticate") ?? "")) {
-    // Several requests can fail at once, and share one dialog.
-    if (token === sessionStorage.getItem(tokenName)) {
-      const entered = await (signingIn ??= askForToken(token !== null).finally(() => { signingIn = null; }));
-      if (!entered) throw new Error("You are not signed in.");
-      sessionStorage.setItem(tokenName, entered);
-    }
-    return send(path, options);
+  const response = await sendOnce(path, options, token);
+  if (response.ok) {
+    return response.json();
   }
-  const problem = await response.json().catch(() => ({}));
-  const message = response.status === 401 ? "You are not signed in. Reload the page."
-    : problem.detail ?? `The service answers with status ${response.status}.`;
-  throw Object.assign(new Error(message), { status: response.status });
+
+  if (response.status !== 401) {
+    const problem = await response.json().catch(() => ({}));
+    throw new Error(problem.detail ?? `The service answers with status ${response.status}.`);
+  }
+
+  const challenge = response.headers.get("WWW-Authenticate") ?? "";
+  if (!/^Bearer/i.test(challenge)) {
+    throw new Error("You are not signed in. Reload the page.");
+  }
+
+  // The user may have entered another token during the request.
+  if (token === sessionStorage.getItem(tokenName)) {
+    await signIn();
+  }
+  return send(path, options);
+}
+
+async function sendOnce(path, options, token) {
+  // With X-Requested-With, cookie authentication answers 401 instead of redirecting to its login page.
+  const headers = { "Content-Type": "application/json", "X-Requested-With": "XMLHttpRequest" };
+  if (token) {
+    headers.Authorization = `Bearer ${token}`;
+  }
+
+  const timeout = AbortSignal.timeout(timeoutMilliseconds);
+  const signal = options.signal ? AbortSignal.any([timeout, options.signal]) : timeout;
+  try {
+    return await fetch(`api/${path}`, { ...options, signal, headers });
+  } catch {
+    const warning = options.method === "POST" ? " The change may have been made." : "";
+    throw new Error(`The service does not answer.${warning}`);
+  }
+}
+
+async function signIn() {
+  // Several requests can fail at once, and share one dialog.
+  signingIn ??= askForToken({ wasRejected: hasToken() });
+  const token = await signingIn;
+  signingIn = null;
+  if (!token) {
+    throw new Error("You are not signed in.");
+  }
+
+  sessionStorage.setItem(tokenName, token);
 }

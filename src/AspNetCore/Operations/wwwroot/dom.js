@@ -1,65 +1,95 @@
-const svgTags = new Set(["svg", "polyline", "polygon"]);
+// Builds and updates the elements of this page and of the shop's page. Orders.Api.csproj embeds this file too.
 
-/** Creates an element, such as "td.number". Children become text nodes, so payloads and names can never become markup. */
+const svgNamespace = "http://www.w3.org/2000/svg";
+const svgTags = new Set(["svg", "polyline", "polygon", "rect"]);
+
+export const byId = id => document.getElementById(id);
+
+/**
+ * Creates an element, such as "td.number". An object with attributes may precede the children. Strings become text
+ * nodes, so payloads and names can never become markup. Attributes and children that are null or false are omitted.
+ */
 export function h(tag, ...children) {
   const [name, ...classes] = tag.split(".");
-  const element = svgTags.has(name) ? document.createElementNS("http://www.w3.org/2000/svg", name) : document.createElement(name);
-  if (classes.length > 0) element.setAttribute("class", classes.join(" "));
-  for (const [key, value] of Object.entries(children[0]?.constructor === Object ? children.shift() : {})) {
-    if (key.startsWith("on")) element[key] = value;
-    else if (value !== false && value != null) element.setAttribute(key, value === true ? "" : value);
+  const element = svgTags.has(name) ? document.createElementNS(svgNamespace, name) : document.createElement(name);
+  const attributes = children[0]?.constructor === Object ? children.shift() : {};
+  for (const [key, value] of Object.entries(attributes)) {
+    if (key.startsWith("on")) {
+      element[key] = value;
+    } else if (isPresent(value)) {
+      element.setAttribute(key, value === true ? "" : value);
+    }
   }
-  element.append(...present(children));
+
+  classes.forEach(className => element.classList.add(className));
+  element.append(...nodesOf(children));
   return element;
 }
 
-/** Changes only what differs, so that a refresh keeps the focus, the selected text and the open details. */
+/**
+ * Sets the children of an element, and reuses those with the same tag and data-key. So a refresh keeps the focus, the
+ * selected text and the open details, and a screen reader does not repeat unchanged text.
+ */
 export function render(parent, ...children) {
-  const wanted = present(children).map(child => child instanceof Node ? child : document.createTextNode(child));
-  while (parent.childNodes.length > wanted.length) parent.lastChild.remove();
-  wanted.forEach((node, index) => {
-    const old = parent.childNodes[index];
-    if (!old) parent.append(node);
-    else if (old.nodeName !== node.nodeName || old.dataset?.key !== node.dataset?.key) old.replaceWith(node);
-    else if (old.nodeType === Node.TEXT_NODE) {
-      if (old.data !== node.data) old.data = node.data;
-    } else {
-      for (const name of old.getAttributeNames()) if (name !== "open" && !node.hasAttribute(name)) old.removeAttribute(name);
-      for (const { name, value } of node.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
-      [old.onclick, old.onchange] = [node.onclick, node.onchange];
-      render(old, ...node.childNodes);
+  const unused = Map.groupBy(parent.childNodes, identityOf);
+  const nodes = [];
+  for (const wanted of nodesOf(children)) {
+    const existing = unused.get(identityOf(wanted))?.shift();
+    if (existing) {
+      update(existing, wanted);
     }
-  });
+    nodes.push(existing ?? wanted);
+  }
+
+  // Removes first, so that the remaining nodes need not move. A node that moves loses the focus.
+  for (const node of [...unused.values()].flat()) {
+    node.remove();
+  }
+
+  for (const [index, node] of nodes.entries()) {
+    const current = parent.childNodes.item(index);
+    if (current !== node) {
+      parent.insertBefore(node, current);
+    }
+  }
 }
 
-function present(children) {
-  return children.flat(Infinity).filter(child => child != null && child !== false);
+function update(node, wanted) {
+  if (node instanceof Text) {
+    if (node.data !== wanted.data) {
+      node.data = wanted.data;
+    }
+    return;
+  }
+
+  for (const name of node.getAttributeNames()) {
+    if (name !== "open" && !wanted.hasAttribute(name)) {
+      node.removeAttribute(name);
+    }
+  }
+
+  for (const { name, value } of wanted.attributes) {
+    if (node.getAttribute(name) !== value) {
+      node.setAttribute(name, value);
+    }
+  }
+
+  node.onclick = wanted.onclick;
+  node.onchange = wanted.onchange;
+  render(node, ...wanted.childNodes);
 }
 
-/** Creates a table. A column is a title, with "#" in front for numbers. A row has a key and its cells. */
-export function table(columns, rows, empty) {
-  const [titles, kinds] = [columns.map(title => title.replace("#", "")), columns.map(title => title[0] === "#" ? ".number" : "")];
-  return rows.length === 0 ? empty && h("p.card.empty", empty) : h("div.card", h("table",
-    h("thead", h("tr", titles.map((title, i) => h(`th${kinds[i]}`, { scope: "col" }, title)))),
-    h("tbody", rows.map(([key, ...cells]) => h("tr", { "data-key": key },
-      cells.map((cell, i) => h(`td${kinds[i]}`, { "data-title": titles[i] }, cell)))))));
+function nodesOf(children) {
+  return children
+    .flat(Infinity)
+    .filter(isPresent)
+    .map(child => child instanceof Node ? child : new Text(child));
 }
 
-export const badge = (tone, text) => h(`span.badge.${tone}`, text);
+function identityOf(node) {
+  return `${node.nodeName} ${node.dataset?.key}`;
+}
 
-/** Creates a button. The subject tells screen readers which of several equal buttons this is. */
-export const button = (text, onclick, { tone = "plain", subject } = {}) =>
-  h(`button.${tone}`, { type: "button", onclick, "aria-label": subject && `${text} ${subject}` }, text);
-
-export const linkTo = (view, parameters = {}) =>
-  `#${view}?${new URLSearchParams(Object.entries(parameters).filter(([, value]) => value))}`;
-
-let noticeTimer;
-
-/** Shows the outcome of an action. An error stays longer. */
-export function notify(text, isError = false) {
-  const notice = document.getElementById("notice");
-  [notice.textContent, notice.className] = [text, isError ? "bad" : "good"];
-  clearTimeout(noticeTimer);
-  noticeTimer = setTimeout(() => { notice.textContent = ""; }, isError ? 20_000 : 6_000);
+function isPresent(value) {
+  return value != null && value !== false;
 }

@@ -1,153 +1,260 @@
 import { get, post } from "./api.js";
 import { confirmed } from "./dialogs.js";
-import { button, h, linkTo, notify, render, table } from "./dom.js";
-import { badgeOf, payloadOf, showEvent, typeOf } from "./event.js";
+import { h, render } from "./dom.js";
+import { showEvent } from "./drawer.js";
+import { badgeOf, isDeadLetterOf, payloadOf, readEvents, sourcesOf, streamFailuresOf, typeOf } from "./event.js";
 import { count, number, sum, time } from "./format.js";
+import { linkTo, reopen } from "./navigation.js";
+import { button, errorBanner, notify, tab, table } from "./widgets.js";
 
 const pageSize = 50;
+
 // In the order in which a search reads them: problems first, and the long history last.
-const states = new Map([
-  ["dead", ["Dead", "A group has given up on these events. Fix the cause, and then requeue them."]],
-  ["pending", ["Pending", "A group is handling these events, or retries them after an error."]],
-  ["scheduled", ["Scheduled", "These events enter their stream when they are due."]],
-  ["waiting", ["Waiting", "These events have not been delivered to their group yet."]],
-  ["done", ["Done", "A group has handled or skipped these events, or given up on them."]],
-]);
+const states = [
+  { name: "dead", title: "Dead", hint: "A group has given up on these events. Fix the cause, and then requeue them." },
+  { name: "pending", title: "Pending", hint: "A group is handling these events, or retries them after an error." },
+  { name: "scheduled", title: "Scheduled", hint: "These events enter their stream when they are due." },
+  { name: "waiting", title: "Waiting", hint: "These events have not been delivered to their group yet." },
+  { name: "done", title: "Done", hint: "A group has handled or skipped these events, or given up on them." },
+];
+const anyState = { title: "All", hint: "An event appears once for each group that receives it. Open it for details." };
 
-/** Returns the streams and groups to query for the events in a state, optionally only for one stream or group. */
-export function sourcesOf(overview, state, { stream, group } = {}) {
-  return overview.streams.filter(({ name, error }) => !error && (!stream || name === stream)).flatMap(({ name, groups, ...sizes }) => {
-    if (state === "dead") return [{ state, stream: name, group, size: sizes.dead }];
-    if (state === "scheduled") return [{ state, stream: name, size: sizes.scheduled }];
-    if (groups.length === 0) return state === "waiting" ? [{ state, stream: name, size: sizes.length }] : [];
-    return groups.filter(status => !group || status.group === group).map(({ lag, pending, ...status }) => ({
-      state, stream: name, group: status.group,
-      size: state === "pending" ? pending : state === "waiting" ? lag ?? sizes.length : Math.max(0, sizes.length - lag - pending),
-    }));
-  });
-}
+const requeueAll = {
+  path: "dead-letters/requeue-all",
+  verb: "Requeue",
+  outcome: "Requeued",
+  consequence: "Their groups handle them again.",
+  tone: "primary",
+};
+const deleteAll = {
+  path: "dead-letters/delete-all",
+  verb: "Delete",
+  outcome: "Deleted",
+  consequence: "You cannot undo this.",
+  tone: "danger",
+};
 
-/** Lists the events in one state, or searches all states. Each request reads a little, so a search can stop at any time. */
+const keyOf = row => JSON.stringify([row.state, row.stream, row.group, row.id]);
+
+/** Lists the events in one state, or searches all states. Each request reads little, so a search can stop any time. */
 export function events(root, parameters, leaving) {
-  const { stream, group, search } = parameters;
-  const selected = states.has(parameters.state) ? parameters.state : search ? null : "dead";
+  const { group, search } = parameters;
+  const defaultState = search ? anyState : states[0];
+  const selected = states.find(state => state.name === parameters.state) ?? defaultState;
   const rows = new Map();
-  let overview, sources, total, failure;
+  let overview;
+  let sources;
+  let total = 0;
   let examined = 0;
+  let failure = null;
   // The running search or action, with its description and the means to cancel it.
   let work = null;
-  const selectedSources = state => sourcesOf(overview, state, parameters);
+  return refresh;
 
-  async function run(text, steps) {
+  function refresh(latest) {
+    overview = latest;
+    if (sources) {
+      draw();
+      return;
+    }
+
+    const searched = selected === anyState ? states : [selected];
+    sources = searched.flatMap(state => sourcesOf(overview, state.name, parameters));
+    total = sum(sources, source => source.size);
+    run(readPage);
+    // The element survives a change of the URL, and ignores its attributes once the user has changed it.
+    root.querySelector("select").value = parameters.stream ?? "";
+  }
+
+  async function run(steps, text = null) {
     const cancellation = new AbortController();
     const signal = AbortSignal.any([leaving, cancellation.signal]);
-    [work, failure] = [{ text, cancel: () => cancellation.abort() }, null];
+    work = { text, cancel: () => cancellation.abort() };
+    failure = null;
     draw();
-    await steps(signal).catch(error => { failure = signal.aborted ? null : error.message; });
+    try {
+      await steps(signal);
+    } catch (error) {
+      failure = signal.aborted ? null : error.message;
+    }
+
     work = null;
     draw();
   }
 
-  const read = () => run(null, async signal => {
-    for (const limit = rows.size + pageSize; sources.length > 0 && rows.size < limit; draw()) {
-      const [{ size, ...source }] = sources;
-      const page = await get("events", { ...source, search }, signal);
-      for (const item of page.items) {
-        const row = { ...item, state: source.state, stream: source.stream, group: item.group ?? source.group };
-        // The entry of a dead letter stays in its stream, where it would look as if it had been handled.
-        const isDead = [...rows.values()].some(dead => dead.stream === row.stream && dead.group === row.group
-          && dead.entryId === row.id.split("@")[0] && dead.id.split("@")[1] === row.id.split("@")[1]);
-        if (!isDead) rows.set(JSON.stringify([row.state, row.stream, row.group, row.id]), row);
-      }
+  async function readPage(signal) {
+    const limit = rows.size + pageSize;
+    while (sources.length > 0 && rows.size < limit) {
+      const source = sources[0];
+      const page = await readEvents(source, { search }, signal);
+      page.rows.forEach(add);
       examined += page.examined;
-      if (page.next) sources[0].cursor = page.next;
-      else sources.shift();
+      source.cursor = page.next;
+      if (!page.next) {
+        sources.shift();
+      }
+      draw();
     }
-  });
+  }
 
-  async function changeAll(action, verb, outcome, consequence, tone) {
-    let streams;
+  function add(row) {
+    // The entry of a dead letter stays in its stream, where it would look as if it had been handled.
+    const isDead = [...rows.values()].some(other => isDeadLetterOf(other, row));
+    if (!isDead) {
+      rows.set(keyOf(row), row);
+    }
+  }
+
+  function remove(row) {
+    rows.delete(keyOf(row));
+    draw();
+    document.querySelector("main").focus();
+  }
+
+  async function confirmAndChangeAll(action) {
+    let counted;
     try {
       // The action affects only the dead letters that are counted here, not those that arrive later.
-      streams = await Promise.all(selectedSources("dead")
-        .map(async ({ stream }) => ({ stream, ...await get("dead-letters", { stream }) })));
+      counted = await Promise.all(sourcesOf(overview, "dead", parameters).map(countDeadLetters));
     } catch (error) {
-      return notify(error.message, true);
+      notify(error.message, { isError: true });
+      return;
     }
-    streams = streams.filter(source => source.count > 0);
-    const which = [search || group ? "all dead letters" : count(sum(streams, source => source.count), "dead letter"),
-      group && `of the group ${group}`, search && `that match “${search}”`].filter(Boolean).join(" ");
-    const names = streams.map(source => source.stream).join(", ");
-    const details = `${consequence} Dead letters that arrive from now on are not affected. Streams: ${names}.`;
-    if (!await confirmed(`${verb} ${which}?`, details, verb, tone)) return;
+
+    const targets = counted.filter(target => target.count > 0);
+    const names = targets.map(target => target.stream).join(", ");
+    const question = `${action.verb} ${describeDeadLetters(targets, parameters)}?`;
+    const details = `${action.consequence} Dead letters that arrive from now on are not affected. Streams: ${names}.`;
+    if (await confirmed(question, details, action.verb, action.tone)) {
+      await changeAll(action, targets);
+    }
+  }
+
+  async function changeAll({ path, outcome }, targets) {
     let changed = 0;
-    await run(`${outcome} 0 so far`, async signal => {
-      for (const source of streams) {
+    await run(sendBatches, `${outcome} 0 so far`);
+    notify(`${outcome} ${count(changed, "dead letter")}. ${failure ?? ""}`, { isError: failure !== null });
+    if (!leaving.aborted) {
+      reopen();
+    }
+
+    async function sendBatches(signal) {
+      for (const { stream, until } of targets) {
+        let cursor;
         // Cancelling waits for the current request. Otherwise, the dead letters that it changes would not be counted.
-        for (let cursor; cursor !== null && !signal.aborted; draw()) {
-          const batch = await post(`dead-letters/${action}`, { stream: source.stream, until: source.until, group, search, cursor });
-          [changed, cursor] = [changed + batch.count, batch.next];
+        while (cursor !== null && !signal.aborted) {
+          const batch = await post(path, { stream, until, group, search, cursor });
+          changed += batch.count;
+          cursor = batch.next;
           work.text = `${outcome} ${number(changed)} so far`;
+          draw();
         }
       }
-    });
-    notify(`${outcome} ${count(changed, "dead letter")}. ${failure ?? ""}`, failure !== null);
-    if (!leaving.aborted) dispatchEvent(new Event("reopen"));
-  }
-
-  function rowOf([key, row]) {
-    const remove = () => {
-      rows.delete(key);
-      draw();
-      document.querySelector("main").focus();
-    };
-    return [key, [button(typeOf(row), () => showEvent(row, overview, remove), { tone: "link", subject: row.id }),
-      h("small", [row.stream, row.group].filter(Boolean).join(" → "))],
-    badgeOf(row), [row.error && h("span.line.error", row.error), payloadOf(row)], time(row.at)];
-  }
-
-  function status() {
-    const progress = search ? `${count(rows.size, "result")} in ${count(examined, "event")}` : `${count(rows.size, "event")} shown`;
-    const [text, control] = work
-      ? [work.text ?? `${progress} of about ${number(Math.max(total, examined))}…`, button("Cancel", work.cancel)]
-      : sources.length > 0 ? [`${progress}. There are more to read.`, button(search ? "Continue search" : "Show more", read)]
-      : [`${progress}.${search ? " The search is complete." : ""}`, button("Refresh", () => dispatchEvent(new Event("reopen")))];
-    return h("div.status", h("span", { role: "status", "aria-busy": String(work !== null) }, text), control,
-      work && h("progress", { "aria-label": "Progress", max: Math.max(total, 1), value: work.text ? null : examined }));
+    }
   }
 
   function draw() {
-    if (leaving.aborted) return;
-    const tab = (state, title, size) => h("a",
-      { href: linkTo("events", { ...parameters, state }), "aria-current": state === selected && "true" },
-      title, size != null && h("span.muted", number(size)));
-    const onchange = event => { location.hash = linkTo("events", { state: selected, search, stream: event.target.value }); };
-    const mayChangeAll = overview.mayAct && !work && [...rows.values()].some(row => row.state === "dead");
+    if (leaving.aborted) {
+      return;
+    }
+
     render(root,
       h("h1", search ? `Events that match “${search}”` : "Events"),
-      h("div.toolbar",
-        h("nav.tabs", { "aria-label": "States" }, search && tab(null, "All"),
-          [...states].map(([state, [title]]) => tab(state, title, search ? null : sum(selectedSources(state), source => source.size)))),
-        h("select", { "aria-label": "Stream", onchange }, h("option", { value: "" }, "All streams"),
-          overview.streams.map(({ name }) => h("option", { value: name, selected: name === stream }, name))),
-        group && h("a", { href: linkTo("events", { ...parameters, group: null }) }, `Show all groups, not only ${group}`)),
-      h("p.muted", states.get(selected)?.[1] ?? "An event appears once for each group that receives it. Open it for details."),
-      h("div.toolbar", status(), h("div.actions", mayChangeAll && [
-        button("Requeue all dead", () => changeAll("requeue-all", "Requeue", "Requeued", "Their groups handle them again.", "primary")),
-        button("Delete all dead", () => changeAll("delete-all", "Delete", "Deleted", "You cannot undo this."), { tone: "danger" })])),
-      h("div", [failure, ...overview.streams.filter(({ name, error }) => error && (!stream || name === stream))
-        .map(({ name, error }) => `The stream ${name} cannot be read: ${error}`)].map(text => text && h("p.banner.bad", text))),
-      h("div.events", table(["Event", "State", "Error and payload", "#Time"], [...rows].map(rowOf), sources.length === 0
-        && (search ? "No event matches. Streams keep done events only for their retention period." : "There are no such events."))));
+      filtersOf(overview, parameters, selected),
+      h("p.muted", selected.hint),
+      h("div.toolbar", status(), h("div.actions", actionsForAll())),
+      h("div", failure && errorBanner(failure), streamFailuresOf(overview, parameters).map(errorBanner)),
+      h("div.events", list()));
   }
 
-  return state => {
-    overview = state;
-    if (sources) return draw();
-    sources = (selected ? [selected] : [...states.keys()]).flatMap(selectedSources);
-    total = sum(sources, source => source.size);
-    read();
-    // The element survives a change of the URL, and ignores its attributes once the user has changed it.
-    root.querySelector("select").value = stream ?? "";
-  };
+  function status() {
+    const label = text => h("span", { role: "status", "aria-busy": String(work !== null) }, text);
+    const progress = search
+      ? `${count(rows.size, "result")} in ${count(examined, "event")}`
+      : `${count(rows.size, "event")} shown`;
+    if (work) {
+      return h("div.status",
+        label(work.text ?? `${progress} of about ${number(Math.max(total, examined))}…`),
+        button("Cancel", work.cancel),
+        h("progress", { "aria-label": "Progress", max: Math.max(total, 1), value: work.text ? null : examined }));
+    }
+
+    if (sources.length > 0) {
+      const more = button(search ? "Continue search" : "Show more", () => run(readPage));
+      return h("div.status", label(`${progress}. There are more to read.`), more);
+    }
+
+    const ending = search ? " The search is complete." : "";
+    return h("div.status", label(`${progress}.${ending}`), button("Refresh", reopen));
+  }
+
+  function actionsForAll() {
+    const hasDeadLetters = [...rows.values()].some(row => row.state === "dead");
+    if (!overview.mayAct || work || !hasDeadLetters) {
+      return null;
+    }
+
+    return [
+      button("Requeue all dead", () => confirmAndChangeAll(requeueAll)),
+      button("Delete all dead", () => confirmAndChangeAll(deleteAll), { tone: "danger" }),
+    ];
+  }
+
+  function list() {
+    const emptyText = search
+      ? "No event matches. Streams keep done events only for their retention period."
+      : "There are no such events.";
+    return table({
+      items: [...rows.values()],
+      keyOf,
+      columns: [
+        { title: "Event", cell: titleOf },
+        { title: "State", cell: badgeOf },
+        { title: "Error and payload", cell: row => [row.error && h("span.line.error", row.error), payloadOf(row)] },
+        { title: "Time", isNumber: true, cell: row => time(row.at) },
+      ],
+      emptyText: sources.length === 0 && emptyText,
+    });
+  }
+
+  function titleOf(row) {
+    const show = () => showEvent(row, overview, () => remove(row));
+    const route = row.group ? `${row.stream} → ${row.group}` : row.stream;
+    return [button(typeOf(row), show, { tone: "link", subject: row.id }), h("small", route)];
+  }
+}
+
+function filtersOf(overview, parameters, selected) {
+  const { stream, group, search } = parameters;
+  const options = overview.streams.map(({ name }) => h("option", { value: name, selected: name === stream }, name));
+  const allStreams = h("option", { value: "" }, "All streams");
+  const allGroups = linkTo("events", { ...parameters, group: null });
+  return h("div.toolbar",
+    h("nav.tabs", { "aria-label": "States" }, search && tabOf(anyState), states.map(tabOf)),
+    h("select", { "aria-label": "Stream", onchange: selectStream }, allStreams, options),
+    group && h("a", { href: allGroups }, `Show all groups, not only ${group}`));
+
+  function tabOf(state) {
+    const href = linkTo("events", { ...parameters, state: state.name });
+    const size = search ? null : sum(sourcesOf(overview, state.name, parameters), source => source.size);
+    return tab(state.title, { href, isCurrent: state === selected, size });
+  }
+
+  function selectStream(event) {
+    location.hash = linkTo("events", { state: selected.name, search, stream: event.target.value });
+  }
+}
+
+async function countDeadLetters({ stream }) {
+  const letters = await get("dead-letters", { stream });
+  return { stream, count: letters.count, until: letters.until };
+}
+
+function describeDeadLetters(targets, { group, search }) {
+  if (!group && !search) {
+    return count(sum(targets, target => target.count), "dead letter");
+  }
+
+  const parts = ["all dead letters", group && `of the group ${group}`, search && `that match “${search}”`];
+  return parts.filter(Boolean).join(" ");
 }

@@ -1,32 +1,58 @@
 import { h } from "./dom.js";
 
-export const number = value => value == null ? "unknown" : value.toLocaleString("en");
+// A duration uses the first unit whose minimum it reaches. All values are in seconds.
+const units = [
+  { name: "d", size: 86_400, min: 2 * 86_400 },
+  { name: "h", size: 3_600, min: 2 * 3_600 },
+  { name: "min", size: 60, min: 2 * 60 },
+  { name: "s", size: 1, min: 1 },
+];
+const millisecond = { name: "ms", size: 0.001 };
 
-export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
+const preciseFormat = {
+  month: "short",
+  day: "numeric",
+  hour: "2-digit",
+  minute: "2-digit",
+  second: "2-digit",
+  fractionalSecondDigits: 3,
+};
+
+export const number = value => value?.toLocaleString("en") ?? "unknown";
+
+export const count = (value, noun, plural = `${noun}s`) => `${number(value)} ${value === 1 ? noun : plural}`;
 
 export const sum = (items, valueOf) => items.reduce((total, item) => total + (valueOf(item) ?? 0), 0);
 
-/** Converts a .NET TimeSpan, such as "1.02:03:04.5", to seconds. */
-export function seconds(timeSpan) {
-  const [, days = 0, hours = 0, minutes = 0, rest = 0] = /^(?:(\d+)\.)?(\d+):(\d+):([\d.]+)$/.exec(timeSpan ?? "") ?? [];
-  return ((Number(days) * 24 + Number(hours)) * 60 + Number(minutes)) * 60 + Number(rest);
-}
+export const megabytes = bytes => `${number(Math.round(bytes / 104_857.6) / 10)}\u00a0MB`;
 
-export function duration(total) {
-  const [size, unit] = [[86_400, "d"], [3_600, "h"], [60, "min"], [1, "s"]].find(([size]) => total >= (size > 1 ? 2 * size : 1))
-    ?? [0.001, "ms"];
-  return `${number(Math.round(total / size))}\u00a0${unit}`;
+/** Formats a .NET TimeSpan, such as "1.02:03:04.5". */
+export function timeSpan(text) {
+  const match = /^(?:(?<days>\d+)\.)?(?<hours>\d+):(?<minutes>\d+):(?<seconds>[\d.]+)$/.exec(text ?? "");
+  if (!match) {
+    return duration(0);
+  }
+
+  const { days = 0, hours, minutes, seconds } = match.groups;
+  return duration(Number(days) * 86_400 + Number(hours) * 3_600 + Number(minutes) * 60 + Number(seconds));
 }
 
 export const exactTime = at => new Date(at).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "long" });
 
-export const preciseTime = at => h("time", { datetime: at }, new Date(at).toLocaleString(undefined,
-  { month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", second: "2-digit", fractionalSecondDigits: 3 }));
+export const preciseTime = at => h("time", { datetime: at }, new Date(at).toLocaleString(undefined, preciseFormat));
 
-export const megabytes = bytes => `${number(Math.round(bytes / 104_857.6) / 10)}\u00a0MB`;
+export const time = at => h("time", { datetime: at, title: exactTime(at) }, relativeTime(at));
 
-export function time(at) {
-  const ahead = (new Date(at) - Date.now()) / 1000;
-  return h("time", { datetime: at, title: exactTime(at) },
-    Math.abs(ahead) < 1 ? "now" : ahead > 0 ? `in ${duration(ahead)}` : `${duration(-ahead)} ago`);
+function relativeTime(at) {
+  const secondsAhead = (new Date(at) - Date.now()) / 1000;
+  if (Math.abs(secondsAhead) < 1) {
+    return "now";
+  }
+
+  return secondsAhead > 0 ? `in ${duration(secondsAhead)}` : `${duration(-secondsAhead)} ago`;
+}
+
+function duration(seconds) {
+  const unit = units.find(({ min }) => seconds >= min) ?? millisecond;
+  return `${number(Math.round(seconds / unit.size))}\u00a0${unit.name}`;
 }

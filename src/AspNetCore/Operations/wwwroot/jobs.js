@@ -1,12 +1,58 @@
 import { act, get } from "./api.js";
 import { confirmed } from "./dialogs.js";
-import { badge, button, h, render, table } from "./dom.js";
-import { duration, exactTime, seconds, time } from "./format.js";
+import { h, render } from "./dom.js";
+import { exactTime, time, timeSpan } from "./format.js";
+import { refreshNow } from "./navigation.js";
+import { badge, button, errorBanner, muted, table } from "./widgets.js";
 
 const outcomes = {
-  Running: ["info", "Running"], Succeeded: ["good", "Succeeded"], Failed: ["warn", "Failed"], Interrupted: ["warn", "Interrupted"],
-  GivenUp: ["bad", "Given up"], Cancelled: ["neutral", "Cancelled"], Skipped: ["warn", "Skipped"],
+  Running: { tone: "info", text: "Running", mayCancel: true },
+  Succeeded: { tone: "good", text: "Succeeded" },
+  Failed: { tone: "warn", text: "Failed", mayCancel: true },
+  Interrupted: { tone: "warn", text: "Interrupted", mayCancel: true },
+  GivenUp: { tone: "bad", text: "Given up" },
+  Cancelled: { tone: "neutral", text: "Cancelled" },
+  Skipped: { tone: "warn", text: "Skipped" },
 };
+
+const nameOf = job => job.argument === null ? job.name : `${job.name} (${job.argument})`;
+
+export function jobs(root, parameters, leaving) {
+  let pages = 1;
+  return refresh;
+
+  async function refresh(state) {
+    const names = new Set(state.instances.flatMap(instance => instance.jobs).map(job => job.name));
+    const results = await Promise.all([...names].map(name => readJobs(name, pages, leaving)));
+    if (leaving.aborted) {
+      return;
+    }
+
+    const hasMore = results.some(result => result.hasMore);
+    const failures = results.map(result => result.failure).filter(Boolean);
+    const list = table({
+      items: results.flatMap(result => result.items),
+      keyOf: nameOf,
+      columns: [
+        { title: "Job", cell: job => [h("b", nameOf(job)), h("small", h("code", job.cron), ` ${job.timeZone}`)] },
+        { title: "Next run", cell: nextRunOf },
+        { title: "Last runs", cell: historyOf },
+        state.mayAct && { title: "Action", cell: actionsOf },
+      ],
+      emptyText: failures.length === 0 && "No service has recurring jobs.",
+    });
+    render(root,
+      h("h1", "Recurring jobs"),
+      h("div", failures.map(errorBanner)),
+      list,
+      hasMore && h("p", button("Show more", showMore)));
+  }
+
+  function showMore() {
+    pages++;
+    refreshNow();
+  }
+}
 
 /** Reads the first pages of the jobs with one name. If they cannot be read, returns the reason. */
 async function readJobs(name, pages, signal) {
@@ -24,41 +70,54 @@ async function readJobs(name, pages, signal) {
   }
 }
 
-export function jobs(root, parameters, signal) {
-  let pages = 1;
-  return async state => {
-    const names = new Set(state.instances.flatMap(instance => instance.jobs.map(job => job.name)));
-    const results = await Promise.all([...names].map(name => readJobs(name, pages, signal)));
-    if (signal.aborted) return;
-    const items = results.flatMap(result => result.items);
-    const hasMore = results.some(result => result.hasMore);
-    const failures = results.filter(result => result.failure);
-    render(root, h("h1", "Recurring jobs"),
-      h("div", failures.map(({ failure }) => h("p.banner.bad", failure))),
-      table(["Job", "Next run", "Last runs", ...state.mayAct ? ["Action"] : []], items.map(job => rowOf(job, state.mayAct)),
-        failures.length === 0 && "No service has recurring jobs."),
-      hasMore && h("p", button("Show more", () => {
-        pages++;
-        dispatchEvent(new Event("changed"));
-      })));
-  };
+function nextRunOf({ isPaused, nextRun }) {
+  if (isPaused) {
+    return badge("warn", "Paused");
+  }
+
+  return nextRun ? [time(nextRun), h("small", exactTime(nextRun))] : "never";
 }
 
-function rowOf(job, mayAct) {
-  const subject = job.argument === null ? job.name : `${job.name} (${job.argument})`;
-  const send = (action, outcome, occurrence) =>
-    act(`jobs/${action}`, { name: job.name, argument: job.argument, occurrence }, `The job ${subject} ${outcome}.`);
-  const cancel = async () => await confirmed(`Cancel the current run of ${subject}?`, "It is not repeated. The schedule continues.",
-    "Cancel the run") && send("cancel", "was cancelled", last.occurrence);
-  const describe = run => [badge(...outcomes[run.outcome]), " ", time(run.startedAt),
-    run.duration && `, took ${duration(seconds(run.duration))}`, run.error && h("span.error", run.error)];
+function historyOf(job) {
   const [last, ...earlier] = job.history;
-  return [subject, [h("b", subject), h("small", h("code", job.cron), ` ${job.timeZone}`)],
-    job.isPaused ? badge("warn", "Paused") : job.nextRun ? [time(job.nextRun), h("small", exactTime(job.nextRun))] : "never",
-    !last ? h("span.muted", "none") : [h("div", describe(last)), earlier.length > 0
-      && h("details", h("summary", `${earlier.length} earlier`), h("ol.runs", earlier.map(run => h("li", describe(run)))))],
-    ...mayAct ? [h("div.actions", button("Run now", () => send("run", "will run now"), { subject }),
-      job.isPaused ? button("Resume", () => send("resume", "is resumed"), { subject, tone: "primary" })
-        : button("Pause", () => send("pause", "is paused"), { subject }),
-      ["Running", "Failed", "Interrupted"].includes(last?.outcome) && button("Cancel", cancel, { subject, tone: "danger" }))] : []];
+  if (!last) {
+    return muted("none");
+  }
+
+  const earlierRuns = h("ol.runs", earlier.map(run => h("li", describe(run))));
+  return [
+    h("div", describe(last)),
+    earlier.length > 0 && h("details", h("summary", `${earlier.length} earlier`), earlierRuns),
+  ];
+}
+
+function describe(run) {
+  const { tone, text } = outcomes[run.outcome];
+  const duration = run.duration && `, took ${timeSpan(run.duration)}`;
+  return [badge(tone, text), " ", time(run.startedAt), duration, run.error && h("span.error", run.error)];
+}
+
+function actionsOf(job) {
+  const subject = nameOf(job);
+  const last = job.history[0];
+  const mayCancel = last && outcomes[last.outcome].mayCancel;
+  const pauseOrResume = job.isPaused
+    ? button("Resume", () => send("resume", "is resumed"), { subject, tone: "primary" })
+    : button("Pause", () => send("pause", "is paused"), { subject });
+  return h("div.actions",
+    button("Run now", () => send("run", "will run now"), { subject }),
+    pauseOrResume,
+    mayCancel && button("Cancel", cancel, { subject, tone: "danger" }));
+
+  function send(action, outcome, occurrence) {
+    const request = { name: job.name, argument: job.argument, occurrence };
+    return act(`jobs/${action}`, request, `The job ${subject} ${outcome}.`);
+  }
+
+  async function cancel() {
+    const consequence = "It is not repeated. The schedule continues.";
+    if (await confirmed(`Cancel the current run of ${subject}?`, consequence, "Cancel the run")) {
+      await send("cancel", "was cancelled", last.occurrence);
+    }
+  }
 }

@@ -1,58 +1,96 @@
 import { get } from "./api.js";
-import { badge, button, h, render, table } from "./dom.js";
-import { count, duration, number, seconds } from "./format.js";
+import { h, render } from "./dom.js";
+import { count, number, timeSpan } from "./format.js";
+import { reopen } from "./navigation.js";
+import { badge, button, errorBanner, muted, table } from "./widgets.js";
 
 const maxLocks = 500;
+const hint = "Exclusive locks that have a holder or waiters, the longest queue first. Equal ids mean the same process.";
 
-const byQueueAndName = ({ status: a }, { status: b }) => b.waiting - a.waiting || a.resource.localeCompare(b.resource);
+const columns = [
+  { title: "Lock", cell: lock => h("b", lock.resource) },
+  { title: "Holder", cell: lock => lock.holder ? processOf(lock.holder) : muted("none") },
+  { title: "Expires in", isNumber: true, cell: lock => lock.expiresIn ? timeSpan(lock.expiresIn) : "never" },
+  { title: "Fencing token", isNumber: true, cell: lock => h("code", lock.fencingToken) },
+  { title: "Queue", cell: queueOf },
+];
+
+const byQueueAndName = (a, b) => b.waiting - a.waiting || a.resource.localeCompare(b.resource);
 
 // The ids of one process start with the same 32 characters.
 const processOf = id => h("code", { title: id }, id.slice(0, 8));
 
 /** Lists the locks that are in use. Finding them scans all keys, so the view refreshes only on request. */
 export function locks(root, parameters, leaving) {
-  const [found, cancellation] = [new Map(), new AbortController()];
-  let cursor, failure, started;
+  const found = new Map();
+  const cancellation = new AbortController();
+  let started;
+  let failure;
   let isRunning = true;
+  let isComplete = false;
+  return refresh;
 
-  function draw() {
-    if (leaving.aborted) return;
-    render(root, h("h1", "Locks"),
-      h("p.muted", "Exclusive locks that have a holder or waiters, the longest queue first. Equal ids mean the same process."),
-      h("div.toolbar", h("div.status",
-        h("span", { role: "status" }, `${count(found.size, "lock")} at ${started.toLocaleTimeString()}`,
-          isRunning ? ". Searching…" : cursor === null ? "." : ". The list is incomplete."),
-        isRunning ? button("Cancel", () => cancellation.abort()) : button("Refresh", () => dispatchEvent(new Event("reopen"))),
-        isRunning && h("progress", { "aria-label": "Progress" }))),
-      h("div", failure && h("p.banner.bad", failure)),
-      table(["Lock", "Holder", "#Expires in", "#Fencing token", "Queue"],
-        [...found.values()].sort(byQueueAndName).map(({ status, queue }) => [
-          status.resource, h("b", status.resource), status.holder ? processOf(status.holder) : h("span.muted", "none"),
-          status.expiresIn ? duration(seconds(status.expiresIn)) : "never", h("code", status.fencingToken),
-          status.waiting === 0 ? h("span.muted", "empty")
-            : [badge("warn", `${number(status.waiting)} waiting`), h("small", queue.map(id => [processOf(id), " "]))]]),
-        cursor === null && "No lock is in use."));
+  function refresh() {
+    if (!started) {
+      started = new Date();
+      scan();
+    }
   }
 
   async function scan() {
     const signal = AbortSignal.any([leaving, cancellation.signal]);
+    let cursor;
     try {
-      while (cursor !== null && found.size < maxLocks) {
+      while (!isComplete && found.size < maxLocks) {
         draw();
         const page = await get("locks", { cursor }, signal);
-        page.items.forEach(lock => found.set(lock.status.resource, lock));
+        for (const { status, queue } of page.items) {
+          found.set(status.resource, { ...status, queue });
+        }
         cursor = page.next;
+        isComplete = cursor === null;
       }
     } catch (error) {
       failure = signal.aborted ? null : error.message;
     }
+
     isRunning = false;
     draw();
   }
 
-  return () => {
-    if (started) return;
-    started = new Date();
-    scan();
-  };
+  function draw() {
+    if (leaving.aborted) {
+      return;
+    }
+
+    const items = [...found.values()].sort(byQueueAndName);
+    render(root,
+      h("h1", "Locks"),
+      h("p.muted", hint),
+      h("div.toolbar", progress()),
+      h("div", failure && errorBanner(failure)),
+      table({ items, keyOf: lock => lock.resource, columns, emptyText: isComplete && "No lock is in use." }));
+  }
+
+  function progress() {
+    const summary = `${count(found.size, "lock")} at ${started.toLocaleTimeString()}.`;
+    if (isRunning) {
+      return h("div.status",
+        h("span", { role: "status" }, summary, " Searching…"),
+        button("Cancel", () => cancellation.abort()),
+        h("progress", { "aria-label": "Progress" }));
+    }
+
+    return h("div.status",
+      h("span", { role: "status" }, summary, !isComplete && " The list is incomplete."),
+      button("Refresh", reopen));
+  }
+}
+
+function queueOf({ waiting, queue }) {
+  if (waiting === 0) {
+    return muted("empty");
+  }
+
+  return [badge("warn", `${number(waiting)} waiting`), h("small", queue.map(id => [processOf(id), " "]))];
 }

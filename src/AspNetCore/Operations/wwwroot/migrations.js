@@ -1,18 +1,27 @@
-import { badge, h, table } from "./dom.js";
+import { h } from "./dom.js";
+import { badge, table } from "./widgets.js";
 
 const tones = { Waiting: "warn", Running: "info", Blocked: "bad", Outdated: "bad" };
+
+const columns = [
+  { title: "Record type", cell: migration => h("b", migration.recordName) },
+  { title: "State", cell: migration => badge(tones[migration.state], migration.state) },
+  { title: "Progress", cell: migration => migration.description },
+  { title: "Blocking records", cell: migration => migration.blockingRecords.map(describeRecord) },
+];
+
+const describeRecord = ({ id, reason }) => h("div", h("b", id), h("small", reason));
+const keyOf = migration => `${migration.recordName} ${migration.state}`;
 
 /** Returns the table of the unfinished migrations, or nothing if there are none. */
 export function migrationsOf(state) {
   const reported = state.instances.filter(instance => instance.isRunning).flatMap(instance => instance.migrations);
-  if (reported.length === 0) return null;
-  // All instances of a release report the same migration.
-  const groups = Map.groupBy(reported, migration => `${migration.recordName} ${migration.state}`);
-  const rows = [...groups].map(([key, [migration]]) => rowOf(key, migration));
-  return [h("h2", "Migrations"), table(["Record type", "State", "Progress", "Blocking records"], rows)];
-}
+  if (reported.length === 0) {
+    return null;
+  }
 
-function rowOf(key, { recordName, state, description, blockingRecords }) {
-  const blocking = blockingRecords.map(({ id, reason }) => h("div", h("b", id), h("small", reason)));
-  return [key, h("b", recordName), badge(tones[state], state), description, blocking];
+  // All instances of a release report the same migration.
+  const groups = Map.groupBy(reported, keyOf);
+  const items = [...groups.values()].map(reports => reports[0]);
+  return [h("h2", "Migrations"), table({ items, keyOf, columns })];
 }

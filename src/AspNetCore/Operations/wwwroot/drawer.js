@@ -1,0 +1,228 @@
+import { act, post } from "./api.js";
+import { confirmed, openDialog } from "./dialogs.js";
+import { h } from "./dom.js";
+import { badgeOf, fieldOf, readEvents, typeOf } from "./event.js";
+import { exactTime, number } from "./format.js";
+import { linkTo } from "./navigation.js";
+import { button, errorBanner, externalLink, facts, notify } from "./widgets.js";
+
+const timeTitles = { dead: "Given up", scheduled: "Due" };
+
+/** Shows everything about an event. Calls onMoved after an action has moved it to another state. */
+export async function showEvent(row, overview, onMoved) {
+  try {
+    // The event list omits large values.
+    const whole = row.isPartial ? await readWhole(row) : row;
+    openDrawer(whole, overview, onMoved);
+  } catch (error) {
+    notify(error.message, { isError: true });
+  }
+}
+
+async function readWhole(row) {
+  const page = await readEvents(row, { single: true });
+  const whole = page.rows[0];
+  if (whole?.id !== row.id) {
+    throw new Error("The event is no longer in this state. Refresh the list.");
+  }
+
+  return whole;
+}
+
+function openDrawer(row, overview, onMoved) {
+  const stream = overview.streams.find(({ name }) => name === row.stream);
+  const isPaused = stream?.groups?.find(({ group }) => group === row.group)?.isPaused;
+  const actions = overview.mayAct && actionsOf(row, isPaused, finish);
+  const errorTone = row.state === "dead" ? "bad" : "warn";
+  const payload = row.fields.filter(field => !field.isMetadata);
+  const metadata = row.fields.filter(field => field.isMetadata);
+  const dialog = openDialog("drawer", typeOf(row),
+    button("Close", () => dialog.close(), { tone: "close" }),
+    row.error && h(`p.banner.${errorTone}`, row.error),
+    h("p.muted", adviceFor(row, isPaused)),
+    actions && h("div.actions", actions),
+    summaryOf(row, overview.traceUrl),
+    h("h3", "Payload"),
+    h("div.fields", facts(payload.map(withStoryLink))),
+    row.stackTrace && [h("h3", "Exception"), h("pre", row.stackTrace)],
+    h("h3", "Metadata"),
+    h("div.fields", facts(metadata.map(withStoryLink))));
+
+  function finish({ hasMoved }) {
+    dialog.close();
+    if (hasMoved) {
+      onMoved();
+    }
+  }
+
+  function withStoryLink({ name, value }) {
+    const isId = name === "id" || name.endsWith("Id");
+    if (!isId || !value || value === "[hidden]") {
+      return { name, value };
+    }
+
+    const href = linkTo("story", { id: value });
+    const link = h("a", { href, title: "Show the story of this id", onclick: () => dialog.close() }, value);
+    return { name, value: link };
+  }
+}
+
+function summaryOf(row, traceUrl) {
+  const hasTraceLink = traceUrl && /^[0-9a-f]{32}$/.test(row.traceId);
+  return facts([
+    { name: "State", value: badgeOf(row) },
+    { name: "Stream", value: row.stream },
+    { name: "Group", value: row.group },
+    { name: "Id", value: row.id },
+    { name: timeTitles[row.state] ?? "Appended", value: exactTime(row.at) },
+    { name: "Attempts so far", value: row.deliveries == null ? null : number(row.deliveries) },
+    { name: "Consumer", value: row.consumer },
+    { name: "Trace", value: hasTraceLink ? externalLink(traceUrl + row.traceId, row.traceId) : row.traceId },
+  ]);
+}
+
+function adviceFor({ state, group, error, consumer }, isPaused) {
+  if (state === "done") {
+    return "The handler has returned, or the group has skipped or given up the event. "
+      + "If an effect is missing, read its log.";
+  }
+  if (isPaused) {
+    return `The group ${group} is paused. Resume it in the overview.`;
+  }
+  if (state === "dead") {
+    return `The group ${group} has given up. Fix the cause, and then requeue the event. `
+      + "Only this group receives it again.";
+  }
+  if (state === "scheduled") {
+    return "A running consumer of the stream appends this event when it is due.";
+  }
+  if (!group) {
+    return "This stream has no consumer group.";
+  }
+  if (state === "waiting") {
+    return "The group has not received this event yet. If it stays here, check that the group's service is running.";
+  }
+  if (error) {
+    return "The group retries this event by itself. Fix the cause. A retry that you request counts as an attempt.";
+  }
+  if (consumer) {
+    return "A consumer has received this event, and has not finished it yet.";
+  }
+
+  return "This event waits for its turn, or for an instance that can read it.";
+}
+
+function actionsOf(row, isPaused, finish) {
+  if (row.state === "dead") {
+    return deadLetterActions(row, finish);
+  }
+  if (row.state === "scheduled") {
+    return timerActions(row, finish);
+  }
+  if (row.state === "pending" && row.error && !isPaused) {
+    return button("Retry now", () => retry(row, finish), { tone: "primary" });
+  }
+
+  return null;
+}
+
+async function retry({ stream, group, id }, finish) {
+  const outcome = `The group ${group} was asked to retry the event. Refresh to see the result.`;
+  await act("events/retry", { stream, group, id }, outcome);
+  // The row stays, because the retry may fail too.
+  finish({ hasMoved: false });
+}
+
+function deadLetterActions(row, finish) {
+  const letter = { stream: row.stream, id: row.id };
+  const requeued = `The event was requeued for the group ${row.group}.`;
+  return [
+    button("Requeue", requeue, { tone: "primary" }),
+    button("Edit and requeue", () => edit(row, requeueWith, finish)),
+    button("Delete", deleteLetter, { tone: "danger" }),
+  ];
+
+  async function requeue() {
+    const hasMoved = await act("dead-letters/requeue", letter, requeued);
+    finish({ hasMoved });
+  }
+
+  async function requeueWith(changes) {
+    await post("dead-letters/requeue", { ...letter, changes });
+    notify(requeued);
+  }
+
+  async function deleteLetter() {
+    const consequence = `The group ${row.group} will never handle it. You cannot undo this.`;
+    if (await confirmed("Delete this dead letter?", consequence, "Delete")) {
+      const hasMoved = await act("dead-letters/delete", letter, "The dead letter was deleted.");
+      finish({ hasMoved });
+    }
+  }
+}
+
+function timerActions(row, finish) {
+  const timer = { stream: row.stream, id: row.id, eventId: fieldOf(row, "event_id") };
+  return [button("Run timer now", run, { tone: "primary" }), button("Cancel timer", cancel, { tone: "danger" })];
+
+  async function run() {
+    const consequence = "Its groups receive the event before its time.";
+    if (await confirmed("Run timer now?", consequence, "Run timer now", "primary")) {
+      const hasMoved = await act("timers/run", timer, "The timer is due now.");
+      finish({ hasMoved });
+    }
+  }
+
+  async function cancel() {
+    const consequence = "No group will ever receive this event. You cannot undo this.";
+    if (await confirmed("Cancel timer?", consequence, "Cancel timer")) {
+      const hasMoved = await act("timers/cancel", timer, "The timer was cancelled.");
+      finish({ hasMoved });
+    }
+  }
+}
+
+function edit(row, save, finish) {
+  const editors = row.fields
+    .filter(field => field.mayEdit && !/^(trace|occurred_at)/.test(field.name))
+    .sort((a, b) => a.isMetadata - b.isMetadata)
+    .map(editorOf);
+  const newName = h("input");
+  const newValue = h("input");
+  const problem = h("div", { role: "alert" });
+  const form = h("form", { onsubmit: submit },
+    h("p.muted", "The changed event replaces the dead letter. It keeps its event id and its hidden fields."),
+    editors.map(editor => h("label", h("span", editor.name), editor.input)),
+    h("details", h("summary", "Add a field"), h("label", "Name", newName), h("label", "Value", newValue)),
+    problem,
+    h("div.actions", button("Go back", () => dialog.close()), h("button.primary", "Requeue with changes")));
+  const dialog = openDialog("question", "Edit and requeue", form);
+
+  async function submit(event) {
+    event.preventDefault();
+    const changes = new Map();
+    for (const { name, input, original } of editors) {
+      if (input.value !== original) {
+        changes.set(name, input.value);
+      }
+    }
+    if (newName.value) {
+      changes.set(newName.value, newValue.value);
+    }
+
+    try {
+      await save(Object.fromEntries(changes));
+      dialog.close();
+      finish({ hasMoved: true });
+    } catch (error) {
+      problem.replaceChildren(errorBanner(error.message));
+    }
+  }
+}
+
+function editorOf({ name, value }) {
+  const lines = Math.max(1, Math.ceil(value.length / 60));
+  const input = h("textarea", { rows: Math.min(8, lines), spellcheck: "false" }, value);
+  // A text area changes line endings, so compare with its own first value.
+  return { name, input, original: input.value };
+}
