@@ -1,5 +1,6 @@
-// Measures the npm package redlock on one server, with its default options. For each lock, prints the client, the acquire time and the
-// release time. Both times are in ns on the machine's monotonic clock. node redlock.mjs PORT CONTENDERS START SECONDS
+// Measures the npm package redlock on one server, with its default options. For each lock, prints the client, the
+// acquire time and the release time. Both times are in ns on the machine's monotonic clock.
+//   node redlock.mjs PORT CONTENDERS START SECONDS
 import Redis from 'ioredis';
 import redlockModule from 'redlock';
 

@@ -10,22 +10,37 @@ const [mode, port, jobs, rate] = [process.argv[2], ...process.argv.slice(3).map(
 const connection = { host: '127.0.0.1', port, maxRetriesPerRequest: null };
 const options = { removeOnComplete: true, removeOnFail: true };
 // Uses the machine's monotonic clock, so that times can be compared across processes.
-const event = n => ({ order_id: `order-${n}`, user_id: '88', total_cost: 49.9, at: process.hrtime.bigint().toString() });
+const event = n => ({
+  order_id: `order-${n}`,
+  user_id: '88',
+  total_cost: 49.9,
+  at: process.hrtime.bigint().toString(),
+});
 
 function handled(name, concurrency, onJob) {
   let seen = 0;
   let done;
-  const all = new Promise(resolve => { done = resolve; });
+  const all = new Promise(resolve => {
+    done = resolve;
+  });
   const worker = new Worker(name, async job => onJob(job), { connection, concurrency, autorun: false });
-  worker.on('completed', () => { if (++seen === jobs) done(); });
-  worker.on('error', error => { console.error(error); process.exit(1); });
+  worker.on('completed', () => {
+    if (++seen === jobs) {
+      done();
+    }
+  });
+  worker.on('error', error => {
+    console.error(error);
+    process.exit(1);
+  });
   return { worker, all };
 }
 
 if (mode === 'drain') {
   const queue = new Queue('drain', { connection });
   for (let n = 0; n < jobs; n += 1000) {
-    await queue.addBulk(Array.from({ length: Math.min(1000, jobs - n) }, (_, i) => ({ name: 'e', data: event(n + i), opts: options })));
+    const length = Math.min(1000, jobs - n);
+    await queue.addBulk(Array.from({ length }, (_, i) => ({ name: 'e', data: event(n + i), opts: options })));
   }
   const { worker, all } = handled('drain', 100, () => {});
   await worker.waitUntilReady();
@@ -79,8 +94,13 @@ if (mode === 'drain') {
     let sent = 0;
     const timer = setInterval(() => {
       const due = Math.min(jobs, Math.floor(Number(process.hrtime.bigint() - start) / 1e9 * rate));
-      for (; sent < due; sent++) adding.push(queue.add('e', event(sent), options));
-      if (sent === jobs) { clearInterval(timer); resolve(); }
+      for (; sent < due; sent++) {
+        adding.push(queue.add('e', event(sent), options));
+      }
+      if (sent === jobs) {
+        clearInterval(timer);
+        resolve();
+      }
     }, 1);
   });
   await Promise.all(adding);

@@ -10,6 +10,7 @@ sudo() { "$@"; }
 ssh() { (cd "$ROOT/$1" && shift && "$@"); }
 export -f ssh
 export RSYNC_RSH="bash -c 'ssh \"\$@\"' -" NoBuild=true
+# shellcheck disable=SC2034 # The scripts use it.
 auth="Authorization: Bearer $(cat secrets/operator-key 2>/dev/null || true)"
 
 on() { (cd "$ROOT/10.0.0.$1/shop" && shift && "$@"); }
@@ -25,6 +26,7 @@ eventually() {
 }
 
 # The containers of a host.
+# shellcheck disable=SC2153 # ComposeShop sets NAME.
 redis() { echo "$NAME-$1-redis-1"; }
 sentinel() { echo "$NAME-$1-sentinel-1"; }
 nodes() { for host in "$@"; do redis "$host" && sentinel "$host"; done; }
@@ -62,13 +64,13 @@ cut_power() {
     cd "$ROOT/10.0.0.1/shop"
 }
 cut_all_power() {
-    docker kill $(nodes 1 2 3)
+    nodes 1 2 3 | xargs docker kill
     for host in 1 2 3; do cut_power $host; done
 }
-lose_data() { docker kill $(nodes "$1") && find "$ROOT/10.0.0.$1"/{redis,sentinel} -mindepth 1 -delete; }
+lose_data() { nodes "$1" | xargs docker kill && find "$ROOT/10.0.0.$1"/{redis,sentinel} -mindepth 1 -delete; }
 
 # Appends to the current append-only file of a host.
-append() { cat >>"$(ls -v "$ROOT/10.0.0.$1"/redis/appendonlydir/*.incr.aof | tail -n 1)"; }
+append() { cat >>"$(printf '%s\n' "$ROOT/10.0.0.$1"/redis/appendonlydir/*.incr.aof | sort -V | tail -n 1)"; }
 
 # As in ./test, short-lived services do not spin or instrument their code.
 save_processor_time() {
