@@ -6,6 +6,8 @@ namespace AspireRedis.Testing;
 /// <summary>An entry that a group has not finished yet.</summary>
 internal sealed class OpenEntry(StoredEntry entry)
 {
+    private readonly DateTimeOffset _appendedAt = StreamFields.AppendedAt(entry.Id);
+
     public StoredEntry Entry => entry;
 
     /// <inheritdoc cref="QueuedEvent.Lane"/>
@@ -29,7 +31,7 @@ internal sealed class OpenEntry(StoredEntry entry)
     public DateTimeOffset RetryAt { get; set; }
 
     /// <summary>Gets the time by which the ready entries of a tenant are sorted.</summary>
-    public DateTimeOffset QueuedAt => RetryAt == default ? StreamFields.AppendedAt(entry.Id) : RetryAt;
+    public DateTimeOffset QueuedAt => RetryAt == default ? _appendedAt : RetryAt;
 
     public EntryAttempts Attempts { get; set; } = EntryAttempts.None;
 
