@@ -62,7 +62,7 @@ public abstract class FinalCommitCases : TestHosts
                 return;
             }
 
-            await context.CommitAsync(CreditAsync, token);
+            await context.CommitAsync(tx => CreditAsync(tx), token);
         };
         await StartBankAsync(isElsewhere: false);
         var handling = HandleAsync();
