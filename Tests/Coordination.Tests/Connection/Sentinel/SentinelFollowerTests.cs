@@ -56,6 +56,29 @@ public sealed class SentinelFollowerTests(SentinelFixture redis)
     }
 
     [Fact]
+    public async Task Client_follows_a_newer_epoch_although_its_first_attempts_have_failed()
+    {
+        await using var own = await LocalRedis.StartAsync(RedisTopology.Create(new() { Replicas = 1 }));
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        await client.Deployment.EvaluateAsync(s_count, ["attempts"], []);
+        var successor = own.Topology.Replicas[0];
+        var sentinels = own.Topology.Sentinels.Select(sentinel => own[sentinel]).ToList();
+        await own[successor].ExecuteAsync(default, "ACL", "SETUSER", "default", "-get");
+
+        // Without a majority, only the epoch can convince the client.
+        sentinels[1].Freeze();
+        sentinels[2].Freeze();
+        await Eventually.HoldsAsync(
+            () => sentinels[0].ExecuteAsync(default, "SENTINEL", "FAILOVER", own.Topology.Options.ServiceName), "the failover begins");
+
+        // The client watches a promotion for ten seconds, whatever the epoch. That time must run out.
+        await Task.Delay(TimeSpan.FromSeconds(12));
+        await own[successor].ExecuteAsync(default, "ACL", "SETUSER", "default", "+get");
+
+        await Eventually.TrueAsync(() => Node(successor).Equals(client.Shard.EndPoint), "the client uses the new primary");
+    }
+
+    [Fact]
     public async Task Paused_primary_is_abandoned_and_receives_no_commands_when_it_resumes()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, configure: o => o.ClientName = Name);

@@ -53,14 +53,13 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
     private readonly ConcurrentDictionary<EndPoint, SentinelMonitor> _monitors = new();
     private readonly ConcurrentDictionary<EndPoint, bool> _watchedPromotions = new();
     private readonly ConcurrentDictionary<EndPoint, long> _announced = new();
-    private readonly ConcurrentDictionary<EndPoint, string> _refusedBy = new();
+    private readonly SentinelRefusals _refusals;
     private readonly Lock _lock = new();
     private readonly TaskCompletionSource _primaryKnown = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly SentinelReplicas _replicas = new();
     private readonly SentinelRoster _roster = new();
     private readonly ConfigurationOptions _options;
     private readonly string _service;
-    private volatile string? _refusal;
     private long _epoch = -1;
     private long _startedAt;
 
@@ -75,6 +74,7 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
         _options = options.Clone();
         _options.ServiceName = null;
         _logger = logger;
+        _refusals = new SentinelRefusals(logger);
         _watching = new(this, WatchAsync);
         Route = new PrimaryRoute(new FailoverObserver(logger, clock), clock);
         new PrimaryTunnel(Route, options.Tunnel, WaitForPrimaryAsync).ApplyTo(options, _service);
@@ -96,7 +96,7 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
     public PrimaryRoute Route { get; }
 
     /// <inheritdoc/>
-    public string? Refusal => Route.Primary is null ? _refusal : null;
+    public string? Refusal => Route.Primary is null ? _refusals.Latest : null;
 
     /// <inheritdoc/>
     public bool ImpliesReplication => true;
@@ -155,7 +155,7 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
         }
         else if (active is not null && !active.Equals(Route.Primary))
         {
-            _ = FollowIfConfirmedAsync(active, epoch: null, force: true);
+            _ = FollowIfConfirmedAsync(active, Reason.Promotion, epoch: null);
         }
         else if (Route.Primary is { } primary)
         {
@@ -247,62 +247,33 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
         }
     }
 
-    /// <summary>Returns the name of the service that a Sentinel's message is about.</summary>
-    private static string ServiceOf(string channel, string[] words)
+    private void OnSentinelMessage(SentinelMonitor monitor, string channel, string text)
     {
-        // "NAME old-ip old-port new-ip new-port"
-        if (channel == "+switch-master")
-        {
-            return words[0];
-        }
-
-        // "slave id ip port @ NAME ip port"
-        var separator = Array.IndexOf(words, "@");
-        if (separator >= 0 && separator + 1 < words.Length)
-        {
-            return words[separator + 1];
-        }
-
-        // "master NAME ip port"
-        return words.Length > 1 ? words[1] : "";
-    }
-
-    private void OnSentinelMessage(SentinelMonitor monitor, string channel, string message)
-    {
-        var words = message.Split(' ');
-        if (ServiceOf(channel, words) != _service)
+        var message = new SentinelMessage(channel, text);
+        if (message.Service != _service)
         {
             return;
         }
 
-        if (words[0] == "master" || channel is "+switch-master" or "+promoted-slave" or "+selected-slave")
+        if (message.IsStepOfFailover)
         {
             Route.Observer.OnSentinelMessage(monitor.Node, channel);
         }
 
-        switch (channel)
+        if (message.Candidate is { } candidate)
         {
-            case "+selected-slave" or "+failover-state-wait-promotion" when words.Length > 3:
-                if (NodeAddress.Parse(words[2], words[3]) is { } candidate)
-                {
-                    _ = WatchPromotionAsync(candidate);
-                }
-                break;
-            case "+sentinel" when words.Length > 3:
-                // Store the address now. The Sentinel that announced it may be unavailable at the next poll.
-                if (NodeAddress.Parse(words[2], words[3]) is { } other)
-                {
-                    _announced[other] = Route.Clock.GetTimestamp();
-                }
-                break;
+            _ = WatchPromotionAsync(candidate);
+        }
 
-            // These messages change which replicas a durable write waits for. Do not wait for the next poll.
-            case "+slave":
-            case "+sdown" or "-sdown" when words[0] is "slave" or "master":
-            // The Sentinels of a standby region monitor no primary. They send +monitor when the region becomes active.
-            case "+switch-master" or "+promoted-slave" or "+config-update-from" or "+failover-end" or "+monitor":
-                _ = RefreshAsync(monitor, _watching.Stopping);
-                break;
+        if (message.NewSentinel is { } sentinel)
+        {
+            // Store the address now. The Sentinel that announced it may be unavailable at the next poll.
+            _announced[sentinel] = Route.Clock.GetTimestamp();
+        }
+
+        if (message.ChangesServers)
+        {
+            _ = RefreshAsync(monitor, _watching.Stopping);
         }
     }
 
@@ -329,7 +300,7 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
                 {
                     if (await IsPrimaryAsync(probe).ConfigureAwait(false))
                     {
-                        await FollowAsync(candidate, probe, epoch: null, force: false).ConfigureAwait(false);
+                        await FollowAsync(candidate, probe, Reason.Promotion, epoch: null).ConfigureAwait(false);
                         return;
                     }
                 }
@@ -356,7 +327,7 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
         var view = await monitor.RefreshAsync().ConfigureAwait(false);
         if (view is not null && !stopping.IsCancellationRequested)
         {
-            _refusedBy.TryRemove(monitor.Node, out _);
+            _refusals.Forget(monitor.Node);
             _replicas.Apply(view);
             await FollowIfNewerAsync(view).ConfigureAwait(false);
         }
@@ -390,32 +361,10 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
         }
     }
 
-    /// <summary>Logs a node's error only if it has changed, because every poll fails with the same error.</summary>
     private void ReportRefusal(EndPoint node, Exception refusal)
     {
-        var text = refusal is RedisServerException
-            ? $"{EndPointCollection.ToString(node)} answers '{refusal.Message}'"
-            : refusal.Message;
-        if (PermissionDenied.Is(refusal))
-        {
-            text += "; the user needs permission for ROLE on the servers and for SENTINEL on the Sentinels, "
-                + "see docs/guides/security.md";
-        }
-
-        _refusal = text;
         var mayBeSwitching = IsRegionSettled is not null && (Route.Primary is not null || !IsRegionSettled());
-        if (mayBeSwitching && refusal.HasCode("ERR No such master"))
-        {
-            // The Sentinels of a region forget their primary when a switch begins, and have none in the standby.
-            return;
-        }
-
-        var isNew = !_refusedBy.TryGetValue(node, out var before) || before != text;
-        _refusedBy[node] = text;
-        if (isNew)
-        {
-            _logger.LogError("Could not determine the primary: {Refusal}.", text);
-        }
+        _refusals.Report(node, refusal, mayBeSwitching);
     }
 
     private async Task FollowIfNewerAsync(SentinelView view)
@@ -430,14 +379,14 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
             return;
         }
 
-        if (ShouldFollow(view, out var force))
+        if (FindReasonToFollow(view) is { } reason)
         {
-            await FollowIfConfirmedAsync(view.Primary, view.Epoch, force).ConfigureAwait(false);
+            await FollowIfConfirmedAsync(view.Primary, reason, view.Epoch).ConfigureAwait(false);
         }
     }
 
     /// <summary>Switches to a node if the node itself confirms that it is a primary.</summary>
-    private async Task FollowIfConfirmedAsync(EndPoint node, long? epoch, bool force)
+    private async Task FollowIfConfirmedAsync(EndPoint node, Reason reason, long? epoch)
     {
         try
         {
@@ -445,7 +394,7 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
             await using var probeScope = probe.ConfigureAwait(false);
             if (await IsPrimaryAsync(probe).ConfigureAwait(false))
             {
-                await FollowAsync(node, probe, epoch, force).ConfigureAwait(false);
+                await FollowAsync(node, probe, reason, epoch).ConfigureAwait(false);
             }
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException || e.IsRedisError())
@@ -467,14 +416,9 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
         }
     }
 
-    /// <summary>Returns true if the follower should switch to the primary that a Sentinel reports.</summary>
-    /// <param name="view">The Sentinel's report.</param>
-    /// <param name="force">
-    /// true if the epoch is not newer, but a majority of the Sentinels agrees; otherwise, false.
-    /// </param>
-    private bool ShouldFollow(SentinelView view, out bool force)
+    /// <summary>Returns why the follower should switch to the primary that a Sentinel reports; null if it should not.</summary>
+    private Reason? FindReasonToFollow(SentinelView view)
     {
-        force = false;
         var views = RecentViews().ToList();
         lock (_lock)
         {
@@ -484,18 +428,18 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
                 // has outdated data.
                 var hasMajority = views.Count > _options.EndPoints.Count / 2;
                 var hasWaited = Route.Clock.GetElapsedTime(_startedAt) > s_pollInterval;
-                return (hasMajority || hasWaited) && view.Epoch >= views.Max(other => other.Epoch);
+                var isNewest = (hasMajority || hasWaited) && view.Epoch >= views.Max(other => other.Epoch);
+                return isNewest ? Reason.NewerEpoch : null;
             }
 
             if (view.Epoch > _epoch)
             {
-                return true;
+                return Reason.NewerEpoch;
             }
 
             var hasSettled = Route.Clock.GetElapsedTime(Math.Max(Route.ChangedAt, _startedAt)) > s_settlePeriod;
             var agreeing = views.Count(other => other.Primary.Equals(view.Primary));
-            force = hasSettled && agreeing >= _roster.Majority;
-            return force;
+            return hasSettled && agreeing >= _roster.Majority ? Reason.Majority : null;
         }
     }
 
@@ -513,11 +457,11 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
     /// <summary>Switches to another primary.</summary>
     /// <param name="node">The node, which has confirmed that it is a primary.</param>
     /// <param name="probe">A connection to the node.</param>
+    /// <param name="reason">The evidence that the node is the current primary.</param>
     /// <param name="epoch">
     /// The configuration epoch; null if the node was just promoted and its epoch is not known yet.
     /// </param>
-    /// <param name="force">true to switch even if the epoch is not newer.</param>
-    private async Task FollowAsync(EndPoint node, NodeLink probe, long? epoch, bool force)
+    private async Task FollowAsync(EndPoint node, NodeLink probe, Reason reason, long? epoch)
     {
         await _switchLock.WaitAsync(_watching.Stopping).ConfigureAwait(false);
         try
@@ -531,11 +475,16 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
                     return;
                 }
 
-                if (epoch <= _epoch && !force)
+                if (reason == Reason.NewerEpoch && epoch <= _epoch)
                 {
                     return;
                 }
+            }
 
+            // This query can fail, so it precedes the new epoch. Otherwise, the next report would no longer count as newer.
+            var planned = former is not null && await IsPlannedAsync(probe, former).ConfigureAwait(false);
+            lock (_lock)
+            {
                 _epoch = epoch ?? _epoch;
             }
 
@@ -548,14 +497,29 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
                 return;
             }
 
-            var switchover = (string?)await probe.ExecuteAsync(_watching.Stopping, "GET", SwitchoverKey)
-                .ConfigureAwait(false);
-            var planned = switchover?.Split(' ')[0] == EndPointCollection.ToString(former);
             ConnectionMigration.Begin(Route, former, node, planned, _logger);
         }
         finally
         {
             _switchLock.Release();
         }
+    }
+
+    private async Task<bool> IsPlannedAsync(NodeLink successor, EndPoint former)
+    {
+        var switchover = (string?)await successor.ExecuteAsync(_watching.Stopping, "GET", SwitchoverKey).ConfigureAwait(false);
+        return switchover?.Split(' ')[0] == EndPointCollection.ToString(former);
+    }
+
+    private enum Reason
+    {
+        /// <summary>A Sentinel reports the node with a newer epoch.</summary>
+        NewerEpoch,
+
+        /// <summary>A majority of the Sentinels reports the node, although its epoch is not newer.</summary>
+        Majority,
+
+        /// <summary>A Sentinel or the region's agent has just promoted the node.</summary>
+        Promotion,
     }
 }
