@@ -64,7 +64,7 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
             operation.Step("closed");
             var state = await RegionServers.ReadServerAsync(former, cancellationToken).ConfigureAwait(false)
                 ?? throw new RegionException($"{former.Name} no longer responds.");
-            var writes = await standby.GetDivergedWritesAsync(state, primary, cancellationToken).ConfigureAwait(false);
+            var writes = await standby.DetachAndReadDivergedWritesAsync(state, primary, cancellationToken).ConfigureAwait(false);
             string? snapshot = null;
             if (writes is null)
             {

@@ -66,16 +66,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         var isConnected = head.LinkState is "connected" or "sync" || IsLoggingIn(head);
         if (!isConnected || !active.AddressForOther(primary.Link).Equals(head.Primary))
         {
-            if (await isStandby().ConfigureAwait(false)
-                && await MayOverwriteAsync(head, primary, cancellationToken).ConfigureAwait(false))
-            {
-                if (head.Stamp.Region != active.Name)
-                {
-                    await RequireIdleSentinelsAsync(cancellationToken).ConfigureAwait(false);
-                }
-
-                await AttachAsync(head, primary, cancellationToken).ConfigureAwait(false);
-            }
+            await ReattachHeadAsync(head, primary, isStandby, cancellationToken).ConfigureAwait(false);
         }
         else if (head.Info.IsLinked)
         {
@@ -144,39 +135,28 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         ["CLIENT", "UNPAUSE"],
     ];
 
-    /// <summary>
-    /// Returns the writes that the server's own region has accepted and the primary does not have. Returns null if the
-    /// server's replication backlog does not have all of these writes.
-    /// </summary>
-    public async Task<IReadOnlyList<string[]>?> GetDivergedWritesAsync(
+    /// <summary>Reads the writes that the server's own region has accepted and the primary does not have.</summary>
+    /// <remarks>A replica that may have such writes is first detached from its source, which makes it a primary.</remarks>
+    /// <returns>The writes; null if they are unknown, so that the server must not be overwritten.</returns>
+    public async Task<IReadOnlyList<string[]>?> DetachAndReadDivergedWritesAsync(
         ServerState server,
         ServerState primary,
         CancellationToken cancellationToken)
     {
-        var isCopy = server.Stamp.Region == active.Name || server.Info.Id == primary.Info.Id;
-        var isHandedOver = server.Stamp.IsClosed && server.Stamp == primary.Former;
-        var isOlderReplica = !server.IsPrimary && server.Stamp.IsBefore(primary.Former);
-        if (server.IsEmpty || isCopy || isHandedOver || isOlderReplica)
+        return Divergence.Between(server, primary, active.Name) switch
         {
-            return [];
-        }
+            Divergence.None => [],
+            Divergence.Since start => await DetachAndReadTailAsync(server, primary, start, cancellationToken).ConfigureAwait(false),
+            _ => null,
+        };
+    }
 
-        if (ReplicationInfo.Common(server.Info, primary.Info) is not { } common)
-        {
-            return null;
-        }
-
-        if (server.Info.Offset < common.Offset)
-        {
-            return [];
-        }
-
-        // A request for an older offset would make the server fork for a full copy.
-        if (server.Fields.FindNumber("repl_backlog_first_byte_offset") > common.Offset)
-        {
-            return null;
-        }
-
+    private static async Task<IReadOnlyList<string[]>?> DetachAndReadTailAsync(
+        ServerState server,
+        ServerState primary,
+        Divergence.Since start,
+        CancellationToken cancellationToken)
+    {
         if (!server.IsPrimary)
         {
             // A replica that is not connected to its primary refuses to send its replication stream.
@@ -190,7 +170,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         var permit = await server.Link.ExecuteAsync(cancellationToken, "GET", WritePermit.Key).ConfigureAwait(false);
         var current = await ReplicationInfo.ReadAsync(server.Link, cancellationToken).ConfigureAwait(false);
         var commands = await ReplicationTail
-            .ReadAsync(server.Link, common.Id, common.Offset, current.Offset, cancellationToken)
+            .ReadAsync(server.Link, start.ReplicationId, start.Offset, current.Offset, cancellationToken)
             .ConfigureAwait(false);
         if (commands is null)
         {
@@ -273,7 +253,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         => HasPassword(server) && server.LinkState is "connecting" or "handshake";
 
     /// <summary>Returns false, and reports the problem, if the server may have writes that only a failback can save.</summary>
-    private async Task<bool> MayOverwriteAsync(
+    private async Task<bool> TryPrepareOverwriteAsync(
         ServerState server,
         ServerState primary,
         CancellationToken cancellationToken)
@@ -289,7 +269,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
             return true;
         }
 
-        var diverged = await GetDivergedWritesAsync(server, primary, cancellationToken).ConfigureAwait(false);
+        var diverged = await DetachAndReadDivergedWritesAsync(server, primary, cancellationToken).ConfigureAwait(false);
         if (diverged is not { Count: 0 })
         {
             var amount = diverged is null ? "may have" : $"has {diverged.Count}";
@@ -318,6 +298,30 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
 
         var upstream = ReplicationInfo.Parse(info).Primary;
         return upstream is not null && !own.Region.HasServer(upstream);
+    }
+
+    private async Task ReattachHeadAsync(
+        ServerState head,
+        ServerState primary,
+        Func<Task<bool>> isStandby,
+        CancellationToken cancellationToken)
+    {
+        if (!await isStandby().ConfigureAwait(false))
+        {
+            return;
+        }
+
+        if (!await TryPrepareOverwriteAsync(head, primary, cancellationToken).ConfigureAwait(false))
+        {
+            return;
+        }
+
+        if (head.Stamp.Region != active.Name)
+        {
+            await RequireIdleSentinelsAsync(cancellationToken).ConfigureAwait(false);
+        }
+
+        await AttachAsync(head, primary, cancellationToken).ConfigureAwait(false);
     }
 
     private async Task AttachAsync(ServerState head, ServerState primary, CancellationToken cancellationToken)
@@ -359,7 +363,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         CancellationToken cancellationToken)
     {
         if (head.Link.Node.Equals(server.Primary)
-            || await MayOverwriteAsync(server, primary, cancellationToken).ConfigureAwait(false))
+            || await TryPrepareOverwriteAsync(server, primary, cancellationToken).ConfigureAwait(false))
         {
             await RegionServers.ReconfigureAsync(server, primary.Epoch, own.Follow(head.Link), cancellationToken)
                 .ConfigureAwait(false);

@@ -4,8 +4,8 @@ namespace AspireRedis.Coordination;
 
 /// <summary>One operation of a commit, such as writing a key or publishing an event.</summary>
 /// <remarks>
-/// Handle a new kind in <c>RedisStorage.Add</c> and <c>MemoryStorage.Apply</c>. <c>commit.lua</c> passes any Redis command on; if the
-/// command needs a certain type of key, add it to <c>types</c> there. All writes take effect before the other changes. Only a
+/// Handle a new kind in <c>CommitCall.Add</c> and <c>MemoryStorage.Apply</c>. <c>commit.lua</c> passes any Redis command on; if the
+/// command needs a certain type of key, add it to <c>KEY_TYPES</c> there. All writes take effect before the other changes. Only a
 /// <see cref="Write"/> is visible to later reads and respects a record's lock, so an operation on a record must write the whole record.
 /// </remarks>
 /// <param name="Key">The key that the change concerns.</param>

@@ -21,126 +21,153 @@ if last then
   end
 end
 
-local types = { XADD = 'stream', ZADD = 'zset', ZREM = 'zset', HSET = 'hash', HDEL = 'hash' }
--- Commits of one call often use the same keys, so these tables keep the results of earlier checks.
-local versions, holders, first_timers, allowed, checked_types = {}, {}, {}, {}, {}
-local wake_ups, are_all_locks_free, now = {}, false, nil
-
-local function check(command)
-  local name, key = command[1], command[2]
-  if allowed[key] == name then return command end
-  if redis.acl_check_cmd and not redis.acl_check_cmd(unpack(command)) then
-    error({ err = 'NOPERM the user may not run ' .. name .. ' on ' .. key .. '. See docs/guides/security.md.' })
-  end
-  local kind = types[name]
-  if kind and checked_types[key] ~= kind then
-    local actual = redis.call('TYPE', key).ok
-    if actual ~= kind and actual ~= 'none' then error({ err = 'WRONGTYPE ' .. key .. ' is a ' .. actual .. ', not a ' .. kind }) end
-  end
-  checked_types[key] = kind
-  allowed[key] = name
-  return command
-end
-
 --@include server-ms
+local VERSION_LENGTH = 16
+local KEY_TYPES = { XADD = 'stream', ZADD = 'zset', ZREM = 'zset', HSET = 'hash', HDEL = 'hash' }
+-- All other operations have one key.
+local KEY_COUNTS = { ['unchanged-mark'] = 3, free = 2, wake = 0, PUBLISH = 0, SPUBLISH = 0 }
 
--- The number of keys of each check.
-local checks = { holds = 1, unchanged = 1, ['unchanged-record'] = 1, ['unchanged-field'] = 1, ['unchanged-mark'] = 3, free = 2 }
+-- Commits of one call often use the same keys, so these variables keep the results of earlier reads.
+local versions, holders, first_timers, allowed, checked_types = {}, {}, {}, {}, {}
+local are_all_locks_free, now = false, nil
+local wake_ups = {}
 
--- Returns the keys of the small records, and those of the locks, that the commits of this call check.
-local function list_checked_keys()
-  local records, locks, first_key, start = {}, {}, 2, 3
-  while start <= #ARGV do
-    local next_key, at = first_key, start + 2
-    while checks[ARGV[at]] do
-      local name = ARGV[at]
-      if name == 'unchanged-record' then
-        records[#records + 1] = KEYS[next_key]
-      elseif name == 'free' then
-        locks[#locks + 1] = KEYS[next_key]
-        locks[#locks + 1] = KEYS[next_key + 1]
-      end
-      next_key, at = next_key + checks[name], at + 2 + ARGV[at + 1]
-    end
-    first_key, start = first_key + ARGV[start], start + 2 + ARGV[start + 1]
-  end
-  return records, locks
+local function version_of(value)
+  return string.sub(value or '', 1, VERSION_LENGTH)
 end
 
--- Returns nil if one command cannot read all the keys. Each check then reads its own.
+-- An operation has its keys from KEYS[k] on, and its name in ARGV[at]. Returns both positions for the next operation.
+local function advance(k, at)
+  return k + (KEY_COUNTS[ARGV[at]] or 1), at + 2 + ARGV[at + 1]
+end
+
+-- The conditions come first in a commit. Each takes the positions of its first key and of its first argument.
+local conditions = {}
+
+function conditions.holds(k, from)
+  local key = KEYS[k]
+  holders[key] = holders[key] or redis.call('GET', key)
+  return holders[key] == ARGV[from]
+end
+
+-- The second key is the lock's queue.
+function conditions.free(k)
+  return are_all_locks_free or redis.call('EXISTS', KEYS[k], KEYS[k + 1]) == 0
+end
+
+function conditions.unchanged(k, from)
+  local key = KEYS[k]
+  versions[key] = versions[key] or redis.call('GETRANGE', key, 0, VERSION_LENGTH - 1)
+  return versions[key] == ARGV[from]
+end
+
+-- The value of this key is small, so prefetch() may read it.
+conditions['unchanged-record'] = conditions.unchanged
+
+conditions['unchanged-field'] = function(k, from)
+  return version_of(redis.call('HGET', KEYS[k], ARGV[from])) == ARGV[from + 1]
+end
+
+-- The other two keys are the sets of archived marks. See MarkKey.cs.
+conditions['unchanged-mark'] = function(k, from)
+  local version, hash = redis.call('GETRANGE', KEYS[k], 0, VERSION_LENGTH - 1), ARGV[from + 1]
+  for archive = k + 1, k + 2 do
+    if version == '' and redis.call('SISMEMBER', KEYS[archive], hash) == 1 then version = 'archived' end
+  end
+  return version == ARGV[from]
+end
+
+-- Returns nil if one command cannot read all the keys. Each condition then reads its own.
 local function read_together(command, keys)
   if #keys == 0 or #keys > 2000 then return nil end
   if redis.acl_check_cmd and not redis.acl_check_cmd(command, unpack(keys)) then return nil end
   return redis.call(command, unpack(keys))
 end
 
+-- Reads the small records and the locks of all commits, with one command for each kind.
 local function prefetch()
-  local records, locks = list_checked_keys()
-  for i, value in ipairs(read_together('MGET', records) or {}) do
-    versions[records[i]] = string.sub(value or '', 1, 16)
+  local records, locks, first_key, start = {}, {}, 2, 3
+  while start <= #ARGV do
+    local k, at = first_key, start + 2
+    while conditions[ARGV[at]] do
+      if ARGV[at] == 'unchanged-record' then
+        records[#records + 1] = KEYS[k]
+      elseif ARGV[at] == 'free' then
+        locks[#locks + 1] = KEYS[k]
+        locks[#locks + 1] = KEYS[k + 1]
+      end
+      k, at = advance(k, at)
+    end
+    first_key, start = first_key + ARGV[start], start + 2 + ARGV[start + 1]
   end
+  for i, value in ipairs(read_together('MGET', records) or {}) do versions[records[i]] = version_of(value) end
   are_all_locks_free = read_together('EXISTS', locks) == 0
 end
 
--- Runs the operations from ARGV[at] to ARGV[last_argument]. Their keys start at KEYS[next_key].
-local function commit(next_key, at, last_argument)
-  local failed, commands, number = {}, {}, 0
-  while at <= last_argument do
-    local name, key, from = ARGV[at], KEYS[next_key], at + 2
-    at, next_key, number = from + ARGV[at + 1], next_key + 1, number + 1
-    if name == 'unchanged' or name == 'unchanged-record' then
-      versions[key] = versions[key] or redis.call('GETRANGE', key, 0, 15)
-      if versions[key] ~= ARGV[from] then failed[#failed + 1] = number end
-    elseif name == 'unchanged-field' then
-      if string.sub(redis.call('HGET', key, ARGV[from]) or '', 1, 16) ~= ARGV[from + 1] then failed[#failed + 1] = number end
-    elseif name == 'unchanged-mark' then
-      -- The next two keys are the sets of archived marks. See MarkKey.cs.
-      local version, hash = redis.call('GETRANGE', key, 0, 15), ARGV[from + 1]
-      for i = next_key, next_key + 1 do
-        if version == '' and redis.call('SISMEMBER', KEYS[i], hash) == 1 then version = 'archived' end
-      end
-      if version ~= ARGV[from] then failed[#failed + 1] = number end
-      next_key = next_key + 2
-    elseif name == 'free' then
-      -- The second key is the lock's queue.
-      if not are_all_locks_free and redis.call('EXISTS', key, KEYS[next_key]) > 0 then failed[#failed + 1] = number end
-      next_key = next_key + 1
-    elseif name == 'holds' then
-      holders[key] = holders[key] or redis.call('GET', key)
-      if holders[key] ~= ARGV[from] then failed[#failed + 1] = number end
-    elseif failed[1] then
-      break
-    elseif name == 'due' then
-      local timer, time, is_delay, channel = unpack(ARGV, from, at - 1)
-      now = now or server_ms()
-      time = time + (is_delay == '1' and now or 0)
-      commands[#commands + 1] = check({ 'ZADD', key, string.format('%.0f', time), timer })
-      -- The consumers sleep until the first timer is due.
-      first_timers[key] = first_timers[key] or tonumber(redis.call('ZRANGE', key, 0, 0, 'WITHSCORES')[2]) or math.huge
-      if time < first_timers[key] then
-        wake_ups['schedule ' .. channel] = { channel, 'schedule' }
-      end
-    elseif name == 'timer' then
-      commands[#commands + 1] = check({ 'HSET', key, ARGV[from], cmsgpack.pack({ unpack(ARGV, from + 1, at - 1) }) })
-    elseif name == 'wake' then
-      wake_ups['entries ' .. ARGV[from]] = { ARGV[from], 'entries' }
-      next_key = next_key - 1
-    elseif name == 'PUBLISH' or name == 'SPUBLISH' then
-      commands[#commands + 1] = check({ name, ARGV[from], ARGV[from + 1] })
-      next_key = next_key - 1
-    else
-      commands[#commands + 1] = check({ name, key, unpack(ARGV, from, at - 1) })
-    end
+-- Raises the error that a command would raise because of a permission, or of the type of its key.
+local function require_allowed(command)
+  local name, key = command[1], command[2]
+  if allowed[key] == name then return end
+  if redis.acl_check_cmd and not redis.acl_check_cmd(unpack(command)) then
+    error({ err = 'NOPERM the user may not run ' .. name .. ' on ' .. key .. '. See docs/guides/security.md.' })
+  end
+  local kind = KEY_TYPES[name]
+  if kind and checked_types[key] ~= kind then
+    local actual = redis.call('TYPE', key).ok
+    if actual ~= kind and actual ~= 'none' then error({ err = 'WRONGTYPE ' .. key .. ' is a ' .. actual .. ', not a ' .. kind }) end
+  end
+  checked_types[key] = kind
+  allowed[key] = name
+end
+
+local function plan_due_time(key, timer, time, is_delay, channel)
+  now = now or server_ms()
+  local due = time + (is_delay == '1' and now or 0)
+  local command = { 'ZADD', key, string.format('%.0f', due), timer }
+  -- Unlike the read below, this names the key in its error.
+  require_allowed(command)
+  -- The consumers sleep until the first timer is due.
+  first_timers[key] = first_timers[key] or tonumber(redis.call('ZRANGE', key, 0, 0, 'WITHSCORES')[2]) or math.huge
+  if due < first_timers[key] then wake_ups['schedule ' .. channel] = { channel, 'schedule' } end
+  return command
+end
+
+-- Returns the command for a change whose arguments are ARGV[from] to ARGV[to], or nil if it only wakes consumers.
+local function plan_change(name, key, from, to)
+  if name == 'due' then return plan_due_time(key, unpack(ARGV, from, to)) end
+  if name == 'timer' then return { 'HSET', key, ARGV[from], cmsgpack.pack({ unpack(ARGV, from + 1, to) }) } end
+  if name == 'PUBLISH' or name == 'SPUBLISH' then return { name, ARGV[from], ARGV[to] } end
+  if name ~= 'wake' then return { name, key, unpack(ARGV, from, to) } end
+  wake_ups['entries ' .. ARGV[from]] = { ARGV[from], 'entries' }
+  return nil
+end
+
+-- Runs the operations from ARGV[at] to ARGV[last_argument]. Their keys start at KEYS[k].
+local function commit(k, at, last_argument)
+  local failed, number = {}, 0
+  while conditions[ARGV[at]] do
+    number = number + 1
+    if not conditions[ARGV[at]](k, at + 2) then failed[#failed + 1] = number end
+    k, at = advance(k, at)
   end
   if failed[1] then return table.concat(failed, ' ') end
+
+  local commands = {}
+  while at <= last_argument do
+    local name, key, from = ARGV[at], KEYS[k], at + 2
+    k, at = advance(k, at)
+    commands[#commands + 1] = plan_change(name, key, from, at - 1)
+  end
+  for _, command in ipairs(commands) do require_allowed(command) end
+
   for _, command in ipairs(commands) do
     redis.call(unpack(command))
-    versions[command[2]] = command[1] == 'SET' and string.sub(command[3], 1, 16) or nil
+    versions[command[2]] = command[1] == 'SET' and version_of(command[3]) or nil
   end
   return ''
 end
 
-if sequence > 0 then check({ 'SET', receipt, '' }) end
+if sequence > 0 then require_allowed({ 'SET', receipt, '' }) end
 prefetch()
 local results, next_key, at = {}, 2, 3
 while at <= #ARGV do

@@ -68,8 +68,14 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
         await turn.LoadAsync().ConfigureAwait(false);
         var process = turn.Process;
         var leavesStep = Message.Command == ProcessCommand.Cancel ? !process.IsUndoing : process.IsAt(Message.Visit);
+        if (!process.HasBegun || !leavesStep)
+        {
+            return true;
+        }
+
         var commit = new StepCommit(turn);
-        if (!process.HasBegun || !leavesStep || await commit.TryCloseAsync().ConfigureAwait(false))
+        await commit.CloseAsync().ConfigureAwait(false);
+        if (!commit.HasCommitted)
         {
             return true;
         }

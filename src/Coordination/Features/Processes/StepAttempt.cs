@@ -93,7 +93,7 @@ internal sealed class StepAttempt<T>
             await _inbox.FindAsync().ConfigureAwait(false);
         }
 
-        if (_inbox.Result is not null)
+        if (_inbox.HasCommitted)
         {
             return _inbox.Decode();
         }
@@ -102,7 +102,7 @@ internal sealed class StepAttempt<T>
         {
             return await CallStepAsync().ConfigureAwait(false);
         }
-        catch (Exception e) when (_inbox.Result is not null && !IsProgrammingError(e))
+        catch (Exception e) when (_inbox.HasCommitted && !IsProgrammingError(e))
         {
             _logger.LogWarning(e, "Step {Step} of process {ProcessId} failed after its commit in SQL, which counts.", _step.Name, _turn.Id);
             return _inbox.Decode();
@@ -131,7 +131,7 @@ internal sealed class StepAttempt<T>
         // A retry would take the result from the inbox, so this attempt must not have another one.
         // The result is decoded again, because the step may have changed the state that CommitAsync has returned.
         work.CommitFailure?.Throw();
-        return _inbox.Result is null ? next : _inbox.Decode();
+        return _inbox.HasCommitted ? _inbox.Decode() : next;
     }
 
     private async Task CommitOutcomeAsync(Task<Next> call)
@@ -146,10 +146,11 @@ internal sealed class StepAttempt<T>
                 Delivery.Run.Limit.StopTimer();
             }
 
-            var leavesEarlierAttempt = next.FailureReason is not null && _turn.MayHaveBegun && _inbox.Result is null;
-            if (leavesEarlierAttempt && !await _inbox.TryCloseAsync().ConfigureAwait(false))
+            // An earlier attempt may still commit in SQL. If it has done so, its result replaces this failure.
+            if (next.FailureReason is not null && _turn.MayHaveBegun)
             {
-                next = _inbox.Decode();
+                await _inbox.CloseAsync().ConfigureAwait(false);
+                next = _inbox.HasCommitted ? _inbox.Decode() : next;
             }
 
             await CommitResultAsync(next, Delivery.Token).ConfigureAwait(false);
@@ -157,23 +158,39 @@ internal sealed class StepAttempt<T>
         catch (Exception e) when (FindObstacle(e) is null)
         {
             var decision = Decide(e);
-            var isOutcomeOfStep = decision is { BlamesEvent: true } or { Outcome: EntryOutcome.Deferred, Scope: RetryScope.Event };
-            var isFaultOfCommit = _hasReturned && e is TransactionTimeoutException && !_step.IsTransactional;
-            if (!isOutcomeOfStep || isFaultOfCommit)
+            if (MustRedeliver(decision, e))
             {
                 throw;
             }
 
-            // The last attempt may have committed in SQL although it has failed, for example after its timeout.
-            var isLastAttempt = decision.Outcome == EntryOutcome.GivenUp && !IsUndo;
-            if (isLastAttempt && !await _inbox.TryCloseAsync().ConfigureAwait(false))
-            {
-                await CommitResultAsync(_inbox.Decode(), CancellationToken.None).ConfigureAwait(false);
-                return;
-            }
-
-            await CommitFailureAsync(decision).ConfigureAwait(false);
+            await EndFailedAttemptAsync(decision).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Returns true if the step has not caused a failure, so that it does not count as an attempt.</summary>
+    private bool MustRedeliver(DeliveryDecision decision, Exception failure)
+    {
+        var isOutcomeOfStep = decision is { BlamesEvent: true } or { Outcome: EntryOutcome.Deferred, Scope: RetryScope.Event };
+        var isFaultOfCommit = _hasReturned && failure is TransactionTimeoutException && !_step.IsTransactional;
+        return !isOutcomeOfStep || isFaultOfCommit;
+    }
+
+    /// <summary>Commits the failure. The last attempt commits a result instead if SQL has one, for example after a timeout.</summary>
+    private async Task EndFailedAttemptAsync(DeliveryDecision decision)
+    {
+        var isLastAttempt = decision.Outcome == EntryOutcome.GivenUp && !IsUndo;
+        if (isLastAttempt)
+        {
+            await _inbox.CloseAsync().ConfigureAwait(false);
+        }
+
+        if (isLastAttempt && _inbox.HasCommitted)
+        {
+            await CommitResultAsync(_inbox.Decode(), CancellationToken.None).ConfigureAwait(false);
+            return;
+        }
+
+        await CommitFailureAsync(decision).ConfigureAwait(false);
     }
 
     private Task CommitResultAsync(Next next, CancellationToken cancellationToken)
@@ -187,7 +204,7 @@ internal sealed class StepAttempt<T>
             return new ProcessObstacle(failure, MayHaveBegun: true, IsRetried: false);
         }
 
-        if (failure is DuplicateValueException && _inbox.Result is not null)
+        if (failure is DuplicateValueException && _inbox.HasCommitted)
         {
             // The step has committed in SQL, so it can no longer fail.
             return new ProcessObstacle(failure, MayHaveBegun: true, IsRetried: true);
@@ -197,7 +214,7 @@ internal sealed class StepAttempt<T>
         var isRefused = failure is InvalidDataException
             or DuplicateValueException { ExistedBefore: true }
             or TransactionRejectedException { Cause: FailureCause.Caller };
-        var hasResult = _hasReturned || _inbox.Result is not null;
+        var hasResult = _hasReturned || _inbox.HasCommitted;
         return hasResult && isRefused ? new ProcessObstacle(failure, MayHaveBegun: true, IsRetried: true) : null;
     }
 

@@ -53,6 +53,9 @@ internal sealed class StepCommit(ProcessTurn turn)
     /// <summary>Gets the text that an inbox has committed, in this attempt or an earlier one; null if none is known.</summary>
     public string? Result { get; private set; }
 
+    /// <summary>Gets a value indicating whether this attempt or an earlier one is known to have committed in SQL.</summary>
+    public bool HasCommitted => Result is not null;
+
     /// <summary>Returns true if the process of a <see cref="Result"/> has not stored it in Redis yet.</summary>
     public static async Task<bool> IsNeededAsync(string result, IStorage storage, CancellationToken cancellationToken)
     {
@@ -106,12 +109,8 @@ internal sealed class StepCommit(ProcessTurn turn)
         }
     }
 
-    /// <summary>Refuses all later commits. Returns false if an attempt has already committed, which sets <see cref="Result"/>.</summary>
-    public async Task<bool> TryCloseAsync()
-    {
-        Result ??= await turn.Inboxes.CloseAsync(Id).ConfigureAwait(false);
-        return Result is null;
-    }
+    /// <summary>Refuses all later commits. Afterwards, <see cref="HasCommitted"/> is final.</summary>
+    public async Task CloseAsync() => Result ??= await turn.Inboxes.CloseAsync(Id).ConfigureAwait(false);
 
     private static StoredResult Parse(string result) => JsonSerializer.Deserialize(result, ProcessJson.Default.StoredResult)!;
 }
