@@ -1,5 +1,6 @@
 using System.Data.Common;
 using System.Runtime.CompilerServices;
+using System.Runtime.ExceptionServices;
 using Microsoft.EntityFrameworkCore;
 
 namespace AspireRedis.EntityFrameworkCore;
@@ -24,6 +25,13 @@ internal sealed class ConnectionEvents
     /// <summary>Gets or sets the id of a transaction in which a context was disposed with unsaved events.</summary>
     public Guid? IncompleteTransaction { get; set; }
 
+    /// <summary>Gets or sets the error with which the connection has broken at the savepoint of the running save.</summary>
+    /// <remarks>
+    /// EF Core only logs this error. Its next command would reconnect and run outside the transaction, so an event could
+    /// be saved without its data. <c>SaveChanges</c> therefore throws the error.
+    /// </remarks>
+    public DbException? SavepointFailure { get; set; }
+
     public static ConnectionEvents Of(DbContext database)
         => s_all.GetValue(database.Database.GetDbConnection(), _ => new ConnectionEvents());
 
@@ -40,11 +48,17 @@ internal sealed class ConnectionEvents
         WrittenOutboxes.Clear();
     }
 
-    /// <summary>Keeps a failed <c>SaveChanges</c> of a context from counting as a rollback for the other contexts.</summary>
+    /// <summary>
+    /// Makes a context throw each <see cref="SavepointFailure"/>. Also keeps its failed <c>SaveChanges</c> from counting
+    /// as a rollback for the other contexts.
+    /// </summary>
     /// <remarks>Such a call returns to a savepoint of its own, which EF Core reports like one of the application.</remarks>
     public void WatchSaves(DbContext database)
     {
         _restoreOthers = [];
+        SavepointFailure = null;
+        database.SavedChanges -= OnSaved;
+        database.SavedChanges += OnSaved;
         database.SavingChanges -= OnSaving;
         database.SavingChanges += OnSaving;
         database.SaveChangesFailed -= OnSaveFailed;
@@ -52,7 +66,25 @@ internal sealed class ConnectionEvents
     }
 
     private void OnSaving(object? database, EventArgs e)
-        => _restoreOthers = [.. Contexts.Where(events => events.Context != database).Select(events => events.CaptureState())];
+    {
+        SavepointFailure = null;
+        _restoreOthers = [.. Contexts.Where(events => events.Context != database).Select(events => events.CaptureState())];
+    }
 
-    private void OnSaveFailed(object? database, EventArgs e) => _restoreOthers.ForEach(restore => restore());
+    private void OnSaveFailed(object? database, EventArgs e)
+    {
+        _restoreOthers.ForEach(restore => restore());
+        ThrowIfSavepointFailed();
+    }
+
+    private void OnSaved(object? database, EventArgs e) => ThrowIfSavepointFailed();
+
+    private void ThrowIfSavepointFailed()
+    {
+        if (SavepointFailure is { } failure)
+        {
+            SavepointFailure = null;
+            ExceptionDispatchInfo.Throw(failure);
+        }
+    }
 }

@@ -62,7 +62,7 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
 
     /// <summary>Throws if a context opens its connection again inside a final commit.</summary>
     /// <remarks>
-    /// EF Core ignores a failure to release a savepoint. If the connection has broken there, its next command reconnects and
+    /// The function may catch the error of a broken connection. The next command of EF Core then reconnects and
     /// runs outside the transaction. The inbox would then get its row although the changes were rolled back.
     /// </remarks>
     public static void ThrowIfReconnecting(DbContext? other)

@@ -1,3 +1,4 @@
+using System.Data;
 using System.Data.Common;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore.Diagnostics;
@@ -64,6 +65,16 @@ internal sealed class TransactionInterceptor<TContext>
         }
     }
 
+    public void TransactionFailed(DbTransaction transaction, TransactionErrorEventData eventData)
+    {
+        var isAtSavepoint = eventData.Action is "ReleaseSavepoint" or "RollbackToSavepoint";
+        if (isAtSavepoint && eventData.Context!.Database.GetDbConnection().State != ConnectionState.Open)
+        {
+            // Other exceptions follow an earlier failure, which the application already gets.
+            ConnectionEvents.Of(eventData.Context).SavepointFailure ??= eventData.Exception as DbException;
+        }
+    }
+
     public ValueTask<InterceptionResult> ConnectionOpeningAsync(
         DbConnection connection, ConnectionEventData eventData, InterceptionResult result, CancellationToken cancellationToken)
         => new(ConnectionOpening(connection, eventData, result));
@@ -84,6 +95,13 @@ internal sealed class TransactionInterceptor<TContext>
         DbTransaction transaction, TransactionEndEventData eventData, CancellationToken cancellationToken)
     {
         TransactionCommitted(transaction, eventData);
+        return Task.CompletedTask;
+    }
+
+    public Task TransactionFailedAsync(
+        DbTransaction transaction, TransactionErrorEventData eventData, CancellationToken cancellationToken)
+    {
+        TransactionFailed(transaction, eventData);
         return Task.CompletedTask;
     }
 

@@ -19,8 +19,8 @@ public sealed class SqlFaults : DbCommandInterceptor, IDbTransactionInterceptor,
     /// <summary>Gets or sets a function that runs before each attempt to connect.</summary>
     public Func<Task> BeforeConnect { get; set; } = () => Task.CompletedTask;
 
-    /// <summary>Gets or sets a function that runs before a savepoint is released.</summary>
-    public Func<DbConnection, Task> BeforeSavepointRelease { get; set; } = _ => Task.CompletedTask;
+    /// <summary>Gets or sets a function that runs before a savepoint is released or rolled back to.</summary>
+    public Func<DbConnection, Task> BeforeSavepointEnd { get; set; } = _ => Task.CompletedTask;
 
     /// <summary>Returns true for the query with which the relay reads new rows.</summary>
     public static bool ReadsNewRows(string sql)
@@ -36,9 +36,13 @@ public sealed class SqlFaults : DbCommandInterceptor, IDbTransactionInterceptor,
     public async ValueTask<InterceptionResult> ReleasingSavepointAsync(
         DbTransaction transaction, TransactionEventData eventData, InterceptionResult result, CancellationToken cancellationToken = default)
     {
-        await BeforeSavepointRelease(transaction.Connection!);
+        await BeforeSavepointEnd(transaction.Connection!);
         return result;
     }
+
+    public ValueTask<InterceptionResult> RollingBackToSavepointAsync(
+        DbTransaction transaction, TransactionEventData eventData, InterceptionResult result, CancellationToken cancellationToken = default)
+        => ReleasingSavepointAsync(transaction, eventData, result, cancellationToken);
 
     public void FailNextCommit() => _commitsToFail = 1;
 
