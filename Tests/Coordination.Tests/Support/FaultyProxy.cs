@@ -24,6 +24,7 @@ internal sealed class FaultyProxy : IDisposable
     private Crash? _crash;
     private ConcurrentQueue<List<string>>? _recorded;
     private Task _repliesHeld = Task.CompletedTask;
+    private volatile bool _areSubscriptionsSilent;
 
     public FaultyProxy(string connectionString)
     {
@@ -65,6 +66,9 @@ internal sealed class FaultyProxy : IDisposable
 
     /// <summary>Holds all replies until a task completes. The commands that arrive meanwhile belong to one round trip.</summary>
     public void HoldReplies(Task until) => Volatile.Write(ref _repliesHeld, until);
+
+    /// <summary>Drops everything that the server sends on connections with a subscription, but keeps them open.</summary>
+    public void SilenceSubscriptions() => _areSubscriptionsSilent = true;
 
     /// <summary>Leads new connections to another server. Open connections stay where they are.</summary>
     public void Redirect(string connectionString) => _server = RedisConnectionString.Parse(connectionString);
@@ -109,6 +113,7 @@ internal sealed class FaultyProxy : IDisposable
         var toServer = _server.Ssl
             ? await NodeTls.AuthenticateAsync(server.GetStream(), _server, _server.EndPoints[0], _closed.Token) : server.GetStream();
         Fault? losing = null;
+        var hasSubscribed = false;
         await Task.WhenAny(RequestsAsync(), RepliesAsync());
 
         async Task RequestsAsync()
@@ -120,6 +125,7 @@ internal sealed class FaultyProxy : IDisposable
                 unsent += Encoding.Latin1.GetString(buffer, 0, read);
                 var (length, isCrashed) = Forwardable(unsent);
                 (var commands, unsent) = (unsent[..length], unsent[length..]);
+                hasSubscribed |= commands.Contains("\nSUBSCRIBE\r", StringComparison.Ordinal);
                 if (_fault is { } fault && commands.Contains(fault.Text, StringComparison.Ordinal)
                     && Interlocked.CompareExchange(ref _fault, null, fault) == fault)
                 {
@@ -153,6 +159,10 @@ internal sealed class FaultyProxy : IDisposable
                     await (fault.Meanwhile?.Invoke() ?? Task.CompletedTask);
                     fault.Happened.SetResult();
                     return;
+                }
+                if (_areSubscriptionsSilent && hasSubscribed)
+                {
+                    continue;
                 }
                 await Volatile.Read(ref _repliesHeld);
                 await toClient.WriteAsync(buffer.AsMemory(0, read));

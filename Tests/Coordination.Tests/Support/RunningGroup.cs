@@ -53,6 +53,9 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
     /// <summary>Gets the time by which each reply of the first partition is delayed.</summary>
     public TimeSpan Latency { get; init; }
 
+    /// <summary>Gets whether each idle heartbeat offers a worker, as it does when it coincides with a message or a timer.</summary>
+    public bool OffersWorkerWhenIdle { get; init; }
+
     public Coordination.Queue.Consumer Consumer { get; }
 
     public IReadOnlyCollection<Delivered<T>> Received => _received;
@@ -113,6 +116,10 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
             if (group.IsCutOff)
             {
                 throw new IOException("The test has cut the consumer off.");
+            }
+            if (group.OffersWorkerWhenIdle && request.IsIdle)
+            {
+                request = request with { Workers = 1 };
             }
             var reply = await queue.ExchangeAsync(request, cancellationToken);
             await Task.Delay(request.Partition == 0 ? group.Latency : TimeSpan.Zero, cancellationToken);

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using Microsoft.Extensions.Logging.Abstractions;
+using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Queue.Exchange;
 
@@ -37,7 +38,7 @@ public sealed class IdleTests(ReplicaFixture redis) : IClassFixture<ReplicaFixtu
     {
         var topic = Numbered.Topic("{unannounced}");
         var replica = redis.Redis[redis.Redis.Topology.Replicas[0]];
-        await using var group = new RunningGroup<Numbered>(_client, topic, Options);
+        await using var group = new RunningGroup<Numbered>(_client, topic, Options) { OffersWorkerWhenIdle = true };
         await group.Woken.WaitAsync(1);
         await CountFromZeroUntilExchangesAsync(8);
         await CountFromZeroUntilExchangesAsync(1);
@@ -110,6 +111,40 @@ public sealed class IdleTests(ReplicaFixture redis) : IClassFixture<ReplicaFixtu
         await UntilSharedAsync(monitor, topic);
 
         await _client.Database.StreamAddAsync(topic.Key, topic.Encode(new Numbered(1), "1"));
+
+        await Eventually.TrueAsync(async () => await monitor.ReadAsync(topic.Type.Stream, default) is [{ Lag: 1 }], "the lag is 1");
+    }
+
+    [Fact]
+    public async Task Heartbeat_announces_an_event_that_no_message_has_announced()
+    {
+        var topic = Numbered.Topic("{found}");
+        await using var group = new RunningGroup<Numbered>(_client, topic, Options);
+        await group.Woken.WaitAsync(1);
+        await CountFromZeroUntilExchangesAsync(8);
+        var announced = new TestSignal("Announced");
+        var channel = RedisChannel.Literal(StreamKeys.ChannelOf(topic.Key));
+        await _client.Connection.GetSubscriber().SubscribeAsync(channel, (_, _) => announced.Raise());
+
+        await _client.Database.StreamAddAsync(topic.Key, topic.Encode(new Numbered(1), "1"));
+
+        await group.AcknowledgedAsync(1);
+        await announced.WaitAsync(1);
+    }
+
+    [Fact]
+    public async Task Shared_status_shows_a_change_while_its_subscription_is_silently_cut()
+    {
+        // With eight partitions, a reading would outlive this test.
+        var topic = Numbered.Topic("cut", 8);
+        await _client.GroupsOf(topic).CreateAsync(topic.Name, "g", StartPosition.Beginning);
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var watcher = await TestClient.ConnectAsync(proxy.ConnectionString);
+        await using var monitor = new GroupMonitor(watcher.Deployment, NullLogger.Instance);
+        await UntilSharedAsync(monitor, topic);
+
+        proxy.SilenceSubscriptions();
+        await _client.PublishAsync(topic, new Numbered(1));
 
         await Eventually.TrueAsync(async () => await monitor.ReadAsync(topic.Type.Stream, default) is [{ Lag: 1 }], "the lag is 1");
     }

@@ -109,6 +109,8 @@ internal sealed class RedisPrimary(
     /// <summary>Gets the object that finds out why the shared connection cannot be opened.</summary>
     public ConnectionDiagnosis Diagnosis => field ??= new(options, Clock);
 
+    public SubscriptionProbe SubscriptionProbe => field ??= new(this);
+
     /// <summary>Gets the options of the shared connection.</summary>
     public ConfigurationOptions Options => options();
 

@@ -16,6 +16,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
     private readonly ReadOnlyMemory<byte> _settings = ToJson(json => WriteSettings(json, group, part, channelPrefix));
     private List<EventFormat> _readable = [];
     private long _sequence;
+    private bool _knowsBacklog;
 
     /// <returns>The reply; null if the group does not exist.</returns>
     public async Task<ExchangeReply?> RunAsync(
@@ -30,7 +31,9 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         Predicate<RedisResult>? isUnchanged = request.IsIdle ? IsUnchanged : null;
         var result = await writer.RunAsync(s_exchange, [.. keys], arguments, durability, isUnchanged, cancellationToken)
             .ConfigureAwait(false);
-        return result.IsNull ? null : ReadReply(result);
+        var reply = result.IsNull ? null : ReadReply(result);
+        _knowsBacklog = reply is { HasMore: true };
+        return reply;
     }
 
     // Handing out a run is a write, so such a reply has no run either.
@@ -127,6 +130,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         json.WriteNumber("workers", request.Workers);
         json.WriteNumber("runLength", request.RunLength);
         json.WriteBoolean("isIdle", request.IsIdle);
+        json.WriteBoolean("knowsBacklog", _knowsBacklog);
         if (request.Held is { } held)
         {
             json.WriteStartArray("held");

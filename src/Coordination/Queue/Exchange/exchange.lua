@@ -106,7 +106,9 @@ local is_busy = work.has_more or info['pending'] > 0 or settled.held_until > cal
 if request.held and is_busy then redis.call('HSET', state, 'seen', call.now) end
 
 -- If a heartbeat finds work, no message may have announced it. Other consumers and monitors would still consider the group idle.
-local was_unannounced = request.isIdle and #work.runs > 0
+-- Such a heartbeat usually offers no workers, so it gets no run.
+local has_found_work = work.has_more or #work.runs > 0
+local was_unannounced = request.isIdle and has_found_work and not request.knowsBacklog
 local has_work_for_others = (work.has_more and tickets.has_new_turns()) or settled.has_new_unreadable
 if was_unannounced or has_work_for_others then wake_consumers(settings.channel) end
 

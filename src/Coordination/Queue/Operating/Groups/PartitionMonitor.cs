@@ -29,17 +29,16 @@ internal sealed class PartitionMonitor : IAsyncDisposable
         _listening = new(this, KeepListeningAsync);
     }
 
-    private bool ReceivesWakeUps => _isSubscribed && _deployment.PrimaryOf(_part.Key).Connection.IsConnected;
-
     /// <summary>Returns the state of each group, without the number of its consumers.</summary>
     public async Task<IReadOnlyList<ConsumerGroupStatus>> ReadAsync(EventStream stream, CancellationToken cancellationToken)
     {
-        var wakeUps = Interlocked.Read(ref _wakeUps);
-        if (_idle is { Expiry.HasPassed: false } idle && idle.WakeUps == wakeUps && ReceivesWakeUps)
+        if (_idle is { } idle && await IsCurrentAsync(idle, cancellationToken).ConfigureAwait(false))
         {
             return idle.Groups;
         }
 
+        _idle = null;
+        var wakeUps = Interlocked.Read(ref _wakeUps);
         await stream.Layout.EnsureAsync(_deployment, store: false, cancellationToken).ConfigureAwait(false);
         var names = await RedisGroup.ListNamesAsync(_deployment, [_part], cancellationToken).ConfigureAwait(false);
         var reading = names.Select(name => new RedisGroup(_deployment, _part, name).ReadAsync(cancellationToken));
@@ -60,6 +59,18 @@ internal sealed class PartitionMonitor : IAsyncDisposable
 
     // With more partitions, each is read less often, so that an idle stream costs about the same.
     private static TimeSpan MaxAgeIn(EventStream stream) => TimeSpan.FromSeconds(Math.Min(10 * stream.Parts.Count, 60));
+
+    private async Task<bool> IsCurrentAsync(IdleReading idle, CancellationToken cancellationToken)
+    {
+        var primary = _deployment.PrimaryOf(_part.Key);
+        if (idle.Expiry.HasPassed || !_isSubscribed || !primary.Connection.IsConnected)
+        {
+            return false;
+        }
+
+        var isAlive = await primary.SubscriptionProbe.IsAliveAsync(cancellationToken).ConfigureAwait(false);
+        return isAlive && idle.WakeUps == Interlocked.Read(ref _wakeUps);
+    }
 
     private Task KeepListeningAsync(CancellationToken stopping) => Loop.KeepRunningAsync(
         s_subscribePause,
