@@ -54,7 +54,8 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         async Task<bool> HasAnyOfFamilyAsync(MarkKey[] family)
         {
             var keys = Array.ConvertAll(family, mark => (RedisKey)mark.Key);
-            var counting = QueryAsync(family[0].Key, database => database.KeyExistsAsync(keys, CommandFlags.DemandMaster), cancellationToken);
+            var counting = QueryAsync(
+                family[0].Key, database => database.KeyExistsAsync(keys, CommandFlags.DemandMaster), cancellationToken);
             return await counting.ConfigureAwait(false) > 0 || await IsAnyArchivedAsync(family, cancellationToken).ConfigureAwait(false);
         }
     }
