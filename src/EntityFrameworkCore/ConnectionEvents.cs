@@ -11,8 +11,8 @@ internal sealed class ConnectionEvents
 {
     private static readonly ConditionalWeakTable<DbConnection, ConnectionEvents> s_all = [];
 
-    // Each action restores the state that another context had before the latest SaveChanges.
-    private List<Action> _restoreOthers = [];
+    // The state that each other context had before the latest SaveChanges.
+    private List<PendingEvents.Snapshot> _othersBeforeSave = [];
 
     public HashSet<PendingEvents> Contexts { get; } = [];
 
@@ -55,7 +55,7 @@ internal sealed class ConnectionEvents
     /// <remarks>Such a call returns to a savepoint of its own, which EF Core reports like one of the application.</remarks>
     public void WatchSaves(DbContext database)
     {
-        _restoreOthers = [];
+        _othersBeforeSave = [];
         SavepointFailure = null;
         database.SavedChanges -= OnSaved;
         database.SavedChanges += OnSaved;
@@ -68,12 +68,12 @@ internal sealed class ConnectionEvents
     private void OnSaving(object? database, EventArgs e)
     {
         SavepointFailure = null;
-        _restoreOthers = [.. Contexts.Where(events => events.Context != database).Select(events => events.CaptureState())];
+        _othersBeforeSave = [.. Contexts.Where(events => events.Context != database).Select(events => events.CaptureState())];
     }
 
     private void OnSaveFailed(object? database, EventArgs e)
     {
-        _restoreOthers.ForEach(restore => restore());
+        _othersBeforeSave.ForEach(snapshot => snapshot.Restore());
         ThrowIfSavepointFailed();
     }
 

@@ -1,4 +1,5 @@
 using System.Data.Common;
+using System.Diagnostics.CodeAnalysis;
 using System.Transactions;
 using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
@@ -10,17 +11,28 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.EntityFrameworkCore;
 
 /// <summary>Follows each event of one context until it is saved, or logged as discarded. Not safe for concurrent use.</summary>
-/// <remarks>EF Core saves only the rows in its change tracker, which the application can clear without any notification.</remarks>
+/// <remarks>
+/// EF Core saves only the rows in its change tracker, which the application can clear without any notification.
+/// <para>
+/// <see cref="Add"/> makes a row unsaved, <see cref="BeginSave"/> makes it part of a save, and a successful save forgets it.
+/// After <see cref="OnSaveAborted"/>, it is unsaved again, and the same save may be repeated. After <see cref="OnRolledBack"/>
+/// or the end of its transaction, it is stale: the application must clear it before it adds or saves another event.
+/// </para>
+/// <para>A transaction is an <see cref="IDbContextTransaction"/> or an ambient one, which have no common type.</para>
+/// </remarks>
 internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions options) : IResettableService, IDisposable
 {
+    // Stands for a transaction that was rolled back. It never equals the open one.
+    private static readonly object s_rolledBack = new();
+
     private readonly DbContext _database = current.Context;
     private readonly List<OutboxEvent> _rows = [];
 
     // The rows that are not part of a running or successful SaveChanges.
     private readonly HashSet<OutboxEvent> _unsaved = [];
 
-    // The transaction in which the running SaveChanges has locked its keys.
-    private object? _lockedIn;
+    // The transaction of the running SaveChanges, which has locked its keys; null if none is running.
+    private object? _savingIn;
 
     // The transaction that was open when the last row was added; null if there was none.
     private object? _addedIn;
@@ -53,6 +65,9 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
 
     private object? OpenTransaction => (object?)_database.Database.CurrentTransaction ?? AmbientTransaction;
 
+    [MemberNotNullWhen(true, nameof(_savingIn))]
+    private bool IsSaving => _savingIn is not null;
+
     private bool HasTransactionEnded => _addedIn is not null && !_addedIn.Equals(OpenTransaction);
 
     public static PendingEvents? Find(DbContext? database) => database?.GetInfrastructure().GetService<PendingEvents>();
@@ -81,45 +96,20 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
 
     public void Add(OutboxEvent row)
     {
-        var hasLaterTransactionEnded = _startedAfterAdding is { } id && id != _database.Database.CurrentTransaction?.TransactionId;
-        if (_hasFailed || HasTransactionEnded || hasLaterTransactionEnded)
-        {
-            ThrowIfAnyRowRemains();
-        }
-
+        ThrowIfEarlierRowsAreStale();
         if (_rows.Count > 0 && !IsAdded(_rows[0]))
         {
             RemoveFinishedRows();
         }
 
         GuardAmbientTransaction();
-        var entry = _database.Add(row);
-        if (!entry.Property(added => added.Id).IsTemporary)
-        {
-            entry.State = EntityState.Detached;
-            throw new InvalidOperationException(
-                "The database must generate OutboxEvent.Id when it inserts the row, because the id decides the order. "
-                + "At the end of OnModelCreating, make it an identity column instead of using HiLo or ValueGeneratedNever.");
-        }
-
-        _rows.Add(row);
-        _unsaved.Add(row);
+        Track(row);
         JoinConnection(hasTransaction: DbTransaction is not null);
         _addedIn = OpenTransaction;
         _startedAfterAdding = null;
         _hasFailed = false;
-        _lockedIn = null;
-        if (_database.Database.AutoTransactionBehavior == AutoTransactionBehavior.WhenNeeded)
-        {
-            // EF Core sends a single statement without a transaction, which would release the key's lock too early.
-            _database.Database.AutoTransactionBehavior = AutoTransactionBehavior.Always;
-        }
-
-        // A pool removes these handlers when it takes the context back.
-        _database.SavedChanges -= OnSaved;
-        _database.SavedChanges += OnSaved;
-        _database.SaveChangesFailed -= OnFailed;
-        _database.SaveChangesFailed += OnFailed;
+        _savingIn = null;
+        PrepareSaves();
     }
 
     /// <summary>Makes the events visible to all contexts that can commit on this context's connection.</summary>
@@ -146,7 +136,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
     /// <returns>The command that must lock the events' keys first; null if no key needs a lock.</returns>
     public DbCommand? BeginSave(DbCommand save)
     {
-        if (_lockedIn is not null && _lockedIn.Equals(OpenTransaction))
+        if (IsSaving && _savingIn.Equals(OpenTransaction))
         {
             return null;
         }
@@ -162,7 +152,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
             ThrowIfAnyRowRemains();
         }
 
-        _lockedIn = OpenTransaction ?? throw new InvalidOperationException(
+        _savingIn = OpenTransaction ?? throw new InvalidOperationException(
             "Events need a transaction, but AutoTransactionBehavior prevents it. Begin a transaction first.");
         _isSaveRolledBack = false;
         GuardAmbientTransaction();
@@ -180,13 +170,13 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
     public void OnSaveAborted()
     {
         _unsaved.UnionWith(_rows.Where(IsAdded));
-        if (_lockedIn is not null && !_isSaveRolledBack && HasUnsaved)
+        if (IsSaving && !_isSaveRolledBack && HasUnsaved)
         {
-            PreventCommit(_lockedIn);
+            PreventCommit(_savingIn);
         }
 
         _hasFailed = true;
-        _lockedIn = null;
+        _savingIn = null;
     }
 
     /// <summary>Treats the unsaved events like those of a transaction that has ended.</summary>
@@ -195,24 +185,15 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         _isSaveRolledBack = true;
 
         // A failing SaveChanges returns to a savepoint of its own, and may be repeated.
-        if (_lockedIn is null)
+        if (!IsSaving)
         {
-            _addedIn = new object();
+            _addedIn = s_rolledBack;
             _partlySavedIn = null;
         }
     }
 
-    /// <summary>Returns an action that undoes any later call of <see cref="OnRolledBack"/>.</summary>
-    public Action CaptureState()
-    {
-        var addedIn = _addedIn;
-        var partlySavedIn = _partlySavedIn;
-        return () =>
-        {
-            _addedIn = addedIn;
-            _partlySavedIn = partlySavedIn;
-        };
-    }
+    /// <summary>Returns the state that <see cref="OnRolledBack"/> changes.</summary>
+    public Snapshot CaptureState() => new(this, _addedIn, _partlySavedIn);
 
     /// <summary>Clears the change tracker, without a warning about its unsaved events.</summary>
     public void DiscardChanges()
@@ -244,7 +225,46 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         _connection = null;
         _guard = null;
         _partlySavedIn = null;
-        _lockedIn = null;
+        _savingIn = null;
+    }
+
+    private void ThrowIfEarlierRowsAreStale()
+    {
+        var hasLaterTransactionEnded = _startedAfterAdding is { } id && id != _database.Database.CurrentTransaction?.TransactionId;
+        if (_hasFailed || HasTransactionEnded || hasLaterTransactionEnded)
+        {
+            ThrowIfAnyRowRemains();
+        }
+    }
+
+    private void Track(OutboxEvent row)
+    {
+        var entry = _database.Add(row);
+        if (!entry.Property(added => added.Id).IsTemporary)
+        {
+            entry.State = EntityState.Detached;
+            throw new InvalidOperationException(
+                "The database must generate OutboxEvent.Id when it inserts the row, because the id decides the order. "
+                + "At the end of OnModelCreating, make it an identity column instead of using HiLo or ValueGeneratedNever.");
+        }
+
+        _rows.Add(row);
+        _unsaved.Add(row);
+    }
+
+    private void PrepareSaves()
+    {
+        if (_database.Database.AutoTransactionBehavior == AutoTransactionBehavior.WhenNeeded)
+        {
+            // EF Core sends a single statement without a transaction, which would release the key's lock too early.
+            _database.Database.AutoTransactionBehavior = AutoTransactionBehavior.Always;
+        }
+
+        // A pool removes these handlers when it takes the context back.
+        _database.SavedChanges -= OnSaved;
+        _database.SavedChanges += OnSaved;
+        _database.SaveChangesFailed -= OnFailed;
+        _database.SaveChangesFailed += OnFailed;
     }
 
     private void PreventCommit(object transaction)
@@ -320,9 +340,19 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
     {
         RemoveFinishedRows();
         _hasFailed = false;
-        _lockedIn = null;
+        _savingIn = null;
 
         // An interceptor of the application may have added an event after the save.
         _guard?.IsSaved = !HasUnsaved;
+    }
+
+    /// <summary>The transactions that a context's events belonged to at one moment.</summary>
+    internal sealed class Snapshot(PendingEvents events, object? addedIn, object? partlySavedIn)
+    {
+        public void Restore()
+        {
+            events._addedIn = addedIn;
+            events._partlySavedIn = partlySavedIn;
+        }
     }
 }
