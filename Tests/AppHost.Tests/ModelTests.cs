@@ -183,7 +183,7 @@ public sealed class ModelTests
     public void Node_count_and_startup_order_match_the_options()
     {
         var builder = OwnModel.Create("executable");
-        var redis = builder.AddRedisSentinel("data").WithReplicas(1).WithSentinels(5, quorum: 4).Resource;
+        var redis = builder.AddRedisSentinel("data").WithReplicas(1).WithSentinels(5).Resource;
 
         Assert.Equal(
             ["data-1", "data-2", "data-sentinel-1", "data-sentinel-2", "data-sentinel-3", "data-sentinel-4", "data-sentinel-5"],
@@ -192,13 +192,11 @@ public sealed class ModelTests
         Assert.Equal([], Waits(redis.Nodes[0]));
         Assert.Equal(["data-1"], Waits(redis.Nodes[1]));
         Assert.All(redis.Nodes.Skip(2), sentinel => Assert.Equal(["data-1", "data-2"], Waits(sentinel)));
-        Assert.Equal(4, redis.Options.EffectiveQuorum);
+        Assert.Equal(3, redis.Options.EffectiveQuorum);
 
         Assert.Equal(TimeSpan.FromSeconds(20), builder.CreateResourceBuilder(redis)
             .WithTopology(o => o with { DownAfter = TimeSpan.FromSeconds(20) })
             .Resource.Options.EffectiveFailoverTimeout);
-        Assert.Equal("Quorum", Assert.Throws<ArgumentException>(() => builder.CreateResourceBuilder(redis).WithSentinels(3, quorum: 4))
-            .ParamName);
         Assert.Equal("DownAfter",
             Assert.Throws<ArgumentException>(
                 () => builder.CreateResourceBuilder(redis).WithTopology(o => o with { DownAfter = TimeSpan.FromSeconds(1) })).ParamName);

@@ -42,7 +42,6 @@ public sealed partial class ConfigurationSchemaTests
         redis["properties"]!["Health"] = SectionOf(typeof(ServerHealthOptions));
 
         var consumer = SectionOf(typeof(ConsumerGroupOptions));
-        consumer["properties"]!["Name"] = new JsonObject { ["type"] = "string", ["description"] = "The name of this instance." };
         consumer["properties"]!["Health"] = SectionOf(typeof(ConsumerHealthOptions));
 
         // Any other name is a consumer group, which has the same options.

@@ -164,16 +164,10 @@ public abstract class ProductionLimitCases : TestHosts
                 .AddHandler<T, Noter<T>>("bank").Services.AddSingleton(Notes));
     }
 
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task Group_skips_a_type_if_its_options_say_so(bool isNamed)
+    [Fact]
+    public async Task Group_skips_a_type_if_its_options_say_so()
     {
-        await StartHandlerAsync(group =>
-        {
-            group.SkipOtherEvents = !isNamed;
-            group.SkippedEvents.Add(isNamed ? "audited" : "other");
-        });
+        await StartHandlerAsync(group => group.SkippedEvents.Add("audited"));
         var other = await StartAsync(redis => redis.ConfigureEvent<Audited>(events => events.Stream = Stream));
 
         await other.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Audited("skipped"));

@@ -32,11 +32,11 @@ public sealed class DistributedLockProvider(
     /// <param name="name">The name of the semaphore.</param>
     /// <param name="maxCount">
     /// The maximum number of concurrent holders. With a higher number, the semaphore still admits only
-    /// <see cref="SemaphoreProvider.MaxPermits"/>. All clients of a semaphore must use the same number.
+    /// <see cref="ISemaphoreProvider.MaxPermits"/>. All clients of a semaphore must use the same number.
     /// </param>
     /// <exception cref="ArgumentOutOfRangeException"><paramref name="maxCount"/> is less than 1.</exception>
     public IDistributedSemaphore CreateSemaphore(string name, int maxCount)
-        => new LeaseLock(name, semaphores.WithPermits(Math.Min(maxCount, SemaphoreProvider.MaxPermits)), maxCount);
+        => new LeaseLock(name, semaphores.WithPermits(Math.Min(maxCount, ISemaphoreProvider.MaxPermits)), maxCount);
 
     private sealed class LeaseLock(string name, ILeaseProvider leases, int maxCount = 1)
         : IDistributedLock, IDistributedSemaphore

@@ -53,13 +53,9 @@ public static class OutboxBuilderExtensions
         });
         services.TryAddEnumerable(
             ServiceDescriptor.Singleton(typeof(IDbContextOptionsConfiguration<>), typeof(TransactionInterceptor<>)));
-        if (!options.DisableHealthChecks)
-        {
-            var check = new HealthCheckRegistration(
-                $"outbox:{name}", provider => new OutboxHealthCheck(OutboxOf(provider)), HealthStatus.Degraded, ["ready"]);
-            services.AddHealthChecks().Add(check);
-        }
-
+        var check = new HealthCheckRegistration(
+            $"outbox:{name}", provider => new OutboxHealthCheck(OutboxOf(provider)), HealthStatus.Degraded, ["ready"]);
+        services.AddHealthChecks().Add(check);
         return redis;
 
         static Outbox OutboxOf(IServiceProvider provider) => provider.GetRequiredService<Outbox<TContext>>();

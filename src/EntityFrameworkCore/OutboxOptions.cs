@@ -9,19 +9,19 @@ public sealed class OutboxOptions
     /// Gets or sets how often the relay checks the outbox if no commit wakes it, for example because the writer has
     /// crashed. Default 5 s, from 10 ms to 30 days.
     /// </summary>
-    public TimeSpan PollInterval { get; set; } = TimeSpan.FromSeconds(5);
+    internal TimeSpan PollInterval { get; set; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
     /// Gets or sets the time after which another instance replaces a relay that has crashed, or whose database
     /// calls keep failing. Default 10 s, in the range of <see cref="LeaseOptions.Ttl"/>.
     /// </summary>
-    public TimeSpan LeaseTtl { get; set; } = TimeSpan.FromSeconds(10);
+    internal TimeSpan LeaseTtl { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
     /// Gets or sets how long the relay and the health check wait for a database call, including the retries of an
     /// execution strategy. Default 30 s, from 10 ms to 30 days.
     /// </summary>
-    public TimeSpan DatabaseTimeout { get; set; } = TimeSpan.FromSeconds(30);
+    internal TimeSpan DatabaseTimeout { get; set; } = TimeSpan.FromSeconds(30);
 
     /// <summary>
     /// Gets or sets how long an event may wait in the outbox before the health check is degraded. Default 1 min, from
@@ -34,9 +34,6 @@ public sealed class OutboxOptions
     /// Default 7 days, from 1 min to 10 years.
     /// </summary>
     public TimeSpan InboxRetentionPeriod { get; set; } = TimeSpan.FromDays(7);
-
-    /// <summary>Gets or sets a value indicating whether the health check is left out. Default false.</summary>
-    public bool DisableHealthChecks { get; set; }
 
     internal void Validate()
     {

@@ -51,19 +51,15 @@ public static class RedisSentinelBuilderExtensions
         int count)
         => builder.WithTopology(o => o with { Replicas = count });
 
-    /// <summary>Sets the number of Sentinels. Default 3.</summary>
+    /// <summary>Sets the number of Sentinels. Default 3. A failover needs a majority of them.</summary>
     /// <param name="builder">The resource builder for the deployment.</param>
     /// <param name="count">The number of Sentinels. With 0, there is no failover.</param>
-    /// <param name="quorum">
-    /// The number of Sentinels that must consider the primary down before a failover starts. Null, the default, means a majority.
-    /// </param>
     /// <returns>The same builder.</returns>
-    /// <exception cref="ArgumentException">The number is negative, or the quorum is not between 1 and the number of Sentinels.</exception>
+    /// <exception cref="ArgumentException">The number is negative.</exception>
     public static IResourceBuilder<RedisSentinelResource> WithSentinels(
         this IResourceBuilder<RedisSentinelResource> builder,
-        int count,
-        int? quorum = null)
-        => builder.WithTopology(o => o with { Sentinels = count, Quorum = quorum });
+        int count)
+        => builder.WithTopology(o => o with { Sentinels = count });
 
     private static IResourceBuilder<RedisSentinelResource> Add(
         IDistributedApplicationBuilder builder,

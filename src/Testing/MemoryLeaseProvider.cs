@@ -81,7 +81,7 @@ internal sealed class MemoryLeaseProviders(MemoryState state) : ISharedLeaseProv
 
     public ILeaseProvider WithPermits(int permits)
     {
-        OptionRange.Check(permits, 1, SemaphoreProvider.MaxPermits);
+        OptionRange.Check(permits, 1, ISemaphoreProvider.MaxPermits);
         return new MemoryLeaseProvider(state, new("semaphore", Permits: permits), this);
     }
 }

@@ -90,7 +90,7 @@ public abstract class SemaphoreCases(IRedisFixture redis)
     [Theory]
     [InlineData(0)]
     [InlineData(-1)]
-    [InlineData(SemaphoreProvider.MaxPermits + 1)]
+    [InlineData(ISemaphoreProvider.MaxPermits + 1)]
     public async Task Permit_count_out_of_range_is_rejected(int permits)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -254,13 +254,11 @@ public sealed class AclTests
         }, "all events have ended");
     }
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task ACL_rules_allow_channel_messages(bool isSharded)
+    [Fact]
+    public async Task ACL_rules_allow_channel_messages()
     {
         await using var own = await StartAsync("channels");
-        await using var host = await HostAsync(own, "channels", app => app.ConfigureChannel<Said>(channel => channel.Sharded = isSharded));
+        await using var host = await HostAsync(own, "channels");
         var listener = new Listener();
 
         await using (await host.Get<IChannels>().SubscribeAsync(listener))

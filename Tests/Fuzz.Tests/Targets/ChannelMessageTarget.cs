@@ -6,7 +6,7 @@ namespace AspireRedis.Fuzzing.Targets;
 /// <summary>Messages on a pub/sub channel. Any client with permission to publish can send any content.</summary>
 internal sealed partial class ChannelMessageTarget : IFuzzTarget
 {
-    private static readonly ChannelType s_topic = new("order-changed", false, 1, ChannelJson.Default.OrderChanged);
+    private static readonly ChannelType s_topic = new("order-changed", 1, ChannelJson.Default.OrderChanged);
 
     public string Name => "channel-message";
 

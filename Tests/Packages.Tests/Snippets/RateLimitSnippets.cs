@@ -77,7 +77,6 @@ internal static class RateLimitSnippets
             Policy = "supplier",
             PermitLimit = 5,
             QueueLimit = 100,
-            QueueTimeout = TimeSpan.FromSeconds(10),
         };
         await using var supplier = limiters.Create(limit, partition: "");
 

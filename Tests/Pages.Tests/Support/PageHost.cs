@@ -61,6 +61,7 @@ internal sealed class PageHost : IAsyncDisposable
         // The output folder has the appsettings.json of the AppHost, whose host filter would reject these requests first.
         builder.Configuration["AllowedHosts"] = "*";
         builder.Configuration["urls"] = "http://127.0.0.1:0";
+        builder.Configuration["Operations:TraceUrl"] = "https://traces.example/detail/";
         var audit = new LogLines();
         builder.Logging.ClearProviders().AddProvider(audit).AddFilter((category, _) => category == "AspireRedis.Audit");
         builder.Services.AddSingleton(audit).AddSingleton<Mailer>();
@@ -97,7 +98,6 @@ internal sealed class PageHost : IAsyncDisposable
     public static void Protect(OperatorPageOptions page)
     {
         (page.ViewPolicy, page.ActionPolicy, page.AsksForToken) = ("viewers", "operators", true);
-        page.TraceUrl = new Uri("https://traces.example/detail/");
         page.Records.UnionWith(["purchase", "wallet"]);
         page.HiddenFields.UnionWith(["password", "number"]);
     }

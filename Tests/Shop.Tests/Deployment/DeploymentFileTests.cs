@@ -11,10 +11,11 @@ namespace AspireRedis.Shop.Tests.Deployment;
 public sealed partial class DeploymentFileTests
 {
     [Theory]
-    [InlineData(RedisRole.Primary, "servers.acl", "server.conf")]
-    [InlineData(RedisRole.Sentinel, "sentinels.acl", "sentinel.conf")]
-    public async Task Redis_has_the_same_users_and_settings_as_in_development(RedisRole role, string users, string settings)
+    [InlineData(false, "servers.acl", "server.conf")]
+    [InlineData(true, "sentinels.acl", "sentinel.conf")]
+    public async Task Redis_has_the_same_users_and_settings_as_in_development(bool isSentinel, string users, string settings)
     {
+        var role = isSentinel ? RedisRole.Sentinel : RedisRole.Primary;
         var topology = RedisTopology.Create(new RedisTopologyOptions { Persistence = RedisPersistence.AofAlways }.ForShop());
         var lines = topology.ConfigurationText(topology.Nodes.First(n => n.Role == role), "/data")
             .Split('\n', StringSplitOptions.RemoveEmptyEntries);

@@ -42,7 +42,7 @@ public sealed class ManagedServiceTests
     [InlineData("amr-oss-tls", "durability Replica: .*0 of 1.*")]
     [InlineData("amr-nonclustered", "")]
     [InlineData("redis-cloud-essentials", NoWait)]
-    [InlineData("upstash", "sharded channels: .*unknown command.*")]
+    [InlineData("upstash", "")]
     [InlineData("heroku", "")]
     [InlineData("idle", "")]
     [InlineData("few-connections", "")]

@@ -46,7 +46,7 @@ public sealed class IdempotencyOptions
     /// Gets or sets how long a request waits for a concurrent one with the same key, before it gets status 409. The
     /// default is 10 s.
     /// </summary>
-    public TimeSpan WaitTimeout { get; set; } = TimeSpan.FromSeconds(10);
+    internal TimeSpan WaitTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
     /// Gets or sets the types of the claims that together identify a signed-in caller, such as <c>tid</c> and

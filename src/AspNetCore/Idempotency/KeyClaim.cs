@@ -23,7 +23,7 @@ internal sealed class KeyClaim(
 {
     private const int MaxPauseMilliseconds = 200;
 
-    // After a crash, the claim must expire before a repetition stops waiting, by default after 10 s.
+    // After a crash, the claim must expire before a repetition stops waiting, which it does after 10 s.
     private static readonly TimeSpan s_timeToLive = TimeSpan.FromSeconds(7);
     private static readonly TimeSpan s_renewInterval = s_timeToLive / 4;
     private static readonly TimeSpan s_releaseTimeout = TimeSpan.FromSeconds(1);

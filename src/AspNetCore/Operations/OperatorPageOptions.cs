@@ -36,10 +36,10 @@ public sealed class OperatorPageOptions
     public ISet<string> Records { get; } = new SortedSet<string>(StringComparer.Ordinal);
 
     /// <summary>
-    /// Gets or sets the URL to which the page appends a trace id, to link to the trace; null for no links. Default: the
+    /// Gets the URL to which the page appends a trace id, to link to the trace; null for no links. It comes from the
     /// setting <c>Operations:TraceUrl</c>, which <c>WithOperatorPage</c> provides in an AppHost.
     /// </summary>
-    public Uri? TraceUrl { get; set; }
+    internal Uri? TraceUrl { get; init; }
 
     /// <summary>
     /// Gets or sets the connection name of the deployment to show. If null (the default), the page shows the first

@@ -30,7 +30,7 @@ public sealed record LeaseOptions
     /// Gets or sets a value indicating whether the library renews the lease in the background until you dispose it. The
     /// default is true.
     /// </summary>
-    public bool AutoRenew { get; set; } = true;
+    internal bool AutoRenew { get; set; } = true;
 
     /// <summary>
     /// Gets or sets the maximum time to wait if the lease is held, up to 30 days. Use zero to try only once, or
@@ -57,7 +57,7 @@ public sealed record LeaseOptions
     /// had several waiters. A waiter that confirms too late moves to the end of the queue.
     /// The default is 1 s, and the range is 10 ms to 1 minute.
     /// </summary>
-    public TimeSpan HandoffTimeout { get; set; } = TimeSpan.FromSeconds(1);
+    internal TimeSpan HandoffTimeout { get; set; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
     /// Gets or sets a value specifying whether acquiring a lease also waits until replicas have received it. The
@@ -78,7 +78,7 @@ public sealed record LeaseOptions
     /// lease as soon as the standby region becomes active, because the former holder can no longer write. If it is
     /// false, they must wait until the lease expires.
     /// </remarks>
-    public bool OnlyFencedWrites { get; set; }
+    internal bool OnlyFencedWrites { get; set; }
 
     /// <summary>
     /// Gets or sets a value indicating whether the Redis key of an exclusive lease is exactly its name. The default is

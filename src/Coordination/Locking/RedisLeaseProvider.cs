@@ -9,7 +9,7 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// Callers in all instances get the lease in FIFO order. Pub/sub messages wake waiting callers, so nothing polls. If a
 /// message is lost, the waiter tries again when the previous lease expires. If an instance dies, its waiters delay the
-/// others only once, by <see cref="LeaseOptions.HandoffTimeout"/>.
+/// others only once, by one second.
 /// <para>
 /// Other clients can acquire the same key, with <c>SET key token NX PX ttl</c> and compare-and-delete. They do not join
 /// the queue, so they may overtake waiters. They also send no message when they release a lease. Waiters then try again

@@ -5,8 +5,8 @@ namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Limits the number of permits that are in use at the same time, in all instances together. Dispose the lease to
-/// return its permits. Until then, the library renews them; if the instance fails, they expire. Callers from all
-/// instances share one queue, and the oldest caller is served first.
+/// return its permits. Until then, the library renews them; if the instance fails, they expire after 10 s. Callers from
+/// all instances share one queue, and the oldest caller is served first.
 /// </summary>
 public sealed record ConcurrencyLimit : RedisRateLimit
 {
@@ -19,7 +19,7 @@ public sealed record ConcurrencyLimit : RedisRateLimit
     /// <summary>
     /// Gets the time after which a failed instance's permits expire, from 100 ms to one hour. Default 10 s.
     /// </summary>
-    public TimeSpan LeaseTtl { get; init; } = TimeSpan.FromSeconds(10);
+    internal TimeSpan LeaseTtl { get; init; } = TimeSpan.FromSeconds(10);
 
     internal override int MaxPermits => PermitLimit;
 

@@ -13,7 +13,7 @@ namespace AspireRedis.Coordination;
 /// The time until all permits are available again if callers acquire no more; null if unknown.
 /// </param>
 /// <param name="Source">The source of the decision.</param>
-public sealed record RateLimitStatus(
+internal sealed record RateLimitStatus(
     string Policy,
     int Limit,
     TimeSpan? Window,
@@ -22,7 +22,7 @@ public sealed record RateLimitStatus(
     RateLimitSource Source);
 
 /// <summary>Specifies where a decision was made.</summary>
-public enum RateLimitSource
+internal enum RateLimitSource
 {
     /// <summary>Redis made the decision. The limit applies to all instances together.</summary>
     Redis = 0,
@@ -42,7 +42,7 @@ public enum RateLimitSource
 /// Contains the metadata names of leases from <see cref="IRateLimiters"/>. Leases of rejected callers can also have
 /// <see cref="MetadataName.RetryAfter"/>.
 /// </summary>
-public static class RateLimitMetadata
+internal static class RateLimitMetadata
 {
     /// <summary>
     /// Gets the metadata name of the <see cref="RateLimitStatus"/>. Each lease from <c>AcquireAsync</c> has a status.

@@ -28,13 +28,13 @@ public abstract record RedisRateLimit
 
     /// <summary>
     /// Gets the maximum total number of permits that queued callers can wait for, in each partition and instance. The
-    /// oldest caller is served first. If the queue is full, new callers are rejected. Default 0: callers are never
-    /// queued.
+    /// oldest caller is served first. If the queue is full, new callers are rejected. A caller waits for at most 30 s.
+    /// Default 0: callers are never queued.
     /// </summary>
     public int QueueLimit { get; init; }
 
     /// <summary>Gets the maximum time that a caller waits in the queue, up to one day. Default 30 s.</summary>
-    public TimeSpan QueueTimeout { get; init; } = TimeSpan.FromSeconds(30);
+    internal TimeSpan QueueTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>
     /// Gets the maximum time to wait for Redis to decide, from 1 ms to 5 s. After this time,

@@ -9,7 +9,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <inheritdoc cref="IRateLimiters"/>
-public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
+internal sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
 {
     private const int MaxPlainPartition = 100;
 

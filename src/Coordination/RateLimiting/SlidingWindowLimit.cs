@@ -23,7 +23,7 @@ public sealed record SlidingWindowLimit : TimedRateLimit
     /// Gets the number of segments, from 1 to 1000. Each segment must be at least 1 ms long. Default 100, or fewer for
     /// windows shorter than 100 ms.
     /// </summary>
-    public int? Segments { get; init; }
+    internal int? Segments { get; init; }
 
     internal override RedisScript Script => s_script;
 

@@ -111,7 +111,7 @@ public sealed class RedisAccessRules
     /// The names of the channels, including the <c>channelPrefix</c> of the connection string.
     /// </param>
     public RedisAccessRules Channels(params string[] names)
-        => With($"{Messages} +ssubscribe +sunsubscribe +spublish", names, name => [$"&{name}", $"&{name}:*"]);
+        => With(Messages, names, name => [$"&{name}", $"&{name}:*"]);
 
     /// <summary>Allows acquiring leases, shared leases and semaphores.</summary>
     /// <param name="prefixes">The beginnings of the lock names, such as <c>inventory_lock:</c>.</param>

@@ -7,7 +7,7 @@ namespace AspireRedis.Hosting;
 /// A node is not an <see cref="IResourceWithParent"/>, because this would cause a deadlock. A resource that waits for such a child also
 /// waits for its parent. However, a replica waits for the primary, and the parent waits for both.
 /// </remarks>
-public interface IRedisNodeResource : IResourceWithEndpoints, IResourceWithWaitSupport, IResourceWithArgs
+internal interface IRedisNodeResource : IResourceWithEndpoints, IResourceWithWaitSupport, IResourceWithArgs
 {
     /// <summary>Gets the node's name within its deployment, such as <c>redis-1</c>.</summary>
     string NodeName { get; }

@@ -22,7 +22,7 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     }
 
     /// <summary>Gets the nodes, in the order in which they start for the first time.</summary>
-    public IReadOnlyList<IRedisNodeResource> Nodes { get; internal set; } = [];
+    internal IReadOnlyList<IRedisNodeResource> Nodes { get; set; } = [];
 
     /// <summary>Gets the parameter with the password of all nodes; null if there is none.</summary>
     public ParameterResource? PasswordParameter { get; internal set; }

@@ -83,11 +83,6 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
             .Record<Counter>(record => record.Name(_name))
             .ConfigureEvent<TrialEvent>(events => events.Stream = _name)
             .ConfigureChannel<TrialMessage>(channel => channel.Name = _name)
-            .ConfigureChannel<ShardedTrialMessage>(channel =>
-            {
-                channel.Name = $"{_name}-sharded";
-                channel.Sharded = true;
-            })
             .AddHandler<TrialEvent, FeatureTrial>(_name);
         return builder.Build();
     }
@@ -106,12 +101,7 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
         await TryAsync("semaphores", token => UseLockAsync(semaphores, "permit", token), stopping);
         await TryAsync("events", UseEventsAsync, stopping);
         await TryAsync("rate limits", UseRateLimitsAsync, stopping);
-        await TryAsync("channels", token => UseChannelAsync(new TrialMessage("message"), token), stopping);
-        await TryAsync(
-            "sharded channels",
-            token => UseChannelAsync(new ShardedTrialMessage("sharded"), token),
-            stopping,
-            isOptional: true);
+        await TryAsync("channels", UseChannelAsync, stopping);
         foreach (var level in new[] { Durability.Replica, Durability.Fsync })
         {
             await TryAsync($"durability {level}", token => WriteAsync(level, token), stopping, isOptional: true);
@@ -180,11 +170,11 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
         }
     }
 
-    private async Task UseChannelAsync<T>(T message, CancellationToken token)
-        where T : TrialMessage
+    private async Task UseChannelAsync(CancellationToken token)
     {
+        var message = new TrialMessage("message");
         var channels = Get<IChannels>();
-        await using var subscription = await channels.SubscribeAsync<T>(this, token);
+        await using var subscription = await channels.SubscribeAsync(this, token);
         await channels.SendAsync(message, token);
         Expect(await _received.Reader.ReadAsync(token) == message, "Another message has arrived.");
     }
@@ -248,7 +238,5 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
 
     internal sealed record TrialEvent(string Text);
 
-    internal record TrialMessage(string Text);
-
-    internal sealed record ShardedTrialMessage(string Text) : TrialMessage(Text);
+    internal sealed record TrialMessage(string Text);
 }

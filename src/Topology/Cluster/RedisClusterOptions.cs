@@ -6,13 +6,13 @@ namespace AspireRedis.Hosting;
 public sealed record RedisClusterOptions : RedisNodeOptions
 {
     /// <summary>The minimum of <see cref="NodeTimeout"/>: 500 ms. Measurements with this value showed no unnecessary failovers.</summary>
-    public static readonly TimeSpan MinimumNodeTimeout = TimeSpan.FromMilliseconds(500);
+    internal static readonly TimeSpan MinimumNodeTimeout = TimeSpan.FromMilliseconds(500);
 
     /// <summary>Gets the number of primaries that share the slots. Default 3, which is also the minimum.</summary>
     public int Primaries { get; init; } = 3;
 
     /// <summary>Gets the number of replicas per primary. Default 1.</summary>
-    public int ReplicasPerPrimary { get; init; } = 1;
+    internal int ReplicasPerPrimary { get; init; } = 1;
 
     /// <summary>Gets the number of additional shards that start without slots. Only tests have them.</summary>
     internal int SpareShards { get; init; }
@@ -21,7 +21,7 @@ public sealed record RedisClusterOptions : RedisNodeOptions
     /// Gets the time after which the other nodes consider an unresponsive node failed (<c>cluster-node-timeout</c>). A failover takes about
     /// twice this time. Default 2 seconds, minimum <see cref="MinimumNodeTimeout"/>.
     /// </summary>
-    public TimeSpan NodeTimeout { get; init; } = TimeSpan.FromSeconds(2);
+    internal TimeSpan NodeTimeout { get; init; } = TimeSpan.FromSeconds(2);
 
     /// <summary>Returns the nodes of a cluster: all primaries, then the replicas of each shard.</summary>
     internal override IEnumerable<(string Name, RedisRole Role)> ListNodes()

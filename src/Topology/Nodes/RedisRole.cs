@@ -1,7 +1,7 @@
 namespace AspireRedis.Hosting;
 
 /// <summary>Specifies the initial role of a node. A failover does not change this value.</summary>
-public enum RedisRole
+internal enum RedisRole
 {
     /// <summary>The server that accepts writes.</summary>
     Primary,

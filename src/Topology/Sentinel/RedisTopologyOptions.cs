@@ -6,7 +6,7 @@ namespace AspireRedis.Hosting;
 public sealed record RedisTopologyOptions : RedisNodeOptions
 {
     /// <summary>The minimum of <see cref="DownAfter"/>: 1.5 seconds.</summary>
-    public static readonly TimeSpan MinimumDownAfter = TimeSpan.FromMilliseconds(1500);
+    internal static readonly TimeSpan MinimumDownAfter = TimeSpan.FromMilliseconds(1500);
 
     private static readonly TimeSpan s_defaultFailoverTimeout = TimeSpan.FromSeconds(5);
 
@@ -14,18 +14,18 @@ public sealed record RedisTopologyOptions : RedisNodeOptions
     /// Gets the name that the Sentinels use for the primary. The name can contain letters, digits, <c>.</c>, <c>-</c> and <c>_</c>. Default
     /// <c>shop</c>.
     /// </summary>
-    public string ServiceName { get; init; } = "shop";
+    internal string ServiceName { get; init; } = "shop";
 
     /// <summary>Gets the number of replicas. Default 2.</summary>
-    public int Replicas { get; init; } = 2;
+    internal int Replicas { get; init; } = 2;
 
     /// <summary>Gets the number of Sentinels. Default 3. Without Sentinels, there is no failover.</summary>
-    public int Sentinels { get; init; } = 3;
+    internal int Sentinels { get; init; } = 3;
 
     /// <summary>
     /// Gets the number of Sentinels that must consider the primary down before a failover starts. Null, the default, means a majority.
     /// </summary>
-    public int? Quorum { get; init; }
+    internal int? Quorum { get; init; }
 
     /// <summary>Gets the number of independent servers for Redlock. Default 0.</summary>
     internal int LockNodes { get; init; }
@@ -34,14 +34,14 @@ public sealed record RedisTopologyOptions : RedisNodeOptions
     /// Gets the time after which a Sentinel considers an unresponsive primary down. Default 2 seconds, minimum
     /// <see cref="MinimumDownAfter"/>. In tests with shorter times, a second, unnecessary failover lost acknowledged writes.
     /// </summary>
-    public TimeSpan DownAfter { get; init; } = TimeSpan.FromSeconds(2);
+    internal TimeSpan DownAfter { get; init; } = TimeSpan.FromSeconds(2);
 
     /// <summary>
     /// Gets the maximum duration of a failover attempt. If an attempt fails, the Sentinels wait twice this time before the next one.
     /// Null, the default, means 5 seconds or <see cref="DownAfter"/>, whichever is longer. The timeout cannot be shorter than
     /// <see cref="DownAfter"/>.
     /// </summary>
-    public TimeSpan? FailoverTimeout { get; init; }
+    internal TimeSpan? FailoverTimeout { get; init; }
 
     /// <summary>Gets the users of a region, which replace the password; null if the deployment is not one of two regions.</summary>
     internal DeploymentUsers? Users { get; init; }

@@ -4,6 +4,7 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.AspNetCore.Health;
@@ -13,7 +14,6 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     [Theory]
     [InlineData("lag", "Consumer:Health:MaxLag", "4", "is 5 entries behind")]
     [InlineData("age", "Consumer:Health:MaxPendingAge", "00:00:00.001", "has had a pending entry")]
-    [InlineData("silence", "Consumer:Health:MaxSilence", "00:00:00.001", "No consumer of group g of silence has read entries")]
     public async Task Health_is_degraded_when_consumer_lag_exceeds_the_limit(
         string stream, string limit, string value, string complaint)
     {
@@ -27,6 +27,22 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
             var entry = await CheckAsync(app);
             Assert.Equal(HealthStatus.Degraded, entry.Status);
             Assert.Contains(complaint, entry.Description, StringComparison.Ordinal);
+        }, "the health check reports Degraded");
+    }
+
+    [Fact]
+    public async Task Health_is_degraded_when_no_consumer_reads_the_waiting_events()
+    {
+        await using var app = await ConnectAsync("silence");
+        app.Services.GetRequiredService<IOptions<ConsumerHealthOptions>>().Value.MaxSilence = TimeSpan.FromMilliseconds(1);
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await FillAsync(client.Database, "silence:{default}");
+
+        await Eventually.HoldsAsync(async () =>
+        {
+            var entry = await CheckAsync(app);
+            Assert.Equal(HealthStatus.Degraded, entry.Status);
+            Assert.Contains("No consumer of group g of silence has read entries", entry.Description, StringComparison.Ordinal);
         }, "the health check reports Degraded");
     }
 

@@ -8,15 +8,13 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
 {
     private const string Prefix = ",channelPrefix=app:é ";
 
-    [Theory]
+    [Fact]
     [Trait("Speed", "Fast")]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Message_arrives_with_its_type_and_trace(bool sharded)
+    public async Task Message_arrives_with_its_type_and_trace()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         using var telemetry = new Telemetry();
-        var topic = new TestChannel(client.Deployment, $"typed:{sharded}", sharded);
+        var topic = new TestChannel(client.Deployment, "typed");
         var listener = new Listener();
         await using var subscription = await topic.SubscribeAsync(listener);
 
@@ -30,23 +28,21 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
         var processed = telemetry.SpansOf(root).Single(s => s.Kind == ActivityKind.Consumer);
         Assert.Equal(sent.SpanId, processed.ParentSpanId);
         Assert.Equal(sent.SpanId, Assert.Single(processed.Links).Context.SpanId);
-        Assert.Equal((sharded ? "SPUBLISH" : "PUBLISH", $"process typed:{sharded}"),
+        Assert.Equal(("PUBLISH", "process typed"),
             ((string?)sent.GetTagItem("messaging.operation.name"), processed.DisplayName));
         }
 
-    [Theory]
+    [Fact]
     [Trait("Speed", "Fast")]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Channel_prefix_also_applies_to_messages_published_in_transactions(bool sharded)
+    public async Task Channel_prefix_also_applies_to_messages_published_in_transactions()
     {
-        var name = $"prefixed:{sharded}";
+        var name = "prefixed";
         var (listener, other) = (new Listener(), new Listener());
         await using var host = await TestHost.StartAsync(redis.ConnectionString + Prefix, app => app
-            .ConfigureChannel<Said>(channel => (channel.Name, channel.Sharded) = (name, sharded))
+            .ConfigureChannel<Said>(channel => channel.Name = name)
             .AddChannelHandler<Said, Listener>().Services.AddSingleton(listener));
         await using var without = await TestClient.ConnectAsync(redis.ConnectionString);
-        await using var another = await new TestChannel(without.Deployment, name, sharded).SubscribeAsync(other);
+        await using var another = await new TestChannel(without.Deployment, name).SubscribeAsync(other);
 
         await host.Get<IChannels>().SendAsync(new Said("by command"));
         await host.Store.WriteAsync(tx => tx.Send(new Said("by transaction")));

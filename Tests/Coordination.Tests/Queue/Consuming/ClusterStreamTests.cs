@@ -69,19 +69,17 @@ public sealed class ClusterStreamTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task Plain_and_sharded_channels_reach_subscribers_on_any_node()
+    public async Task Channels_reach_subscribers_on_any_node()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
         foreach (var tag in Tags.OfAll(redis.Cluster))
         {
-            foreach (var isSharded in new[] { false, true })
-            {
-                var (name, listener) = ($"news:{tag}:{isSharded}", new Listener());
-                await using var subscription = await new TestChannel(other.Deployment, name, isSharded).SubscribeAsync(listener);
-                await new TestChannel(one.Deployment, name, isSharded).SendAsync(new Said("news"));
-                await Eventually.TrueAsync(() => listener.Texts is ["news"], $"the message is received (sharded: {isSharded})");
-            }
+            var name = $"news:{tag}";
+            var listener = new Listener();
+            await using var subscription = await new TestChannel(other.Deployment, name).SubscribeAsync(listener);
+            await new TestChannel(one.Deployment, name).SendAsync(new Said("news"));
+            await Eventually.TrueAsync(() => listener.Texts is ["news"], "the message is received");
         }
     }
 }

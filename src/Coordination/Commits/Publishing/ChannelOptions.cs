@@ -10,14 +10,8 @@ public sealed class ChannelOptions
     public string? Name { get; set; }
 
     /// <summary>
-    /// Gets or sets a value indicating whether the messages stay in one shard of a cluster (<c>SPUBLISH</c>). The
-    /// default is false, so a cluster forwards them to all nodes. A sharded channel belongs to the default partition.
-    /// </summary>
-    public bool Sharded { get; set; }
-
-    /// <summary>
     /// Gets or sets the maximum number of messages that can wait for a handler. Default 1,000. When this number or a
     /// total of 16 MB is reached, new messages are dropped, and the handler is notified of the gap.
     /// </summary>
-    public int Capacity { get; set; } = 1_000;
+    internal int Capacity { get; set; } = 1_000;
 }

@@ -9,14 +9,12 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Describes the channel of a message type. Safe for concurrent use.</summary>
 /// <param name="Name">The name of the channel and of the message type.</param>
-/// <param name="IsSharded">true for a sharded channel.</param>
 /// <param name="Capacity">The value of <see cref="ChannelOptions.Capacity"/>.</param>
 /// <param name="Json">The JSON contract of the messages.</param>
-internal sealed record ChannelType(string Name, bool IsSharded, int Capacity, JsonTypeInfo Json)
+internal sealed record ChannelType(string Name, int Capacity, JsonTypeInfo Json)
 {
     /// <summary>Gets the channel in Redis, without the connection's prefix.</summary>
-    public RedisChannel Channel { get; }
-        = IsSharded ? RedisChannel.Sharded(HashTag.OrDefault(Name)) : RedisChannel.Literal(Name);
+    public RedisChannel Channel { get; } = RedisChannel.Literal(Name);
 
     /// <summary>Gets the time since which each busy subscriber of this instance cannot take the next message.</summary>
     public ConcurrentDictionary<object, DateTimeOffset> BusySince { get; } = new();
@@ -30,7 +28,7 @@ internal sealed record ChannelType(string Name, bool IsSharded, int Capacity, Js
             { "messaging.system", "redis" },
             { "messaging.operation.type", "send" },
             { "messaging.destination.name", Name },
-            { "messaging.operation.name", IsSharded ? "SPUBLISH" : "PUBLISH" },
+            { "messaging.operation.name", "PUBLISH" },
             { "messaging.message.id", id },
         };
         var span = CoordinationDiagnostics.StartDetached($"send {Name}", ActivityKind.Producer, parent, tags);
@@ -56,7 +54,6 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, ChannelOptions> con
         var options = configured.GetValueOrDefault(type) ?? new ChannelOptions();
         OptionRange.Check(options.Capacity, 1, int.MaxValue, nameof(options.Capacity));
 
-        // The name of a channel may contain a hash tag, which selects the shard of a sharded channel.
         var name = string.IsNullOrWhiteSpace(options.Name) ? TypeName.Of(type, options.Name) : options.Name;
         var owner = _names.GetOrAdd(name, type);
         if (owner != type)
@@ -64,6 +61,6 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, ChannelOptions> con
             throw TypeName.Clash(name, owner, type);
         }
 
-        return new ChannelType(name, options.Sharded, options.Capacity, json.GetTypeInfo(type));
+        return new ChannelType(name, options.Capacity, json.GetTypeInfo(type));
     }
 }

@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination;
 /// A malformed entry becomes a dead letter immediately. An event with an unknown type, subtype or version first waits for an
 /// instance that can read it, for up to <see cref="ConsumerGroupOptions.UnreadableTimeout"/>.
 /// </remarks>
-public sealed class StreamDecodeException : PermanentFailureException
+internal sealed class StreamDecodeException : PermanentFailureException
 {
     /// <summary>Initializes the exception.</summary>
     /// <param name="reason">The reason why the entry cannot be read.</param>

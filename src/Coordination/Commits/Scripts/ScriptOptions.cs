@@ -5,7 +5,7 @@ public sealed class ScriptOptions
 {
     /// <summary>
     /// Gets or sets the names of locks. The script runs only while no other caller holds one of them. If they are free,
-    /// this needs no additional round trip. The default is an empty list.
+    /// this needs no additional round trip. Otherwise, the call waits for up to 10 s. The default is an empty list.
     /// </summary>
     public IReadOnlyList<string> Locks { get; set; } = [];
 
@@ -13,7 +13,7 @@ public sealed class ScriptOptions
     /// Gets or sets the options with which the call waits for <see cref="Locks"/>. The default is null, which waits for
     /// up to 10 s.
     /// </summary>
-    public LeaseOptions? LockOptions { get; set; }
+    internal LeaseOptions? LockOptions { get; set; }
 
     /// <summary>
     /// Gets or sets exclusive leases that the caller holds on the same deployment. If one of them is lost, the script

@@ -155,8 +155,7 @@ internal sealed class CommitCall
                 Add("ZREM", index.Key, index.Id);
                 break;
             case Change.Send send:
-                var command = send.Channel.IsSharded ? "SPUBLISH" : "PUBLISH";
-                Add(command, key: null, _channelPrefix + send.Key, send.Payload);
+                Add("PUBLISH", key: null, _channelPrefix + send.Key, send.Payload);
                 break;
             case Change.Expire expiry:
                 Add("PEXPIRE", change.Key, ToMilliseconds(expiry.TimeToLive));

@@ -25,7 +25,7 @@ end
 local VERSION_LENGTH = 16
 local KEY_TYPES = { XADD = 'stream', ZADD = 'zset', ZREM = 'zset', HSET = 'hash', HDEL = 'hash' }
 -- All other operations have one key.
-local KEY_COUNTS = { ['unchanged-mark'] = 3, free = 2, wake = 0, PUBLISH = 0, SPUBLISH = 0 }
+local KEY_COUNTS = { ['unchanged-mark'] = 3, free = 2, wake = 0, PUBLISH = 0 }
 
 -- Commits of one call often use the same keys, so these variables keep the results of earlier reads.
 local versions, holders, first_timers, allowed, checked_types = {}, {}, {}, {}, {}
@@ -136,7 +136,7 @@ end
 local function plan_change(name, key, from, to)
   if name == 'due' then return plan_due_time(key, unpack(ARGV, from, to)) end
   if name == 'timer' then return { 'HSET', key, ARGV[from], cmsgpack.pack({ unpack(ARGV, from + 1, to) }) } end
-  if name == 'PUBLISH' or name == 'SPUBLISH' then return { name, ARGV[from], ARGV[to] } end
+  if name == 'PUBLISH' then return { name, ARGV[from], ARGV[to] } end
   if name ~= 'wake' then return { name, key, unpack(ARGV, from, to) } end
   wake_ups['entries ' .. ARGV[from]] = { ARGV[from], 'entries' }
   return nil

@@ -155,8 +155,8 @@ internal abstract class KeyTransaction(Commit commit, ReadCache cache)
     {
         lock (Lock)
         {
-            // Every node of a cluster can send to a channel that is not sharded.
-            Use(change is Change.Send { Channel.IsSharded: false } ? null : change.Key);
+            // Every node of a cluster can send to any channel.
+            Use(change is Change.Send ? null : change.Key);
             commit.Changes.Add(change);
             if (layout is not null)
             {

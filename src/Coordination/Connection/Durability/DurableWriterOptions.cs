@@ -28,13 +28,13 @@ public sealed class DurableWriterOptions
     /// failover if <c>down-after-milliseconds</c> is 2000. Zero disables retries, and the maximum is 30 days. A write
     /// that is still queued after this time plus <see cref="AcknowledgeTimeout"/> fails without being sent.
     /// </summary>
-    public TimeSpan RetryTimeout { get; set; } = RedisPrimary.DefaultRetryTimeout;
+    internal TimeSpan RetryTimeout { get; set; } = RedisPrimary.DefaultRetryTimeout;
 
     /// <summary>
     /// Gets or sets the maximum number of writes that share one <c>WAIT</c> command. The default is 256, and the
     /// maximum is 10,000.
     /// </summary>
-    public int MaxBatch { get; set; } = 256;
+    internal int MaxBatch { get; set; } = 256;
 
     internal void Validate()
     {

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination;
 /// In a test, we killed the primary of a deployment whose Sentinels detect failures after 1 second. Commands failed for
 /// 6 to 7 seconds with the StackExchange.Redis defaults, and for 2.5 to 2.8 seconds with these settings.
 /// </remarks>
-public static class RedisConnectionDefaults
+internal static class RedisConnectionDefaults
 {
     /// <summary>
     /// Applies the settings to <paramref name="options"/>. Existing credentials and endpoints are kept. An endpoint

@@ -104,7 +104,7 @@ internal sealed class ChannelDispatcher<T>(
             name: $"process {channel.Name}");
         activity?.SetTag("messaging.system", "redis");
         activity?.SetTag("messaging.operation.type", "process");
-        activity?.SetTag("messaging.operation.name", channel.IsSharded ? "SSUBSCRIBE" : "SUBSCRIBE");
+        activity?.SetTag("messaging.operation.name", "SUBSCRIBE");
         activity?.SetTag("messaging.destination.name", channel.Name);
         activity?.SetTag("messaging.message.id", id);
         return activity;

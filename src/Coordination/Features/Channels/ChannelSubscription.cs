@@ -40,21 +40,7 @@ internal sealed class ChannelSubscription<T>(
     /// <summary>Subscribes to the channel, and returns after the server has confirmed the subscription.</summary>
     public async Task BeginAsync()
     {
-        while (_queue is null)
-        {
-            try
-            {
-                await SubscribeAsync(connect(), isResubscription: false).ConfigureAwait(false);
-            }
-            catch (Exception e)
-                when (whenMoved is not null && RedisFailure.IsOnOtherNode(e) && !_ending.IsCancellationRequested)
-            {
-                // The slot has just moved to another node.
-                await LeaveAsync(null).ConfigureAwait(false);
-                await Task.Delay(s_retryInterval).ConfigureAwait(false);
-            }
-        }
-
+        await SubscribeAsync(connect(), isResubscription: false).ConfigureAwait(false);
         if (_ending.IsCancellationRequested)
         {
             // The caller disposed the subscription in the meantime.

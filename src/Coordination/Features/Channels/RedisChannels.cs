@@ -46,7 +46,7 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
         var type = types.Of(typeof(T));
         await deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
 
-        // Every node receives the messages of a channel that is not sharded. Its subscription follows a slot anyway,
+        // Every node receives the messages of a channel. Its subscription follows a slot anyway,
         // because a shard without slots may leave the cluster.
         Func<Task>? whenMoved = deployment.IsCluster ? () => deployment.Cluster.SlotMapChanged : null;
         var subscription = new ChannelSubscription<T>(

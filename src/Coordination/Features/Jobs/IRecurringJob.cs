@@ -11,8 +11,8 @@ public interface IRecurringJob
     /// <summary>Runs the job for one occurrence.</summary>
     /// <param name="context">The occurrence and the argument.</param>
     /// <param name="cancellationToken">
-    /// The token to monitor for cancellation requests. It is cancelled by an operator, by the loss of the lease, and
-    /// after <see cref="RecurringJobOptions.TimeLimit"/> or <see cref="RecurringJobOptions.ShutdownTimeout"/>. From
+    /// The token to monitor for cancellation requests. It is cancelled by an operator, by the loss of the lease,
+    /// after <see cref="RecurringJobOptions.TimeLimit"/>, and 20 s after a shutdown has begun. From
     /// then on, the run succeeds only if its final commit does, even if the method returns normally.
     /// </param>
     Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken);

@@ -27,7 +27,7 @@ internal sealed class LeaderService(
     private static readonly TimeSpan s_restartDelay = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_recoveryPeriod = TimeSpan.FromSeconds(10);
 
-    private readonly LeaseOptions _options = options with { AutoRenew = true, WaitTimeout = TimeSpan.FromHours(1) };
+    private readonly LeaseOptions _options = options with { WaitTimeout = TimeSpan.FromHours(1) };
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {

@@ -44,9 +44,9 @@ public sealed class RecurringJobOptions
 
     /// <summary>
     /// Gets or sets the time for which a run may continue when the host stops. It is then cancelled, and another
-    /// instance repeats it. Keep it below the shutdown timeouts of the host and of your platform. Default 20 s.
+    /// instance repeats it. This is shorter than the 30 s that a host and Kubernetes allow by default.
     /// </summary>
-    public TimeSpan ShutdownTimeout { get; set; } = TimeSpan.FromSeconds(20);
+    internal TimeSpan ShutdownTimeout { get; set; } = TimeSpan.FromSeconds(20);
 
     /// <summary>
     /// Gets or sets the maximum number of jobs with this name that one instance runs at once, up to 1,000. Default 10.

@@ -16,7 +16,7 @@ public sealed class StepOptions
     /// Gets or sets how many times the undo may fail before the process is stuck. It then keeps trying after each
     /// <see cref="MaxRetryDelay"/>. Default 10.
     /// </summary>
-    public int MaxUndoAttempts { get; set; } = 10;
+    internal int MaxUndoAttempts { get; set; } = 10;
 
     /// <summary>Gets or sets the time after which an attempt has failed, and its token is cancelled. Default 5 min.</summary>
     public TimeSpan Timeout { get; set; } = TimeSpan.FromMinutes(5);

@@ -33,14 +33,14 @@ public sealed class RedlockOptions
     /// Gets or sets a value specifying whether nodes may vote directly after a restart. The default is
     /// <see cref="RestartedNodes.StayOut"/>.
     /// </summary>
-    public RestartedNodes RestartedNodes { get; set; }
+    internal RestartedNodes RestartedNodes { get; set; }
 
     /// <summary>
     /// Gets or sets the maximum time to wait for a node's reply. It should be much shorter than the TTL of the leases.
     /// A node that takes longer gets no further requests until it responds. The default is 1 s, and the allowed range
     /// is 10 ms to 1 minute.
     /// </summary>
-    public TimeSpan NodeTimeout { get; set; } = TimeSpan.FromSeconds(1);
+    internal TimeSpan NodeTimeout { get; set; } = TimeSpan.FromSeconds(1);
 
     /// <summary>Adds the nodes from one or more connection strings, separated by semicolons.</summary>
     internal void AddNodes(string connectionString)

@@ -16,8 +16,9 @@ namespace AspireRedis.Coordination;
 /// </para>
 /// <para>
 /// Redlock is safe under two conditions. First, the clocks of nodes and clients must run at the same speed, within 1%.
-/// Second, a node that has lost a lease must not vote: see <see cref="RedlockOptions.RestartedNodes"/>, and do not let
-/// nodes evict keys. Even then, an instance can pause just before a write and resume after its lease has expired. Fencing
+/// Second, a node that has lost a lease must not vote. A restarted node therefore waits for
+/// <see cref="RedlockOptions.MaxTtl"/>, and you must not let nodes evict keys.
+/// Even then, an instance can pause just before a write and resume after its lease has expired. Fencing
 /// tokens increase with every acquisition, so that your data store can reject such a write.
 /// </para>
 /// <para>

@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 /// Specifies whether a node may vote directly after a restart. A restarted node may have lost leases that it had
 /// granted.
 /// </summary>
-public enum RestartedNodes
+internal enum RestartedNodes
 {
     /// <summary>
     /// The node votes only after it has been running for <see cref="RedlockOptions.MaxTtl"/> plus up to two seconds for

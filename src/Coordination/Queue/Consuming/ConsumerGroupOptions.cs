@@ -9,8 +9,8 @@ public class ConsumerGroupOptions
 {
     private const int MaxCount = 10_000;
 
-    /// <summary>Gets or sets the name of the group. Required. Each group receives every event, and its instances share the work.</summary>
-    public string Group { get; set; } = "";
+    /// <summary>Gets or sets the name of the group, which comes from <c>AddHandler</c>.</summary>
+    internal string Group { get; set; } = "";
 
     /// <summary>
     /// Gets or sets the position at which a new group starts to read. Default: the oldest entry in the stream.
@@ -72,18 +72,12 @@ public class ConsumerGroupOptions
     /// Gets or sets how long events with an unknown type, subtype or version wait for an instance that can read them. The time starts with
     /// the first such event. Afterwards, they become dead letters. Default 1 h.
     /// </summary>
-    public TimeSpan UnreadableTimeout { get; set; } = TimeSpan.FromHours(1);
+    internal TimeSpan UnreadableTimeout { get; set; } = TimeSpan.FromHours(1);
 
     /// <summary>
     /// Gets the names of the event types, such as <c>order-paid</c>, that the group acknowledges without a handler. The default is none.
     /// </summary>
     public ISet<string> SkippedEvents { get; } = new HashSet<string>(StringComparer.Ordinal);
-
-    /// <summary>
-    /// Gets or sets whether the group acknowledges all event types for which this instance has no handler. During a rolling update, an old
-    /// instance then also skips the types that a new one would handle. Default false.
-    /// </summary>
-    public bool SkipOtherEvents { get; set; }
 
     /// <summary>
     /// Gets or sets the durability that an event must reach before it is handled. The default is null, which uses the default durability of
@@ -129,7 +123,7 @@ public class ConsumerGroupOptions
     /// Gets or sets whether an entry is deleted as soon as every group has acknowledged it. The stream then works like a queue, and you
     /// cannot replay its events. Default false.
     /// </summary>
-    public bool DeleteHandled { get; set; }
+    internal bool DeleteHandled { get; set; }
 
     /// <summary>Gets the number of crashes after which an event gets its last try; null to derive it from MaxDeliveries.</summary>
     internal int? CrashesBeforeLastTry { get; init; }

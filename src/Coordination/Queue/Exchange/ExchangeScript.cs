@@ -78,7 +78,6 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         }
 
         json.WriteString("withoutType", TreatmentOf(group.Routes.Of([])!));
-        json.WriteString("otherTypes", options.SkipOtherEvents ? "skipped" : "unknown");
         json.WriteStartObject("types");
         foreach (var name in options.SkippedEvents)
         {

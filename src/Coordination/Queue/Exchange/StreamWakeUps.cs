@@ -17,7 +17,7 @@ internal sealed class StreamWakeUps(RedisDeployment deployment, StreamPart part,
     public async Task ListenAsync(Action wake, Action onSubscribed, CancellationToken stopped)
     {
         await deployment.WaitUntilActiveAsync(stopped).ConfigureAwait(false);
-        var primary = deployment.PrimaryOf(part.Key);
+        var primary = await deployment.PrimaryOfAsync([part.Key], stopped).ConfigureAwait(false);
         var subscriber = primary.Connection.GetSubscriber();
         var channel = RedisChannel.Literal(StreamKeys.ChannelOf(part.Key));
         RedisValue forThisGroup = $"group {group}";

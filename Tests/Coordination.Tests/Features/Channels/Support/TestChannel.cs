@@ -5,10 +5,10 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Tests.Support;
 
 /// <summary>A channel for <see cref="Said"/>, as one client uses it.</summary>
-internal sealed class TestChannel(RedisDeployment deployment, string name, bool sharded = false, int capacity = 1000)
+internal sealed class TestChannel(RedisDeployment deployment, string name, int capacity = 1000)
 {
     private readonly ChannelTypes _types = new(
-        new Dictionary<Type, ChannelOptions> { [typeof(Said)] = new() { Name = name, Sharded = sharded, Capacity = capacity } },
+        new Dictionary<Type, ChannelOptions> { [typeof(Said)] = new() { Name = name, Capacity = capacity } },
         JsonSerializerOptions.Web);
 
     public RedisChannel Channel => _types.Of(typeof(Said)).Channel;
