@@ -11,7 +11,8 @@ namespace AspireRedis.Pages.Tests.Tour;
 internal sealed class RunningShop : IAsyncDisposable
 {
     private static readonly TimeSpan s_startBound = TimeSpan.FromMinutes(5);
-    private static readonly TimeSpan s_idlePeriod = TimeSpan.FromSeconds(10);
+    // An idle consumer calls Redis once in this time. A shorter sample would include either all of these calls or none.
+    private static readonly TimeSpan s_idlePeriod = TimeSpan.FromSeconds(30);
 
     private readonly TemporaryDirectory _directory = new();
     private readonly ServiceProcess _appHost;
