@@ -118,8 +118,8 @@ internal sealed class TransactionsSuite : ISuite
         async Task<double> InProcessesAsync(bool ours, Reads reads)
         {
             var hot = $"{Guid.NewGuid()}";
-            // Four processes need long to compile their code on a small machine.
-            var start = DateTime.UtcNow.AddSeconds(quick ? 6 : 12);
+            // On two cores, four processes can need 6 s to compile their code and reach their first commit.
+            var start = DateTime.UtcNow.AddSeconds(12);
             string[] arguments = [topology.ConnectionString, $"{ours}", $"{reads}", hot, $"{start.Ticks}", $"{(start + length).Ticks}"];
             var workers = Enumerable.Range(0, Processes).Select(_ => Worker.OutputAsync(Worker.Start(this, arguments)));
             var results = (await Task.WhenAll(workers)).Select(output => Array.ConvertAll(output.Split(' '), Number)).ToList();
