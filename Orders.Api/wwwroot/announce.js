@@ -1,6 +1,6 @@
 import { byId } from "./dom.js";
 
-// The minimum interval between announcements. A flash sale has more changes than a user could listen to.
+// The minimum interval between announcements. A flash sale causes more updates than a screen reader can read out.
 const pauseMilliseconds = 1500;
 const waiting = new Map();
 let timer = null;

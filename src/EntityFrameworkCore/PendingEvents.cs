@@ -192,7 +192,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         }
     }
 
-    /// <summary>Returns the state that <see cref="OnRolledBack"/> changes.</summary>
+    /// <summary>Returns a snapshot of the fields that <see cref="OnRolledBack"/> modifies.</summary>
     public Snapshot CaptureState() => new(this, _addedIn, _partlySavedIn);
 
     /// <summary>Clears the change tracker, without a warning about its unsaved events.</summary>

@@ -207,7 +207,7 @@ internal sealed class MemoryState
     }
 
     /// <summary>Continues on another thread, so that concurrent callers interleave.</summary>
-    /// <remarks>A handler with a pending delay keeps its thread, because it would look asleep without one.</remarks>
+    /// <remarks>A handler with a pending delay does not yield, because it would then seem to be waiting for the clock.</remarks>
     public ConfiguredTaskAwaitable Yield()
     {
         var keepsThread = RunningWork.Current is { } work

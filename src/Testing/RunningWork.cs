@@ -30,7 +30,7 @@ internal sealed class RunningWork(MemoryState state, OpenEntry? entry = null) : 
     /// <summary>Gets the times at which the handler wakes up or is cancelled.</summary>
     public IEnumerable<DateTimeOffset> Deadlines => IsAsleep ? _timers.Where(deadline => deadline > state.Now) : [];
 
-    /// <summary>Makes this the current work of the calling method. Dispose it when the handler has returned.</summary>
+    /// <summary>Sets <see cref="Current"/> to this instance. Dispose it when the handler has returned.</summary>
     public RunningWork Begin()
     {
         s_current.Value = this;

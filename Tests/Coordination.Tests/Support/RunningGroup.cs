@@ -53,7 +53,8 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
     /// <summary>Gets the time by which each reply of the first partition is delayed.</summary>
     public TimeSpan Latency { get; init; }
 
-    /// <summary>Gets whether each idle heartbeat offers a worker, as it does when it coincides with a message or a timer.</summary>
+    /// <summary>Gets whether each idle heartbeat reports a free worker, and so asks for an event.</summary>
+    /// <remarks>Normally, a heartbeat does this only if it coincides with a wake-up message or a timer.</remarks>
     public bool OffersWorkerWhenIdle { get; init; }
 
     public Coordination.Queue.Consumer Consumer { get; }

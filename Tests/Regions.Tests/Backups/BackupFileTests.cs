@@ -146,7 +146,7 @@ public sealed class BackupFileTests : IAsyncLifetime, IDisposable
         Assert.Contains("already exists", await _tool.BackUpAsync(Server, ExitCode.Failed), StringComparison.Ordinal);
     }
 
-    /// <summary>Makes a backup with one key in the snapshot and one in the later commands. Then changes both keys.</summary>
+    /// <summary>Makes a backup with one key in the snapshot and one in the commands appended after it. Then changes both keys.</summary>
     private async Task BackUpAndChangeAsync()
     {
         await RedisAsync("SET", "first", "saved");

@@ -63,7 +63,8 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         var each = after.ToDictionary(command => command.Key, command => (command.Value - before.GetValueOrDefault(command.Key)) / Count);
         output.WriteLine(string.Join(", ", each.Where(command => command.Value > 0.2).Select(c => $"{c.Key} {c.Value:0.0}")));
         output.WriteLine($"{each.Values.Sum():0} commands");
-        // About 105 are usual. On a slow machine, the groups get fewer events in each call, and background work adds more.
+        // An order usually takes about 105 commands. A slow machine needs more, because the consumer groups read fewer events
+        // per call, and more background work runs during the test.
         Assert.InRange(each.Values.Sum(), 1, 145);
     }
 

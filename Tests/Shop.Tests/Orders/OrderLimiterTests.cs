@@ -100,7 +100,7 @@ public sealed class OrderLimiterTests : IDisposable
         _clock.Advance(TimeSpan.FromSeconds(0.5));
         var runningChairs = Enumerable.Range(0, 7).Select(_ => PlaceAsync(limiter, chairs.Task, OrderFor("chair"))).ToList();
         _clock.Advance(TimeSpan.FromSeconds(0.5));
-        // The lamp needs the permit of the first sofa, so that order counts as slow afterwards.
+        // All permits are taken, so the lamp order waits until the limiter marks the sofa order as slow and releases its permit.
         Assert.Equal(200, await PlaceAsync(limiter, Task.CompletedTask, OrderFor("lamp")));
         chairs.SetResult();
         await Task.WhenAll(runningChairs);

@@ -137,7 +137,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
 
     /// <summary>Reads the writes that the server's own region has accepted and the primary does not have.</summary>
     /// <remarks>A replica that may have such writes is first detached from its source, which makes it a primary.</remarks>
-    /// <returns>The writes; null if they are unknown, so that the server must not be overwritten.</returns>
+    /// <returns>The writes; null if they are unknown, in which case the server must not be overwritten.</returns>
     public async Task<IReadOnlyList<string[]>?> DetachAndReadDivergedWritesAsync(
         ServerState server,
         ServerState primary,

@@ -71,7 +71,7 @@ public sealed class SentinelFollowerTests(SentinelFixture redis)
         await Eventually.HoldsAsync(
             () => sentinels[0].ExecuteAsync(default, "SENTINEL", "FAILOVER", own.Topology.Options.ServiceName), "the failover begins");
 
-        // The client watches a promotion for ten seconds, whatever the epoch. That time must run out.
+        // For ten seconds, the client would accept the promoted replica without a newer epoch. Wait until that time has passed.
         await Task.Delay(TimeSpan.FromSeconds(12));
         await own[successor].ExecuteAsync(default, "ACL", "SETUSER", "default", "+get");
 

@@ -1,6 +1,6 @@
 import { h } from "./dom.js";
 
-// A duration uses the first unit whose minimum it reaches. All values are in seconds.
+// A duration is shown in the largest unit for which it is at least `min`. All values are in seconds.
 const units = [
   { name: "d", size: 86_400, min: 2 * 86_400 },
   { name: "h", size: 3_600, min: 2 * 3_600 },

@@ -104,7 +104,7 @@ local function prefetch()
   are_all_locks_free = read_together('EXISTS', locks) == 0
 end
 
--- Raises the error that a command would raise because of a permission, or of the type of its key.
+-- Raises an error if the user may not run the command, or if its key has the wrong type.
 local function require_allowed(command)
   local name, key = command[1], command[2]
   if allowed[key] == name then return end

@@ -55,7 +55,7 @@ internal class UnitOfWork(string remedy)
     /// <summary>Remembers a record that was read outside a transaction. Code often reads it again for its commit.</summary>
     public void RememberRead(IStorage storage, string key, StoredValue value) => _lastRead = new EarlierRead(storage, key, value);
 
-    /// <summary>Returns the remembered value of a key, once; null if there is none. The commit must check its version.</summary>
+    /// <summary>Returns and forgets a key's remembered value; null if there is none. The commit must check its version.</summary>
     public StoredValue? TakeRememberedRead(IStorage storage, string key)
     {
         if (_lastRead is not { } read || read.Storage != storage || read.Key != key)

@@ -35,7 +35,7 @@ internal sealed class SentinelMessage(string channel, string text)
     /// <summary>Gets the Sentinel that has joined; null for any other message.</summary>
     public EndPoint? NewSentinel => channel == "+sentinel" ? Node : null;
 
-    /// <summary>Gets a value indicating whether the primary may have changed, or the replicas that a write waits for.</summary>
+    /// <summary>Gets a value indicating whether the primary, or the replicas that a write waits for, may have changed.</summary>
     public bool ChangesServers => channel switch
     {
         "+sdown" or "-sdown" => _words[0] is "slave" or "master",

@@ -110,7 +110,7 @@ internal sealed class ProcessWriter : IProcessWriter
         apply(rules => rules.Start(start.Tag));
     }
 
-    /// <summary>Reads a new state, which another release may have written.</summary>
+    /// <summary>Reads the new process state from a payload, which another version of the service may have written.</summary>
     /// <exception cref="InvalidDataException">This instance cannot read the state, or would lose a part of it.</exception>
     public object ReadState(string id, ProcessPayload payload)
     {

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Reads the state of all groups in one partition of a stream. Safe for concurrent use.</summary>
 /// <remarks>
-/// While no group has work, all callers share the last reading. It ends with the next timer, or with any message that
+/// While no group has work, all callers share the last reading. That reading expires when the next timer is due, or when a message
 /// wakes the consumers. Such a message can be lost, so a reading also has a maximum age.
 /// </remarks>
 internal sealed class PartitionMonitor : IAsyncDisposable
