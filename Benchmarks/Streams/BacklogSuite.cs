@@ -27,7 +27,7 @@ internal sealed class BacklogSuite : ISuite
         var topology = RedisTopology.Create(Disk.Current.Servers);
         await using var redis = await LocalRedis.StartAsync(topology);
         await using var client = await StreamClient.ConnectAsync($"{topology.ConnectionString},allowAdmin=true");
-        var server = client.Deployment.Connection.GetServers()[0];
+        var server = client.Deployment.Connection.GetServers().Single(candidate => !candidate.IsReplica);
         await StreamDrain.FillAsync(client, Events, Keys);
         await server.ConfigSetAsync("slowlog-max-len", 100_000);
         await server.ConfigSetAsync("slowlog-log-slower-than", 5_000);

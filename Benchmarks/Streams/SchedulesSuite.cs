@@ -116,7 +116,7 @@ internal sealed class SchedulesSuite : ISuite
 
     private static async Task<double> InfoAsync(StreamClient client, string section, string field)
     {
-        var info = await client.Database.Multiplexer.GetServers().Single().InfoAsync(section);
+        var info = await client.Database.Multiplexer.GetServers().Single(server => !server.IsReplica).InfoAsync(section);
         return double.Parse(info.SelectMany(g => g).Single(p => p.Key == field).Value, CultureInfo.InvariantCulture);
     }
 }
