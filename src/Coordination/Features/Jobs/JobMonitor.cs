@@ -30,6 +30,14 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
 
         async Task CheckAsync()
         {
+            if (environment.Region.IsStandby)
+            {
+                // The active region now watches the job. No check here would clear these alarms.
+                unavailable.Clear();
+                _overdue.Clear();
+                _conflict.Clear();
+            }
+
             await environment.Region.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
             await TryClaimNameAsync(stopping).ConfigureAwait(false);
             if (await CheckOverdueAsync(stopping).ConfigureAwait(false))
@@ -40,7 +48,13 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
             unavailable.Clear();
         }
 
-        void Report(Exception e) => unavailable.Raise($"The schedule of the job {job.Name} is unavailable: {e.Message}", e);
+        void Report(Exception e)
+        {
+            if (!RegionNotActiveException.IsCauseOf(e))
+            {
+                unavailable.Raise($"The schedule of the job {job.Name} is unavailable: {e.Message}", e);
+            }
+        }
     }
 
     /// <summary>Returns false if another class uses the name of the job. This instance then takes no runs.</summary>
