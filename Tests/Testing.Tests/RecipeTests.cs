@@ -7,7 +7,6 @@ using static AspireRedis.Coordination.ProcessStatus;
 namespace AspireRedis.Testing.Tests;
 
 /// <summary>Tests the recipes of docs/guides/process-recipes.md without Redis.</summary>
-[Trait("Speed", "Fast")]
 public sealed class RecipeTests : TestHosts
 {
     private const string Id = "7";
@@ -16,6 +15,7 @@ public sealed class RecipeTests : TestHosts
     private readonly Bank _bank = new();
 
     [Fact]
+    [Trait("Speed", "Fast")]
     public async Task Rejection_after_two_reminders_is_announced_once()
     {
         await StartAsync(Approval.AddTo);
@@ -29,6 +29,7 @@ public sealed class RecipeTests : TestHosts
     }
 
     [Fact]
+    [Trait("Speed", "Fast")]
     public async Task Failure_in_the_thirteenth_month_refunds_only_that_month()
     {
         await SubscribeAndFailAfterAYearAsync();
@@ -42,6 +43,7 @@ public sealed class RecipeTests : TestHosts
     }
 
     [Fact]
+    [Trait("Speed", "Fast")]
     public async Task New_card_pays_the_failed_month_once_and_a_cancellation_refunds_nothing()
     {
         await SubscribeAndFailAfterAYearAsync();
@@ -79,6 +81,7 @@ public sealed class RecipeTests : TestHosts
     }
 
     [Fact]
+    [Trait("Speed", "Fast")]
     public async Task Release_does_not_overtake_its_request_after_an_outage_of_the_warehouse()
     {
         await StartAsync(RemoteStep.AddToShop);
