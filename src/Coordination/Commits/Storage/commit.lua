@@ -41,7 +41,7 @@ local function advance(k, at)
   return k + (KEY_COUNTS[ARGV[at]] or 1), at + 2 + ARGV[at + 1]
 end
 
--- The conditions come first in a commit. Each takes the positions of its first key and of its first argument.
+-- The conditions come first in a commit. In these functions, KEYS[k] is a condition's first key, and ARGV[from] its first argument.
 local conditions = {}
 
 function conditions.holds(k, from)

@@ -140,7 +140,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     public IDatabase DatabaseOf(RedisKey key) => PrimaryOf(key).Database;
 
     /// <summary>
-    /// Connects with settings that suit a failover. The returned object detects whether the
+    /// Connects to Redis. The returned object detects whether the
     /// servers form a Redis Cluster, and reconnects to the new primary after a failover. In a host, use
     /// <c>AddRedisCoordination</c> instead.
     /// </summary>

@@ -15,7 +15,7 @@ internal sealed class SentinelMessage(string channel, string text)
     {
         get
         {
-            // This message has the form "SERVICE old-ip old-port new-ip new-port".
+            // A +switch-master message has the form "SERVICE old-ip old-port new-ip new-port".
             if (channel == "+switch-master")
             {
                 return _words[0];
