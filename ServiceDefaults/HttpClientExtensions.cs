@@ -43,6 +43,8 @@ public static class HttpClientExtensions
             });
             http.AddResilienceHandler("request", static request =>
             {
+                // A test's fake clock stands still while the test waits for a response, so a retry would never start.
+                request.TimeProvider = TimeProvider.System;
                 var retry = new HttpRetryStrategyOptions
                 {
                     Delay = TimeSpan.FromMilliseconds(200),

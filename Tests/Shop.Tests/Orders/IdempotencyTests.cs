@@ -86,6 +86,20 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     }
 
     [Fact]
+    public async Task Reservation_whose_reply_is_lost_is_repeated_and_reserves_the_items_once()
+    {
+        var sku = await _shop.NewProductAsync(stock: 5);
+        await _shop.WaitUntilSettledAsync();
+        _shop.Memory.LoseNextReply<ReservationOverdue>();
+
+        var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
+
+        Assert.Empty(_shop.Memory.State.RepliesToLose);
+        await _shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId);
+        await _shop.AssertItemsAsync(sku, available: 4, sold: 1);
+    }
+
+    [Fact]
     public async Task Declined_order_keeps_its_idempotency_key()
     {
         var sku = await _shop.NewProductAsync(stock: 1, price: 20_000);

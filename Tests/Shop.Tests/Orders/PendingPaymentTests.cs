@@ -132,7 +132,11 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
     {
         const int Count = 40;
         await _shop.PutProductAsync(_sku, Count);
-        var orderIds = await Task.WhenAll(Enumerable.Range(0, Count).Select(_ => PlaceAsync()));
+        List<string> orderIds = [];
+        while (orderIds.Count < Count)
+        {
+            orderIds.Add(await PlaceAsync());
+        }
         var events = _shop.OrdersInstance.Get<IEventPublisher>();
 
         // The gateway denies the payment when it is asked, so the order of the two events decides.
