@@ -10,7 +10,7 @@ namespace AspireRedis.Shop.Tests.Access;
 
 /// <summary>
 /// Tests the access rules for each endpoint, and compares all endpoints with the table in
-/// <c>docs/guides/security.md</c>.
+/// <c>docs/reference/endpoints.md</c>.
 /// </summary>
 public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
 {
@@ -24,7 +24,7 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     {
         var actual = EndpointTable.Sort(shop.Names.SelectMany(s => shop.EndpointsOf(s).Select(e => EndpointTable.RowOf(s, e))));
         Assert.True(actual.Count > 30 && actual.SequenceEqual(EndpointTable.Documented),
-            $"docs/guides/security.md must contain this table:\n{EndpointTable.TextOf(actual)}");
+            $"docs/reference/endpoints.md must contain this table:\n{EndpointTable.TextOf(actual)}");
     }
 
     [Theory]

@@ -6,7 +6,7 @@ using Microsoft.AspNetCore.Routing;
 
 namespace AspireRedis.Shop.Tests.Support;
 
-/// <summary>Reads the endpoint table in <c>docs/guides/security.md</c>.</summary>
+/// <summary>Reads the endpoint table in <c>docs/reference/endpoints.md</c>.</summary>
 internal static partial class EndpointTable
 {
     public const string Anybody = "anybody";
@@ -19,7 +19,7 @@ internal static partial class EndpointTable
     private static readonly string[] s_services = ["Inventory.Api", "Notifications.Worker", "Orders.Api"];
 
     public static IReadOnlyList<Row> Documented { get; } =
-        Sort(RowPattern().Matches(File.ReadAllText(Path.Combine(Repository.Root, "docs/guides/security.md")))
+        Sort(RowPattern().Matches(File.ReadAllText(Path.Combine(Repository.Root, "docs/reference/endpoints.md")))
             .SelectMany(m => (m.Groups[3].Value == AllServices ? s_services : m.Groups[3].Value.Split(", "))
                 .Select(service => new Row(service, m.Groups[1].Value, m.Groups[2].Value, m.Groups[4].Value))));
 
