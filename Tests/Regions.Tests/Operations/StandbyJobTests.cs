@@ -1,9 +1,11 @@
+using System.Collections.Concurrent;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Regions.Tests.Operations;
 
@@ -18,7 +20,11 @@ public sealed class StandbyJobTests
         await regions.StartAgentAsync(TwoRegions.B);
         await regions.UntilAttachedAsync();
         var clock = new FailingClock { Failure = new RegionNotActiveException(TwoRegions.A, TwoRegions.B, epoch: 1) };
-        using var service = CreateService(regions, clock);
+        using var service = CreateService(regions, services =>
+        {
+            services.AddRedisCoordinationCore().AddRecurringJob<Job>("payout", "0 0 29 2 *");
+            services.Decorate<IJobClock>(_ => clock);
+        });
         await service.StartAsync();
         var jobs = service.Services.GetRequiredService<DeploymentRoot>().JobService;
 
@@ -33,14 +39,45 @@ public sealed class StandbyJobTests
         await service.StopAsync();
     }
 
-    private static IHost CreateService(TwoRegions regions, IJobClock clock)
+    [Fact]
+    public async Task Leader_service_stops_and_returns_with_its_region_without_an_error()
+    {
+        await using var regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(1));
+        await regions.StartAgentAsync(TwoRegions.A);
+        await regions.StartAgentAsync(TwoRegions.B);
+        await regions.UntilAttachedAsync();
+        using var log = new LogLines();
+        ConcurrentQueue<string> steps = [];
+        using var first = CreateService(regions, AddLeader);
+        using var second = CreateService(regions, AddLeader);
+        await Task.WhenAll(first.StartAsync(), second.StartAsync());
+        await Eventually.TrueAsync(() => steps.Count == 1, "one instance leads", TwoRegions.Bound);
+
+        await regions.CreateOperator(TwoRegions.A).SwitchAsync(TwoRegions.B);
+        await Eventually.TrueAsync(() => steps.Count == 2, "the leader has stopped", TwoRegions.Bound);
+        await regions.UntilAttachedAsync(active: TwoRegions.B, standby: TwoRegions.A);
+        await regions.CreateOperator(TwoRegions.B).SwitchAsync(TwoRegions.A);
+        await Eventually.TrueAsync(() => steps.Count == 3, "one instance leads again", TwoRegions.Bound);
+
+        Assert.Equal(["start", "stop", "start"], steps);
+        Assert.DoesNotContain(log.Lines, line => line.Level >= LogLevel.Error);
+        await Task.WhenAll(first.StopAsync(), second.StopAsync());
+
+        void AddLeader(IServiceCollection services)
+        {
+            services.AddSingleton(steps);
+            services.AddSingleton<ILoggerProvider>(log);
+            services.AddRedisCoordinationCore().AddLeaderService<Leader>("import");
+        }
+    }
+
+    private static IHost CreateService(TwoRegions regions, Action<IServiceCollection> configure)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration.AddJsonFile(regions.ConfigurationFor(TwoRegions.A));
         builder.Configuration["ConnectionStrings:redis"] = regions[TwoRegions.A].ConnectionString;
         builder.AddRedisRegion();
-        builder.Services.AddRedisCoordinationCore().AddRecurringJob<Job>("payout", "0 0 29 2 *");
-        builder.Services.Decorate<IJobClock>(_ => clock);
+        configure(builder.Services);
         return builder.Build();
     }
 
@@ -56,6 +93,16 @@ public sealed class StandbyJobTests
         {
             Interlocked.Increment(ref _calls);
             return Task.FromException<DateTimeOffset>(Failure);
+        }
+    }
+
+    private sealed class Leader(ConcurrentQueue<string> steps) : BackgroundService
+    {
+        protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+        {
+            steps.Enqueue("start");
+            await Task.Delay(Timeout.Infinite, stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            steps.Enqueue("stop");
         }
     }
 

@@ -54,16 +54,27 @@ internal sealed class LeaderService(
             }
             catch (Exception e)
             {
-                failing.Raise($"The service of the lease {name} has failed: {e.Message}");
-                logger.LogError(
-                    e,
-                    "The service of the lease {Lease} failed, or Redis is unavailable. "
-                    + "An instance starts the service again soon.",
-                    name);
+                Report(e, failing);
                 await Task.Delay(s_restartDelay, environment.Clock, stoppingToken)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
+    }
+
+    private void Report(Exception failure, JobAlarms.Alarm failing)
+    {
+        if (RegionNotActiveException.IsCauseOf(failure))
+        {
+            logger.LogInformation("The service of the lease {Lease} waits until its region is active.", name);
+            return;
+        }
+
+        failing.Raise($"The service of the lease {name} has failed: {failure.Message}");
+        logger.LogError(
+            failure,
+            "The service of the lease {Lease} failed, or Redis is unavailable. "
+            + "An instance starts the service again soon.",
+            name);
     }
 
     /// <summary>Waits for the lease, and runs the service while this instance holds it.</summary>
