@@ -68,7 +68,7 @@ internal sealed class OrderSystem : IAsyncDisposable
 
     public IDatabase Database => _connection.GetDatabase();
 
-    public IServer Server => _connection.GetServers()[0];
+    public IServer Server => Primaries.First();
 
     /// <summary>Gets the primary, or all primaries of a cluster.</summary>
     public IEnumerable<IServer> Primaries => _connection.GetServers().Where(s => !s.IsReplica);

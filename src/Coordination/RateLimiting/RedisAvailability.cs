@@ -73,8 +73,7 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
             {
                 _isUnavailable = true;
                 logger.LogWarning(
-                    "Redis is unavailable for rate limits: {Reason}. "
-                    + "Each limit applies its WhenUnavailable setting until Redis is available again.",
+                    "Redis is unavailable for rate limits, so each limit applies its WhenUnavailable setting. Reason: {Reason}",
                     exception is OperationCanceledException ? "no reply in time" : exception.Message);
             }
         }
