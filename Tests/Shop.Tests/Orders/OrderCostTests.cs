@@ -50,26 +50,33 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
     }
 
     [Fact]
-    public async Task Order_uses_a_bounded_number_of_commands_under_load()
+    public async Task Single_order_uses_a_bounded_number_of_commands()
     {
-        const int Count = 400;
-        var skus = await Task.WhenAll(Enumerable.Range(0, 4).Select(_ => _shop.NewProductAsync(stock: 1000)));
-        await Task.WhenAll(skus.Select(sku => PlaceManyAsync(sku, 10)));
-        var before = await CountCommandsAsync();
+        // Concurrent orders share commands. How many depends on the speed of the machine, so a benchmark measures that.
+        var sku = await _shop.NewProductAsync(stock: 100);
+        await PlaceManyAsync(sku, 1);
+        Dictionary<string, double> fewest = [];
 
-        await Task.WhenAll(skus.Select(sku => PlaceManyAsync(sku, Count / skus.Length)));
+        for (var i = 0; i < 20; i++)
+        {
+            var before = await CountCommandsAsync();
+            await PlaceManyAsync(sku, 1);
+            foreach (var (command, total) in await CountCommandsAsync())
+            {
+                // Background work can only add calls, so the lowest number counts.
+                var calls = total - before.GetValueOrDefault(command);
+                fewest[command] = Math.Min(calls, fewest.GetValueOrDefault(command, calls));
+            }
+        }
 
-        var after = await CountCommandsAsync();
-        var each = after.ToDictionary(command => command.Key, command => (command.Value - before.GetValueOrDefault(command.Key)) / Count);
-        output.WriteLine(string.Join(", ", each.Where(command => command.Value > 0.2).Select(c => $"{c.Key} {c.Value:0.0}")));
-        output.WriteLine($"{each.Values.Sum():0} commands");
-        // An order usually takes about 105 commands. A slow machine needs more, because the consumer groups read fewer events
-        // per call, and more background work runs during the test.
-        Assert.InRange(each.Values.Sum(), 1, 145);
+        string[] sentByTest = ["info", "xinfo|groups", "xpending", "xrevrange"];
+        var ofOrder = fewest.Where(command => !sentByTest.Contains(command.Key)).ToDictionary();
+        output.WriteLine($"{ofOrder.Values.Sum()} commands: {string.Join(' ', ofOrder.Where(command => command.Value > 0))}");
+        Assert.InRange(ofOrder.Values.Sum(), 1, 320);
     }
 
     [Fact]
-    public async Task Paid_order_uses_2000_bytes_after_an_hour_and_900_bytes_permanently()
+    public async Task Paid_order_uses_2000_bytes_after_an_hour_and_1100_bytes_permanently()
     {
         const int Count = 200;
         var sku = await _shop.NewProductAsync(stock: 1000);
@@ -82,7 +89,10 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         var added = after.ToDictionary(kind => kind.Key, kind => (kind.Value - before.GetValueOrDefault(kind.Key)) / Count);
         output.WriteLine(string.Join('\n', added.Where(kind => kind.Value > 0).Select(kind => $"{kind.Key}: {kind.Value}")));
         Assert.InRange(added.Where(kind => kind.Key.Lifetime > s_hour).Sum(kind => kind.Value), 1, 2000);
-        Assert.InRange(added.Where(kind => kind.Key.Lifetime > TimeSpan.FromDays(1)).Sum(kind => kind.Value), 1, 900);
+        var permanent = added.Where(kind => kind.Key.Lifetime > TimeSpan.FromDays(1)).ToList();
+        Assert.InRange(permanent.Sum(kind => kind.Value), 1, 1100);
+        // Orders that are settled together share one sales event, so its part depends on the speed of the machine.
+        Assert.InRange(permanent.Where(kind => kind.Key.Name != ShopSystem.Sales).Sum(kind => kind.Value), 1, 830);
     }
 
     [Fact]
