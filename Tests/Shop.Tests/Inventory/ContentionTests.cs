@@ -119,7 +119,7 @@ public sealed class ContentionTests(ShopFixture fixture) : IClassFixture<ShopFix
     {
         var answers = await Task.WhenAll(orders.Select(async order =>
         {
-            using var response = await _shop.PostOrderAsync(order);
+            using var response = await PostUntilAdmittedAsync(order);
             if (response.StatusCode == HttpStatusCode.Created)
             {
                 return (order, answer: await response.Content.ReadFromJsonAsync<OrderAnswer>());
@@ -128,5 +128,23 @@ public sealed class ContentionTests(ShopFixture fixture) : IClassFixture<ShopFix
             return (order, null);
         }));
         return answers.Where(a => a.answer is not null).ToDictionary(a => a.order, a => a.answer!);
+    }
+
+    /// <summary>Repeats an order that is refused because of overload, which a shop that has just started may do.</summary>
+    private async Task<HttpResponseMessage> PostUntilAdmittedAsync(OrderRequest order)
+    {
+        using var timeout = new CancellationTokenSource(ShopSystem.LongBound);
+        while (true)
+        {
+            var response = await _shop.PostOrderAsync(order);
+            var body = await response.Content.ReadAsStringAsync();
+            if (timeout.IsCancellationRequested || !body.Contains("Too many orders are waiting", StringComparison.Ordinal))
+            {
+                return response;
+            }
+            var pause = response.Headers.RetryAfter!.Delta!.Value;
+            response.Dispose();
+            await Task.Delay(pause);
+        }
     }
 }
