@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
+using System.Text.RegularExpressions;
 using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Testing;
 using AspireRedis.Harness;
@@ -71,8 +72,8 @@ public sealed class RegionsTests
             },
             "region us is a standby again", StartedAppHost.Bound);
         Assert.StartsWith("us is a standby again", said, StringComparison.Ordinal);
-        var file = said[(said.LastIndexOf(' ') + 1)..^1];
-        Assert.True(File.Exists(file), file);
+        var file = Regex.Match(said, @" are in (.+?)\. ").Groups[1].Value;
+        Assert.True(File.Exists(file), said);
         File.Delete(file);
         await app.ResourceNotifications.WaitForResourceAsync("redis-regions",
             e => e.Snapshot.Properties.Any(p => p.Name == "redis.region.standby" && p.Value is "us, in sync"), bound.Token);
