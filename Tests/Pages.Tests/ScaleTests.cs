@@ -11,6 +11,7 @@ using static Microsoft.Playwright.Assertions;
 namespace AspireRedis.Pages.Tests;
 
 /// <summary>Opens and searches the page with a million events and 100,000 dead letters in a cluster.</summary>
+[Collection(WholeMachineCollection.Name)]
 [Trait("Speed", "Long")]
 public sealed class ScaleTests(ClusterFixture redis, Chromium chromium, ITestOutputHelper output)
     : IClassFixture<ClusterFixture>, IClassFixture<Chromium>

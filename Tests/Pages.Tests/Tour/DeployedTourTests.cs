@@ -6,7 +6,7 @@ using static Microsoft.Playwright.Assertions;
 namespace AspireRedis.Pages.Tests.Tour;
 
 /// <summary>Takes the parts of the tour that apply to the template and to <c>deploy/compose</c>.</summary>
-[Collection(TourTests.OneAtATime)]
+[Collection(WholeMachineCollection.Name)]
 [Trait("Speed", "Long")]
 public sealed class DeployedTourTests(Chromium chromium) : IClassFixture<Chromium>
 {

@@ -9,13 +9,10 @@ using static Microsoft.Playwright.Assertions;
 namespace AspireRedis.Pages.Tests.Tour;
 
 /// <summary>Walks through the shop as a new user does. No fault is injected, so no page may report a problem.</summary>
-[Collection(OneAtATime)]
+[Collection(WholeMachineCollection.Name)]
 [Trait("Speed", "Long")]
 public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : IClassFixture<Chromium>
 {
-    /// <summary>The collection of all tours. Each needs the whole machine.</summary>
-    public const string OneAtATime = "Tour";
-
     [ProgramFact(RequiredProgram.Chromium)]
     public Task Shop_with_Sentinels_has_no_blemish() => TourAsync(maxIdleRate: 150);
 
