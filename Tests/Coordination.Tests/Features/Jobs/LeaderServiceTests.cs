@@ -96,6 +96,18 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
+    public async Task Leader_service_that_writes_to_the_standby_of_another_deployment_degrades_health()
+    {
+        var log = new Log { Run = _ => throw new RegionNotActiveException("west", "east", epoch: 1) };
+        await using var instance = await StartAsync("refused", log);
+
+        await Eventually.TrueAsync(instance.IsDegradedAsync, "the health is degraded");
+
+        var health = await instance.HealthAsync();
+        Assert.Contains("Region 'west' does not accept writes", health.Description, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Service_that_ignores_its_cancellation_is_logged_and_degrades_health()
     {
         using var lines = new LogLines();

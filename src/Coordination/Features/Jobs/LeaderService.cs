@@ -52,23 +52,44 @@ internal sealed class LeaderService(
             {
                 // The host is stopping.
             }
+            catch (Exception e) when (RegionNotActiveException.IsCauseOf(e))
+            {
+                await HandleRefusalAsync(e, failing, stoppingToken).ConfigureAwait(false);
+            }
             catch (Exception e)
             {
                 Report(e, failing);
-                await Task.Delay(s_restartDelay, environment.Clock, stoppingToken)
-                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await DelayRestartAsync(stoppingToken).ConfigureAwait(false);
             }
         }
     }
 
-    private void Report(Exception failure, JobAlarms.Alarm failing)
+    /// <summary>
+    /// Reports a refused write as a failure, unless the region of the lease has become the standby. The service may
+    /// also write to another deployment, whose refusals must not go unnoticed.
+    /// </summary>
+    private async Task HandleRefusalAsync(Exception refusal, JobAlarms.Alarm failing, CancellationToken stopping)
     {
-        if (RegionNotActiveException.IsCauseOf(failure))
+        // The server can refuse a write before this instance learns of a switch, so check again after the delay.
+        var wasStandby = environment.Region.IsStandby;
+        await DelayRestartAsync(stopping).ConfigureAwait(false);
+        if (wasStandby || environment.Region.IsStandby)
         {
             logger.LogInformation("The service of the lease {Lease} waits until its region is active.", name);
             return;
         }
 
+        Report(refusal, failing);
+    }
+
+    private async Task DelayRestartAsync(CancellationToken stopping)
+    {
+        await Task.Delay(s_restartDelay, environment.Clock, stopping)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private void Report(Exception failure, JobAlarms.Alarm failing)
+    {
         failing.Raise($"The service of the lease {name} has failed: {failure.Message}");
         logger.LogError(
             failure,
