@@ -78,7 +78,8 @@ public sealed class ContentionTests(ShopFixture fixture) : IClassFixture<ShopFix
     [Trait("Speed", "Long")]
     [InlineData(1)]
     [InlineData(10)]
-    public Task Two_hundred_simultaneous_buyers_get_exactly_the_items_in_stock(int stock) => AssertSoldOnceAsync(200, stock);
+    public Task Two_hundred_simultaneous_buyers_get_exactly_the_items_in_stock(int stock)
+        => AssertSoldOnceAsync(buyers: 200, stock, retryOnOverload: true);
 
     private async Task AssertConservedAsync(string sku, int initial, IReadOnlyDictionary<OrderRequest, OrderAnswer> accepted)
     {
@@ -87,12 +88,13 @@ public sealed class ContentionTests(ShopFixture fixture) : IClassFixture<ShopFix
         await _shop.WaitForUnitsSoldAsync(sku, sold);
     }
 
-    private async Task AssertSoldOnceAsync(int buyers, int stock)
+    private async Task AssertSoldOnceAsync(int buyers, int stock, bool retryOnOverload = false)
     {
         var sku = await _shop.NewProductAsync(stock);
 
-        var accepted = await OrderAllAsync(Enumerable.Range(0, buyers)
-            .Select(i => OrderRequest.For(sku, 1, $"buyer-{i}", $"buyer-{i}@{sku}.example.org")));
+        var orders = Enumerable.Range(0, buyers)
+            .Select(i => OrderRequest.For(sku, 1, $"buyer-{i}", $"buyer-{i}@{sku}.example.org"));
+        var accepted = await OrderAllAsync(orders, retryOnOverload);
 
         Assert.Equal(stock, accepted.Count);
         Assert.Equal(stock, accepted.Values.Select(a => a.OrderId).Distinct().Count());
@@ -115,11 +117,13 @@ public sealed class ContentionTests(ShopFixture fixture) : IClassFixture<ShopFix
     /// <summary>
     /// Sends all orders concurrently. Each order must either be accepted, or be rejected because the product is out of stock.
     /// </summary>
-    private async Task<IReadOnlyDictionary<OrderRequest, OrderAnswer>> OrderAllAsync(IEnumerable<OrderRequest> orders)
+    private async Task<IReadOnlyDictionary<OrderRequest, OrderAnswer>> OrderAllAsync(
+        IEnumerable<OrderRequest> orders,
+        bool retryOnOverload = false)
     {
         var answers = await Task.WhenAll(orders.Select(async order =>
         {
-            using var response = await PostUntilAdmittedAsync(order);
+            using var response = retryOnOverload ? await PostUntilAdmittedAsync(order) : await _shop.PostOrderAsync(order);
             if (response.StatusCode == HttpStatusCode.Created)
             {
                 return (order, answer: await response.Content.ReadFromJsonAsync<OrderAnswer>());
