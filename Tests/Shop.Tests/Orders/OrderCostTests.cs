@@ -91,7 +91,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         Assert.InRange(added.Where(kind => kind.Key.Lifetime > s_hour).Sum(kind => kind.Value), 1, 2000);
         var permanent = added.Where(kind => kind.Key.Lifetime > TimeSpan.FromDays(1)).ToList();
         Assert.InRange(permanent.Sum(kind => kind.Value), 1, 1100);
-        // Orders that are settled together share one sales event, so its part depends on the speed of the machine.
+        // A faster machine settles more orders with one sales event, so the tighter limit leaves those events out.
         Assert.InRange(permanent.Where(kind => kind.Key.Name != ShopSystem.Sales).Sum(kind => kind.Value), 1, 830);
     }
 
