@@ -40,6 +40,31 @@ public sealed class StandbyJobTests
     }
 
     [Fact]
+    public async Task Lost_region_that_returns_as_the_standby_has_no_job_alarms()
+    {
+        await using var regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(1));
+        await regions.ActivateAsync();
+        using var service = CreateService(regions, services =>
+        {
+            services.AddRedisCoordinationCore().AddRecurringJob<Job>("payout", "0 0 29 2 *");
+            services.Decorate<IJobClock>(_ => new FailingClock { Failure = new IOException() });
+        });
+        await service.StartAsync();
+        var jobs = service.Services.GetRequiredService<DeploymentRoot>().JobService;
+        await Eventually.TrueAsync(() => jobs.Problems.Count > 0, "the failure raises an alarm", TwoRegions.Bound);
+
+        regions.Kill(TwoRegions.A);
+        var operation = await regions.UntilLeaseExpiresAsync();
+        await operation.PromoteAsync(TwoRegions.B);
+        // The outage lasts for three intervals of the job's check, so that a check starts while no server responds.
+        await Task.Delay(TimeSpan.FromSeconds(15));
+        await regions.ReviveAsync(TwoRegions.A);
+
+        await Eventually.TrueAsync(() => jobs.Problems.Count == 0, "the standby has cleared the alarm", TwoRegions.Bound);
+        await service.StopAsync();
+    }
+
+    [Fact]
     public async Task Leader_service_stops_and_returns_with_its_region_without_an_error()
     {
         await using var regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(1));

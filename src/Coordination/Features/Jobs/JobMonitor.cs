@@ -30,15 +30,7 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
 
         async Task CheckAsync()
         {
-            if (environment.Region.IsStandby)
-            {
-                // The active region now watches the job. No check here would clear these alarms.
-                unavailable.Clear();
-                _overdue.Clear();
-                _conflict.Clear();
-            }
-
-            await environment.Region.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+            await WaitUntilActiveAsync(unavailable, stopping).ConfigureAwait(false);
             await TryClaimNameAsync(stopping).ConfigureAwait(false);
             if (await CheckOverdueAsync(stopping).ConfigureAwait(false))
             {
@@ -83,6 +75,29 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
             + $"skipped or given up: {string.Join(", ", ids)}.";
         _overdue.Set(ids.Length > 0 ? problem : null);
         return ids.Length > 0;
+    }
+
+    /// <summary>
+    /// Waits until the region is active. Clears the alarms if it turns out to be the standby, because the active region
+    /// then watches the job. A lost region learns this only when its servers return.
+    /// </summary>
+    private async Task WaitUntilActiveAsync(JobAlarms.Alarm unavailable, CancellationToken stopping)
+    {
+        var active = environment.Region.WaitUntilActiveAsync(stopping);
+        while (!active.IsCompleted)
+        {
+            if (environment.Region.IsStandby)
+            {
+                unavailable.Clear();
+                _overdue.Clear();
+                _conflict.Clear();
+            }
+
+            await active.WaitAsync(environment.Store.CheckInterval, environment.Clock, CancellationToken.None)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        await active.ConfigureAwait(false);
     }
 
     /// <summary>Gives a new event to each job that is due although the queue is empty, for example because its keys were deleted.</summary>
