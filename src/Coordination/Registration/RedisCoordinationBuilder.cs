@@ -149,6 +149,8 @@ public sealed class RedisCoordinationBuilder
     /// <remarks>
     /// If <c>ExecuteAsync</c> throws an exception, the service is started again after one second, possibly on another
     /// instance. If the method returns, the service is not started again until the instance stops.
+    /// A failure degrades the health until 10 seconds after the restart. If the previous failure was less than five
+    /// minutes earlier, the time between the two failures is added.
     /// </remarks>
     /// <typeparam name="TService">The service. Each start creates a new object in its own scope.</typeparam>
     /// <param name="name">

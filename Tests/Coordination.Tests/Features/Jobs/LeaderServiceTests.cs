@@ -96,6 +96,43 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
+    public async Task Leader_service_that_keeps_failing_after_a_minute_stays_degraded_between_failures()
+    {
+        TaskCompletionSource[] runs = [new(), new()];
+        var log = new Log { Run = attempt => attempt <= runs.Length ? runs[attempt - 1].Task : Task.CompletedTask };
+        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
+        await using var instance = await StartAsync("slow-failure", log, clock);
+        await Eventually.TrueAsync(() => log.Running == 1, "the service is running");
+        await FailAsync(runs[0]);
+        clock.Advance(TimeSpan.FromMinutes(1));
+        await AdvanceUntilHealthyAsync();
+
+        var failedAt = clock.GetUtcNow();
+        await FailAsync(runs[1]);
+        await AdvanceUntilHealthyAsync();
+
+        Assert.InRange(clock.GetUtcNow() - failedAt, TimeSpan.FromMinutes(1), TimeSpan.FromMinutes(6));
+
+        async Task FailAsync(TaskCompletionSource run)
+        {
+            var starts = log.Starts.Count;
+            run.SetException(new TimeoutException());
+            await Eventually.TrueAsync(instance.IsDegradedAsync, "the health is degraded");
+            await Eventually.TrueAsync(() =>
+            {
+                clock.Advance(TimeSpan.FromSeconds(0.1));
+                return log.Starts.Count > starts;
+            }, "the service is running again");
+        }
+
+        Task AdvanceUntilHealthyAsync() => Eventually.TrueAsync(async () =>
+        {
+            clock.Advance(TimeSpan.FromSeconds(2));
+            return !await instance.IsDegradedAsync();
+        }, "the health recovers");
+    }
+
+    [Fact]
     public async Task Leader_service_that_writes_to_the_standby_of_another_deployment_degrades_health()
     {
         var log = new Log { Run = _ => throw new RegionNotActiveException("west", "east", epoch: 1) };

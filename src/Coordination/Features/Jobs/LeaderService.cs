@@ -25,9 +25,12 @@ internal sealed class LeaderService(
     : BackgroundService
 {
     private static readonly TimeSpan s_restartDelay = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_recoveryPeriod = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_minRecoveryPeriod = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_repeatedFailureWindow = TimeSpan.FromMinutes(5);
 
     private readonly LeaseOptions _options = options with { WaitTimeout = TimeSpan.FromHours(1) };
+    private TimeSpan _recoveryPeriod = s_minRecoveryPeriod;
+    private long? _lastFailureAt;
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -38,7 +41,7 @@ internal sealed class LeaderService(
             try
             {
                 var leading = LeadAsync(stoppingToken);
-                await leading.WaitAsync(s_recoveryPeriod, environment.Clock, stoppingToken)
+                await leading.WaitAsync(_recoveryPeriod, environment.Clock, stoppingToken)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 if (!leading.IsCompleted)
                 {
@@ -90,12 +93,29 @@ internal sealed class LeaderService(
 
     private void Report(Exception failure, JobAlarms.Alarm failing)
     {
+        _recoveryPeriod = NextRecoveryPeriod();
+        _lastFailureAt = environment.Clock.GetTimestamp();
         failing.Raise($"The service of the lease {name} has failed: {failure.Message}");
         logger.LogError(
             failure,
             "The service of the lease {Lease} failed, or Redis is unavailable. "
             + "An instance starts the service again soon.",
             name);
+    }
+
+    /// <summary>
+    /// Returns how long the alarm stays raised after the restart. A service that fails repeatedly, for example after a
+    /// timeout, has recovered only when it outlasts the time between its last two failures.
+    /// </summary>
+    private TimeSpan NextRecoveryPeriod()
+    {
+        if (_lastFailureAt is null)
+        {
+            return s_minRecoveryPeriod;
+        }
+
+        var interval = environment.Clock.GetElapsedTime(_lastFailureAt.Value);
+        return interval < s_repeatedFailureWindow ? s_minRecoveryPeriod + interval : s_minRecoveryPeriod;
     }
 
     /// <summary>Waits for the lease, and runs the service while this instance holds it.</summary>
