@@ -116,7 +116,16 @@ internal sealed class ChaosRun(
         {
             await Task.Delay(s_warmUp, cancellationToken);
         }
-        while (_clock.GetUtcNow() < bound && _history.AnswersSince(_clock.GetUtcNow() - s_warmUp).Any(a => a.Took > s_prompt));
+        while (_clock.GetUtcNow() < bound && !IsWarm());
+    }
+
+    private bool IsWarm()
+    {
+        var answers = _history.AnswersSince(_clock.GetUtcNow() - s_warmUp).ToList();
+        var arrivals = rate * s_warmUp.TotalSeconds;
+
+        // A very slow shop has no slow answers yet, because the first requests are still running.
+        return answers.Count >= arrivals / 2 && answers.All(answer => answer.Took <= s_prompt);
     }
 
     private async Task DoAsync(int number, CancellationToken cancellationToken)
