@@ -31,7 +31,8 @@ internal sealed record EventQuery(string Stream, string? Group, EventState State
 /// <summary>Reads the events of a stream for operators, in commands that are too small to delay other clients.</summary>
 internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events)
 {
-    public const int MaxEntries = 200;
+    // On a slow machine, Redis needs about 5 ms to read this many entries.
+    public const int MaxEntries = 100;
 
     private const CommandFlags Flags = CommandFlags.DemandMaster;
 
