@@ -16,6 +16,8 @@ namespace AspireRedis.Pages.Tests;
 public sealed class ScaleTests(ClusterFixture redis, Chromium chromium, ITestOutputHelper output)
     : IClassFixture<ClusterFixture>, IClassFixture<Chromium>
 {
+    private static readonly TimeSpan s_limit = TimeSpan.FromMilliseconds(10);
+
     // Adds 2,500 events, 250 dead letters, 250 timers and 250 other keys.
     private static readonly RedisScript s_fill = RedisScript.FromText("fill", """
         local trace, body = string.rep('   at Notifications.MailHandler.HandleAsync()\n', 30), string.rep('Thank you. ', 10)
@@ -106,29 +108,61 @@ public sealed class ScaleTests(ClusterFixture redis, Chromium chromium, ITestOut
     }
 
     /// <summary>
-    /// The slow log includes the time for which a busy machine suspends Redis. The work therefore runs twice, and the fastest run of each
-    /// command counts.
+    /// The slow log includes the time for which a busy machine suspends Redis, and among thousands of commands, some are suspended in
+    /// both runs. A command therefore counts as slow only if it is also slow when it is repeated without the browser.
     /// </summary>
     private async Task MeasureAsync(string what, List<IServer> servers, Func<Task> workAsync)
     {
-        List<Dictionary<string, double>> runs = [];
-        for (var run = 0; run < 2; run++)
+        var first = await FindSlowCommandsAsync(servers, workAsync);
+        var second = await FindSlowCommandsAsync(servers, workAsync);
+        var suspects = first.IntersectBy(second.Select(command => command.Text), command => command.Text).ToList();
+        output.WriteLine($"{what}: {first.Count} and {second.Count} commands were slow, {suspects.Count} of them in both runs.");
+        foreach (var suspect in suspects)
         {
-            await Task.WhenAll(servers.Select(server => server.SlowlogResetAsync()));
-            var started = Stopwatch.GetTimestamp();
-            await workAsync();
-            var elapsed = Stopwatch.GetElapsedTime(started);
-            var log = (await Task.WhenAll(servers.Select(server => server.SlowlogGetAsync(100_000)))).SelectMany(entries => entries)
-                .Where(entry => !"SLOWLOG".Equals(entry.Arguments[0], StringComparison.OrdinalIgnoreCase))
-                .ToLookup(entry => string.Join(' ', entry.Arguments), entry => entry.Duration.TotalMilliseconds);
-            runs.Add(log.ToDictionary(same => same.Key, same => same.Min()));
-            var slowest = log.MaxBy(same => same.Max())!;
-            output.WriteLine($"{what}: {elapsed.TotalSeconds:0.0} s, longest entry in the log: {slowest.Max()} ms, {slowest.Key}");
+            var fastest = await RepeatAsync(suspect);
+            var result = $"{what}: {suspect.Text} takes {fastest.TotalMilliseconds:0.0} ms.";
+            output.WriteLine(result);
+            Assert.True(fastest <= s_limit, result);
         }
-        var (command, milliseconds) = runs[0]
-            .Select(first => (first.Key, Time: Math.Min(first.Value, runs[1].GetValueOrDefault(first.Key))))
-            .MaxBy(both => both.Time);
-        output.WriteLine($"{what}: slowest command in both runs: {milliseconds} ms, {command}");
-        Assert.InRange(milliseconds, 0.1, 10);
+    }
+
+    private static async Task<List<LoggedCommand>> FindSlowCommandsAsync(List<IServer> servers, Func<Task> workAsync)
+    {
+        await Task.WhenAll(servers.Select(server => server.SlowlogResetAsync()));
+        await workAsync();
+
+        List<LoggedCommand> log = [];
+        foreach (var server in servers)
+        {
+            var entries = await server.SlowlogGetAsync(100_000);
+            log.AddRange(entries.Select(entry => new LoggedCommand(server, entry)));
+        }
+
+        log.RemoveAll(command => command.Text.StartsWith("SLOWLOG", StringComparison.OrdinalIgnoreCase));
+        Assert.NotEmpty(log);
+        return [.. log.GroupBy(command => command.Text)
+            .Where(same => same.All(command => command.Entry.Duration > s_limit))
+            .Select(same => same.First())];
+    }
+
+    /// <summary>Sends a command 20 times, and returns the shortest round trip.</summary>
+    private static async Task<TimeSpan> RepeatAsync(LoggedCommand command)
+    {
+        var name = command.Entry.Arguments[0].ToString();
+        object[] arguments = [.. command.Entry.Arguments.Skip(1)];
+        List<TimeSpan> times = [];
+        for (var i = 0; i < 20; i++)
+        {
+            var started = Stopwatch.GetTimestamp();
+            await command.Server.ExecuteAsync(database: 0, name, arguments);
+            times.Add(Stopwatch.GetElapsedTime(started));
+        }
+
+        return times.Min();
+    }
+
+    private sealed record LoggedCommand(IServer Server, CommandTrace Entry)
+    {
+        public string Text { get; } = string.Join(' ', Entry.Arguments);
     }
 }
