@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Http.Json;
+using System.Runtime.CompilerServices;
 using System.Security.Claims;
 using System.Text.Encodings.Web;
 using System.Text.Json;
@@ -171,6 +172,8 @@ internal sealed class PageHost : IAsyncDisposable
 
     private sealed class MailHandler(Mailer mailer) : IEventHandler<MailRequested>
     {
+        // A test looks for this method in a stack trace.
+        [MethodImpl(MethodImplOptions.NoInlining)]
         public Task HandleAsync(MailRequested message, EventContext context, CancellationToken cancellationToken)
         {
             mailer.Sent.Enqueue(mailer.Failure is { } failure ? throw failure(message) : (message, context.EventId));
