@@ -268,9 +268,16 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         if (entries.Length > 0 && group.PendingMessageCount > 0)
         {
             // A deleted entry can still be pending, so the range can have more pending ids than entries.
-            var replies = await ListPendingAsync(part, group, entries[^1].Id, entries[0].Id, 2 * MaxEntries, token)
-                .ConfigureAwait(false);
-            pending = [.. replies.Select(reply => (string)reply[0]!)];
+            var listed = entries.Select(entry => entry.Id).ToHashSet();
+            var from = entries[^1].Id;
+            while (from is not null)
+            {
+                var replies = await ListPendingAsync(part, group, from, entries[0].Id, MaxEntries, token)
+                    .ConfigureAwait(false);
+                var ids = Array.ConvertAll(replies, reply => (string)reply[0]!);
+                pending.UnionWith(ids.Where(listed.Contains));
+                from = ids.Length == MaxEntries ? $"({ids[^1]}" : null;
+            }
         }
 
         return Array.ConvertAll(entries, entry => new Row(entry.Id, pending.Contains(entry.Id) ? null : EventOf(part, entry)));
