@@ -79,7 +79,7 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
 
     /// <summary>
     /// Waits until the region is active. Clears the alarms if it turns out to be the standby, because the active region
-    /// then watches the job. A lost region learns this only when its servers return.
+    /// then watches the job. While the region's servers are down, its role is unknown, so the alarms stay.
     /// </summary>
     private async Task WaitUntilActiveAsync(JobAlarms.Alarm unavailable, CancellationToken stopping)
     {

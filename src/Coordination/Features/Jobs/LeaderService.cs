@@ -68,8 +68,8 @@ internal sealed class LeaderService(
     }
 
     /// <summary>
-    /// Reports a refused write as a failure, unless the region of the lease has become the standby. The service may
-    /// also write to another deployment, whose refusals must not go unnoticed.
+    /// Reports a refused write as a failure, unless the region of the lease has become the standby. If that region
+    /// is still active, another deployment has refused the write, and operators need to know.
     /// </summary>
     private async Task HandleRefusalAsync(Exception refusal, JobAlarms.Alarm failing, CancellationToken stopping)
     {
