@@ -26,4 +26,33 @@ public sealed class EventBrowserTests
         var done = Assert.Single(rows, row => row.Event is not null);
         Assert.Equal((string?)ids[0], done.Event!.Id);
     }
+
+    [Fact]
+    public async Task Next_page_omits_events_whose_state_has_changed_since_the_previous_page()
+    {
+        await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 0, Sentinels = 0 });
+        await using var client = await TestClient.ConnectAsync(servers.ConnectionString);
+        var topic = Numbered.Topic("{moved}");
+        await client.PublishAsync(topic, Enumerable.Range(0, 6).Select(number => new Numbered(number)));
+        var entries = await client.Database.StreamRangeAsync(topic.Key);
+        var ids = Array.ConvertAll(entries, entry => entry.Id.ToString());
+        await client.Database.StreamCreateConsumerGroupAsync(topic.Key, "g", position: ids[2]);
+        var browser = new EventBrowser(client.Deployment, topic.Types);
+
+        // The group has passed the cursor.
+        Assert.Equal(ids[3..], await ReadAsync(EventState.Waiting, ids[0]));
+        // The group was restarted at an entry before the cursor.
+        Assert.Equal([ids[2], ids[1], ids[0]], await ReadAsync(EventState.Done, ids[5]));
+        // These cursors are still valid.
+        Assert.Equal(ids[4..], await ReadAsync(EventState.Waiting, ids[3]));
+        Assert.Equal([ids[1], ids[0]], await ReadAsync(EventState.Done, ids[2]));
+        // An operator can still open an event of the previous page.
+        Assert.Equal([ids[0]], await ReadAsync(EventState.Waiting, ids[0], isSingle: true));
+
+        ValueTask<List<string>> ReadAsync(EventState state, string position, bool isSingle = false)
+        {
+            var query = new EventQuery(topic.Name, "g", state, $"0/{position}") { IsSingle = isSingle };
+            return browser.ReadAsync(query, default).Select(row => row.Event!.Id).ToListAsync();
+        }
+    }
 }

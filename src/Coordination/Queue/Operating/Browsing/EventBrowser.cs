@@ -94,6 +94,12 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
                 group = await FindGroupAsync(part, query.Group, cancellationToken).ConfigureAwait(false);
             }
 
+            if (!query.IsSingle && HasLeftState(position, query.State, group))
+            {
+                // Continue with the first entry that is still in this state.
+                position = null;
+            }
+
             while (true)
             {
                 var rows = await ReadRowsAsync(query, part, group, position, cancellationToken).ConfigureAwait(false);
@@ -170,6 +176,23 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         }
 
         return position.Split('/', 2) is [var due, _] && long.TryParse(due, CultureInfo.InvariantCulture, out _);
+    }
+
+    /// <summary>Returns true if a waiting entry has been delivered, or if the group was restarted before a done entry.</summary>
+    private static bool HasLeftState(string? entryId, EventState state, StreamGroupInfo? group)
+    {
+        if (entryId is null || group?.LastDeliveredId is not { } lastDelivered)
+        {
+            return false;
+        }
+
+        var isDelivered = StreamEntryId.Parse(entryId).CompareTo(StreamEntryId.Parse(lastDelivered)) <= 0;
+        return state switch
+        {
+            EventState.Waiting => isDelivered,
+            EventState.Done => !isDelivered,
+            _ => false,
+        };
     }
 
     private static Row DeadLetterRowOf(StreamPart part, StreamEntryReply entry)
