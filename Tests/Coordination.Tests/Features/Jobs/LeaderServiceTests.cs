@@ -174,6 +174,37 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
+    public async Task Service_that_hangs_in_StartAsync_degrades_health_when_its_lease_is_lost()
+    {
+        var end = new TaskCompletionSource();
+        var log = new Log { Run = _ => end.Task };
+        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
+        await using var instance = await Instance.StartAsync(redis.ConnectionString,
+            app => app.AddLeaderService<SlowStarter>("starter", lease => lease.Ttl = s_hour).Services.AddSingleton(log), clock, clock);
+        try
+        {
+            await Eventually.TrueAsync(() => log.Running == 1, "the service is starting");
+
+            await instance.Client.Database.KeyDeleteAsync("leader:starter:{default}");
+            clock.Advance(s_hour / 2);
+
+            await Eventually.TrueAsync(() =>
+            {
+                clock.Advance(TimeSpan.FromSeconds(1));
+                return instance.IsDegradedAsync();
+            }, "the health is degraded");
+            Assert.Contains("still runs", (await instance.HealthAsync()).Description, StringComparison.Ordinal);
+        }
+        finally
+        {
+            end.SetResult();
+        }
+
+        await Eventually.TrueAsync(() => log.Starts.Count == 2, "the service starts again");
+        Assert.False(await instance.IsDegradedAsync());
+    }
+
+    [Fact]
     public async Task Leader_service_gets_a_StopAsync_call_when_the_lease_is_lost()
     {
         var log = new Log();
@@ -248,6 +279,17 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
         }
 
         protected override Task ExecuteAsync(CancellationToken stoppingToken) => log.RunAsync(lease, _closed.Token);
+    }
+
+    private sealed class SlowStarter(Log log, ILease lease) : BackgroundService
+    {
+        public override async Task StartAsync(CancellationToken cancellationToken)
+        {
+            await log.RunAsync(lease, cancellationToken);
+            await base.StartAsync(cancellationToken);
+        }
+
+        protected override Task ExecuteAsync(CancellationToken stoppingToken) => Task.CompletedTask;
     }
 
     private sealed class Service(Log log, ILease lease) : BackgroundService

@@ -138,7 +138,7 @@ internal sealed class LeaderService(
         var service = create(scope.ServiceProvider);
 
         // The base class cancels the token of ExecuteAsync as soon as this token is cancelled.
-        await service.StartAsync(ending.Token).ConfigureAwait(false);
+        await StartServiceAsync(service, ending.Token).ConfigureAwait(false);
         try
         {
             await service.ExecuteTask!.WaitAsync(ending.Token).ConfigureAwait(false);
@@ -155,6 +155,14 @@ internal sealed class LeaderService(
         {
             await StopServiceAsync(service).ConfigureAwait(false);
         }
+    }
+
+    private async Task StartServiceAsync(BackgroundService service, CancellationToken ending)
+    {
+        // StartAsync can block its thread, which must not delay the alarm.
+        var start = Task.Run(() => service.StartAsync(ending), CancellationToken.None);
+        await environment.Alarms.WatchAsync(start, name, $"The service of the lease {name}", ending).ConfigureAwait(false);
+        await start.ConfigureAwait(false);
     }
 
     private async Task StopServiceAsync(BackgroundService service)
