@@ -72,6 +72,25 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
     }
 
     [Fact]
+    public async Task Endless_run_of_a_paused_job_degrades_health_after_a_day()
+    {
+        var end = new TaskCompletionSource();
+        await using var scene = new JobScene(redis.ConnectionString, Before) { Work = (_, token) => end.Task.WaitAsync(token) };
+        var instance = await scene.StartAsync(Daily);
+        await instance.Jobs.PauseAsync(scene.Name);
+        await instance.Jobs.RunNowAsync(scene.Name);
+        await scene.UntilRunsAsync(1);
+
+        scene.SetTime(At("2082-01-02T02:02Z"));
+
+        await Eventually.TrueAsync(instance.IsDegradedAsync, "the health is degraded");
+        end.SetResult();
+        await scene.UntilHistoryAsync(Succeeded);
+        await Eventually.TrueAsync(async () => !await instance.IsDegradedAsync(), "the health recovers");
+        Assert.Single(scene.Runs);
+    }
+
+    [Fact]
     public async Task Endless_run_makes_the_job_overdue_on_all_instances()
     {
         using var telemetry = new Telemetry();

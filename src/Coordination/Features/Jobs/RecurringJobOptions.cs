@@ -40,6 +40,10 @@ public sealed class RecurringJobOptions
     public TimeSpan RetryDelay { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>Gets or sets the time after which an attempt is cancelled. Default: no limit.</summary>
+    /// <remarks>
+    /// Without a limit, an attempt that runs for one day plus <see cref="OverdueAfter"/> makes the job overdue, but is
+    /// not cancelled.
+    /// </remarks>
     public TimeSpan TimeLimit { get; set; } = Timeout.InfiniteTimeSpan;
 
     /// <summary>

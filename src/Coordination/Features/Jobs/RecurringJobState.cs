@@ -21,6 +21,9 @@ internal sealed class RecurringJobState
 
     private const string Crashed = "The instance crashed or lost its connection.";
 
+    // Without a time limit, a run that hangs would go unnoticed until the next occurrence. A paused job has none.
+    private static readonly TimeSpan s_longestExpectedRun = TimeSpan.FromDays(1);
+
     [JsonIgnore]
     public string Name { get; set; } = "";
 
@@ -93,7 +96,7 @@ internal sealed class RecurringJobState
             return DateTimeOffset.UnixEpoch;
         }
 
-        DateTimeOffset?[] dueTimes = [NextRun(), RequestedAt, Open?.RetryAt];
+        DateTimeOffset?[] dueTimes = [NextRun(), RequestedAt, Open?.RetryAt, ExpectedEnd(options)];
         return dueTimes.Min() + options.OverdueAfter;
     }
 
@@ -225,6 +228,18 @@ internal sealed class RecurringJobState
     {
         Open = null;
         EventTag = null;
+    }
+
+    /// <summary>Returns the time by which the running attempt should have ended; null if none is running.</summary>
+    private DateTimeOffset? ExpectedEnd(RecurringJobOptions options)
+    {
+        if (Open is null || Open.Token == 0)
+        {
+            return null;
+        }
+
+        var hasLimit = options.TimeLimit != Timeout.InfiniteTimeSpan;
+        return Open.StartedAt + (hasLimit ? options.TimeLimit : s_longestExpectedRun);
     }
 
     private CronSchedule Schedule() => new(Cron, TimeZone, IdOf(Name, Argument));
