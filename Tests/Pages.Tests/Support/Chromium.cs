@@ -31,7 +31,8 @@ public sealed class Chromium : IAsyncLifetime
         {
             ExecutablePath = executable,
             // In a container, Chromium runs as root, which its sandbox does not support, and /dev/shm is small.
-            Args = ["--no-sandbox", "--disable-dev-shm-usage"],
+            // PortAllocator can return 10080, which Chromium blocks by default.
+            Args = ["--no-sandbox", "--disable-dev-shm-usage", "--explicitly-allowed-ports=10080"],
         });
     }
 
