@@ -2,7 +2,7 @@ const timeoutMilliseconds = 30_000;
 const maxAttempts = 4;
 
 /** An error response from a service (RFC 9457). The status is 0 if there was no response. */
-export class Problem extends Error {
+class Problem extends Error {
   constructor(status, body, retryAfter) {
     const fallback = status === 0 ? "The service does not answer." : `The service answers ${status}.`;
     super(body.detail ?? body.title ?? fallback);

@@ -91,7 +91,7 @@ internal static class ProcessPage
         return new
         {
             Process = Summarize(process),
-            IdempotencyKey = process.Step is null ? null : process.Record.CreateContext(id).IdempotencyKey,
+            IdempotencyKey = process.Step is null ? null : process.Record.IdempotencyKey,
             Error = Redact(process.Error),
             UndoReason = Redact(process.UndoReason),
             Timeline = process.Timeline.Select(entry => entry with { Text = Redact(entry.Text)! }),

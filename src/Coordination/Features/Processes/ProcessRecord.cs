@@ -110,7 +110,7 @@ internal sealed class ProcessRecord
     /// <summary>Returns true if the process is still at the step or undo that an operator has seen.</summary>
     public bool IsAt(int visit) => Visit == visit && Status is not null && !HasEnded;
 
-    public StepContext CreateContext(string id, StepCommit? commit = null)
+    public StepContext CreateContext(string id, StepCommit commit)
     {
         return new StepContext
         {
