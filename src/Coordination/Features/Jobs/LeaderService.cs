@@ -160,7 +160,7 @@ internal sealed class LeaderService(
     private async Task StartServiceAsync(BackgroundService service, CancellationToken ending)
     {
         // StartAsync can block its thread, which must not delay the alarm.
-        var start = Task.Run(() => service.StartAsync(ending), CancellationToken.None);
+        var start = Background.Run(() => service.StartAsync(ending));
         await environment.Alarms.WatchAsync(start, name, $"The service of the lease {name}", ending).ConfigureAwait(false);
         await start.ConfigureAwait(false);
     }
