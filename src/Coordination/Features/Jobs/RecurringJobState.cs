@@ -21,7 +21,7 @@ internal sealed class RecurringJobState
 
     private const string Crashed = "The instance crashed or lost its connection.";
 
-    // Without a time limit, a run that hangs would go unnoticed until the next occurrence. A paused job has none.
+    // Without a time limit, a run counts as stuck after this time, even if no next occurrence is waiting.
     private static readonly TimeSpan s_longestExpectedRun = TimeSpan.FromDays(1);
 
     [JsonIgnore]

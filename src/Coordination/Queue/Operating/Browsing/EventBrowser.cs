@@ -178,7 +178,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         return position.Split('/', 2) is [var due, _] && long.TryParse(due, CultureInfo.InvariantCulture, out _);
     }
 
-    /// <summary>Returns true if a waiting entry has been delivered, or if the group was restarted before a done entry.</summary>
+    /// <summary>Returns true if the entry is no longer in the state, because the group's position has moved.</summary>
     private static bool HasLeftState(string? entryId, EventState state, StreamGroupInfo? group)
     {
         if (entryId is null || group?.LastDeliveredId is not { } lastDelivered)
