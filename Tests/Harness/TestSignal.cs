@@ -10,6 +10,8 @@ public sealed class TestSignal(string name)
     private readonly List<(int Count, TaskCompletionSource Reached)> _waiters = [];
     private int _count;
 
+    public int Count => Volatile.Read(ref _count);
+
     public void Raise()
     {
         lock (_lock)

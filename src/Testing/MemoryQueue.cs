@@ -58,6 +58,12 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
 
     public void WakeIfReady()
     {
+        // Redis reports a pause with the next heartbeat. A test with a fake clock could not wait for that.
+        foreach (var held in _runs.Values)
+        {
+            held.Run.IsPaused |= Stored.IsPaused || TenantOf(held.Entries[0]).IsPaused;
+        }
+
         foreach (var key in Ready().Select(open => open.Entry.Key).Distinct().Take(group.Stream.Parts.Count))
         {
             // If the publisher is partitioned differently, no key matches. The consumer's next call then reports the mismatch.

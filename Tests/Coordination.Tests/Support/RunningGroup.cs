@@ -64,6 +64,9 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
     /// <summary>Gets the signal for each message about new work.</summary>
     public TestSignal Woken { get; } = new("Woken");
 
+    /// <summary>Gets the signal for each heartbeat that Redis has answered.</summary>
+    public TestSignal Heartbeats { get; } = new("Heartbeats");
+
     public Task Completion { get; }
 
     /// <summary>Waits until the handler has been called. It may still be running.</summary>
@@ -128,6 +131,10 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
             {
                 group.IsCutOff = true;
                 throw new IOException("The test has lost the reply.");
+            }
+            if (request.Held is not null)
+            {
+                group.Heartbeats.Raise();
             }
             return reply;
         }

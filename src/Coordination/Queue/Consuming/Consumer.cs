@@ -105,7 +105,9 @@ internal sealed class Consumer
             SuperviseWorkers(isOutOfTime);
             foreach (var partition in _partitions)
             {
-                StartRuns(partition.TakeReply());
+                var reply = partition.TakeReply();
+                partition.CutOffIfSilent();
+                StartRuns(reply);
             }
 
             if (IsStopping && HasStopped(isOutOfTime))
@@ -169,7 +171,8 @@ internal sealed class Consumer
             }
 
             // Otherwise, the next event of the key would start in another instance while this handler cleans up.
-            var keepsEvent = run.IsCancelledByShutdown && !isOutOfTime;
+            var mayCleanUp = run.IsCancelledByShutdown || run is { IsCutOff: true, Limit.HasTimedOut: false };
+            var keepsEvent = mayCleanUp && !isOutOfTime;
             if (!run.HasEnded && !keepsEvent && run.Limit.IsOverdue())
             {
                 run.End();

@@ -66,6 +66,10 @@ public class ConsumerGroupOptions
     /// Gets or sets how long an instance can be unresponsive before other instances take over its running events. The time of an outage of
     /// Redis does not count. Handlers can run longer, because their instance sends heartbeats. Default 15 s, at most 1 h.
     /// </summary>
+    /// <remarks>
+    /// An instance that gets no reply from Redis for almost this long cancels each handler that has an ordering key, a fairness key or
+    /// <see cref="MaxGroupConcurrency"/>. That does not count as a failure.
+    /// </remarks>
     public TimeSpan MinIdle { get; set; } = TimeSpan.FromSeconds(15);
 
     /// <summary>

@@ -32,6 +32,9 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
     private TimeSpan _heartbeatAt;
     private TimeSpan _dueAt = TimeSpan.MaxValue;
 
+    // Shortly after this time, other instances may take the runs. Each reply moves it. It is null once it has passed.
+    private TimeSpan? _cutOffAt;
+
     // Before this time, only a heartbeat calls the queue. It is null without a batch delay.
     private TimeSpan? _delayedUntil;
 
@@ -47,13 +50,13 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
     {
         get
         {
-            if (_call is not null)
+            var next = _call is null ? Earlier(_heartbeatAt, _delayedUntil ?? _dueAt) : Now + s_maxLateness;
+            if (_runs.Count > 0 && _cutOffAt is { } cutOffAt)
             {
-                return s_maxLateness;
+                next = Earlier(next, cutOffAt);
             }
 
-            var next = _delayedUntil ?? _dueAt;
-            return (next < _heartbeatAt ? next : _heartbeatAt) - Now;
+            return next - Now;
         }
     }
 
@@ -154,6 +157,8 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
             return null;
         }
 
+        // The queue has run the call at some time after its start. A cancelled handler gets one interval to end.
+        _cutOffAt = call.StartedAt + group.Options.MinIdle - group.Options.HeartbeatInterval;
         _lastCallDuration = Now - call.StartedAt;
         if (call.Request.Held is not null && !_isStopping)
         {
@@ -167,6 +172,35 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
         PlanIdleHeartbeat(call.Request, reply);
         return reply;
     }
+
+    /// <summary>Cancels the handlers that must not run twice at once, if the queue has not replied for almost MinIdle.</summary>
+    /// <remarks>This includes the new runs of a reply that came so late. Their handlers then do not start.</remarks>
+    public void CutOffIfSilent()
+    {
+        if (_cutOffAt is not { } cutOffAt || Now < cutOffAt)
+        {
+            return;
+        }
+
+        _cutOffAt = null;
+        var cancelled = 0;
+        foreach (var run in _runs.Values)
+        {
+            if (run.IsExclusive && run.CutOff())
+            {
+                cancelled++;
+            }
+        }
+
+        if (cancelled > 0)
+        {
+            group.Logger.LogWarning(
+                "Group {Group} cancels {Count} handlers of {Stream}, because Redis has not replied for almost MinIdle ({MinIdle}).",
+                group.Name, cancelled, part.Key, group.Options.MinIdle);
+        }
+    }
+
+    private static TimeSpan Earlier(TimeSpan one, TimeSpan other) => one < other ? one : other;
 
     private List<RunReport> CreateReports()
     {
@@ -188,7 +222,12 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
     {
         foreach (var id in reply.Lost)
         {
-            _runs.GetValueOrDefault(id)?.Cancel();
+            _runs.GetValueOrDefault(id)?.Lose();
+        }
+
+        foreach (var id in reply.Paused)
+        {
+            _runs.GetValueOrDefault(id)?.IsPaused = true;
         }
 
         foreach (var report in request.Reports)

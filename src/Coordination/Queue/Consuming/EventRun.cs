@@ -55,6 +55,31 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
     /// <summary>Gets or sets a value indicating whether the shutdown has cancelled the handler, which may still clean up.</summary>
     public bool IsCancelledByShutdown { get; set; }
 
+    /// <summary>Gets a value indicating whether the run keeps its events after <see cref="CutOff"/> has cancelled it.</summary>
+    public bool IsCutOff { get; private set; }
+
+    /// <summary>Gets or sets a value indicating whether the group or tenant was paused. A process then begins no further step.</summary>
+    public bool IsPaused { get; set; }
+
+    /// <summary>Gets a value indicating whether a second handler for an unfinished event would break an order or a limit.</summary>
+    public bool IsExclusive
+    {
+        get
+        {
+            var hasTenantLimit = group.Routes.HasFairnessKey && Tenant is { Length: > 0 };
+            if (hasTenantLimit || group.Options.MaxGroupConcurrency is not null)
+            {
+                return true;
+            }
+
+            lock (_lock)
+            {
+                var unfinished = events.Where((_, index) => _decisions[index].Outcome == EntryOutcome.Running);
+                return unfinished.Any(queued => queued.Lane.Length > 0);
+            }
+        }
+    }
+
     /// <summary>Gets a value indicating whether the queue has stored the outcomes of all events.</summary>
     public bool IsSettled => _confirmed is { IsFinal: true };
 
@@ -199,6 +224,33 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
 
             Shorten();
             Limit.Interrupt();
+        }
+    }
+
+    /// <summary>Cancels the handler, because another instance may soon get its event or its permit.</summary>
+    /// <returns>false if the run was already cancelled or has ended; otherwise, true.</returns>
+    public bool CutOff()
+    {
+        lock (_lock)
+        {
+            if (HasEnded || Limit.Token.IsCancellationRequested)
+            {
+                return false;
+            }
+
+            IsCutOff = true;
+            Cancel();
+            return true;
+        }
+    }
+
+    /// <summary>Cancels the handler, because the queue has taken its events away.</summary>
+    public void Lose()
+    {
+        lock (_lock)
+        {
+            IsCutOff = false;
+            Cancel();
         }
     }
 

@@ -59,6 +59,9 @@ internal sealed record ExchangeReply(IReadOnlyList<EventRun> Runs, IReadOnlyList
     /// <summary>Gets the formats of events that an instance could not read.</summary>
     public IReadOnlyList<UnreadableEvents> Unreadable { get; init; } = [];
 
+    /// <summary>Gets the ids of the consumer's runs whose group or tenant is paused. Only a heartbeat returns them.</summary>
+    public IReadOnlyList<string> Paused { get; init; } = [];
+
     /// <summary>Gets the ids of the entries whose dead letters could not be stored. They are delivered again.</summary>
     public IReadOnlyList<string> Refused { get; init; } = [];
 }

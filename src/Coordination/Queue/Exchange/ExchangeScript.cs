@@ -249,6 +249,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
             IsIdle = (bool)reply["isIdle"],
             NextDue = wait < 0 ? null : TimeSpan.FromMilliseconds(Math.Min(wait, int.MaxValue)),
             Unreadable = unreadable,
+            Paused = (string[])reply["paused"]!,
             Refused = (string[])reply["refused"]!,
         };
 

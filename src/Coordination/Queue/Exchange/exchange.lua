@@ -92,9 +92,10 @@ if redis.acl_check_cmd then check_permissions() end
 local timer_due = due_work.fire_timers()
 local settled = settler.settle_reports(request.reports)
 
-local recovered = 0
+local recovered, paused_runs = 0, {}
 if request.held then
   recovered = ownership.recover(settled.lost)
+  paused_runs = is_paused and request.held or ownership.runs_of_paused_tenants()
   dispatcher.tidy_tenants()
 end
 
@@ -120,6 +121,7 @@ return {
   'generation', tonumber(generation) or 0,
   'runs', work.runs,
   'lost', settled.lost,
+  'paused', paused_runs,
   'refused', settled.refused,
   'refusal', settled.refusal or '',
   'formats', work.formats,

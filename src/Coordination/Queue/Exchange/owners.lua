@@ -115,6 +115,17 @@ local function new_ownership(call, budget, notes, settler, intake)
     return recovered_count
   end
 
+  -- Returns the ids of the caller's runs whose tenant is paused.
+  function ownership.runs_of_paused_tenants()
+    local paused = {}
+    if not keeps_runs or not settings.tenantConcurrency then return paused end
+    for _, slot in ipairs(redis.call('ZRANGE', slots, 0, -1)) do
+      local tenant, id = string.match(slot, '^(%Z*)%z(.*)$')
+      if owner_of(id) == consumer and tonumber(redis.call('ZSCORE', holds, tenant)) == PAUSED then push(paused, id) end
+    end
+    return paused
+  end
+
   function ownership.is_overtaken()
     return tonumber(request.sequence) <= last_sequence
   end

@@ -26,6 +26,8 @@ internal sealed class AttemptLimit(TimeProvider clock)
     /// <summary>Gets a value indicating whether the consumer has cancelled the attempt, which is no fault of its event.</summary>
     public bool IsInterrupted { get; private set; }
 
+    public bool HasTimedOut => _timer is { IsCancellationRequested: true };
+
     /// <summary>Starts a time limit, which replaces the previous one.</summary>
     public void StartTimer(TimeSpan? timeout, string message)
     {

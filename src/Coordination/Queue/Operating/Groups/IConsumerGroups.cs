@@ -45,7 +45,10 @@ public interface IConsumerGroups
     Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default);
 
     /// <summary>Pauses a group in all instances, including those that start later. The stream keeps its events.</summary>
-    /// <remarks>Running handlers continue, and for another 50 ms a worker may start events that it has already fetched.</remarks>
+    /// <remarks>
+    /// Running handlers continue, and for another 50 ms a worker may start events that it has already fetched. A process finishes its
+    /// running step, and begins no other after 2 s.
+    /// </remarks>
     /// <inheritdoc cref="DescribeAsync" path="/param"/>
     /// <returns>true if the group exists; otherwise, false.</returns>
     Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default);
