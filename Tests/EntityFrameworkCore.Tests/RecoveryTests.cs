@@ -66,6 +66,68 @@ public sealed class RecoveryTests() : SqlTestBase(TestDatabase.Sqlite())
         Assert.Equal(Completed, (await GetAsync()).Status);
     }
 
+    [Theory]
+    [InlineData(false, Undone)]
+    [InlineData(true, Completed)]
+    public async Task Cancellation_and_its_delay_are_visible_while_SQL_is_down(bool isPivot, ProcessStatus end)
+    {
+        _script.BeforeCommit = () => throw new IOException();
+        await DeployAsync<Trip>(process => _ = isPivot
+            ? process.Step<BookWithoutUndo>("hotel", step => step.IsPivot = true)
+            : process.Step<Book>("hotel"));
+        await SaveAsync(ledger => ledger.Start(Id, new Trip()));
+        _script.BeforeCommit = () => { };
+        _app.Faults.AfterQuery = FailInInbox;
+        await _app.Redis.AdvanceAsync(TimeSpan.FromSeconds(2));
+
+        await _app.Get<IRedisStore>().WriteAsync(tx => tx.Cancel<Trip>(Id, "No longer needed."));
+        await _app.Redis.AdvanceAsync(TimeSpan.FromSeconds(5));
+
+        var waiting = await GetAsync();
+        Assert.Equal((Stuck, CancellationStatus.Waiting), (waiting.Status, waiting.Cancellation));
+        Assert.Contains("SQL is down.", waiting.Error);
+        _app.Faults.AfterQuery = _ => { };
+        await _app.Redis.AdvanceAsync(TimeSpan.FromSeconds(20));
+        Assert.Equal(end, (await GetAsync()).Status);
+
+        // The outbox stays readable, because AdvanceAsync checks it.
+        static void FailInInbox(string sql)
+        {
+            if (sql.Contains("FROM \"redis_inbox\"", StringComparison.Ordinal))
+            {
+                throw new IOException("SQL is down.");
+            }
+        }
+    }
+
+    [Fact]
+    public async Task Step_that_has_failed_after_a_pivot_can_commit_in_an_operators_retry()
+    {
+        _script.AfterCommit = _ => _script.BeforeCommit = () => throw new PermanentFailureException("Sold out.");
+        await DeployAsync<Trip>(process => process.Step<Book>("flight", step => step.IsPivot = true).Step<Book>("hotel"));
+        await SaveAsync(ledger => ledger.Start(Id, new Trip()));
+
+        _script.BeforeCommit = () => { };
+        await RepairAsync(ProcessRepair.Retry);
+
+        Assert.Equal(["flight", "hotel"], await NotesAsync());
+    }
+
+    [Theory]
+    [InlineData(false, Undone, "hotel, undo hotel")]
+    [InlineData(true, Waiting, "hotel")]
+    public async Task Abort_first_stores_the_result_that_a_step_has_committed(bool isPivot, ProcessStatus status, string notes)
+    {
+        _script.AfterCommit = GetStuck;
+        await DeployAsync<Trip>(process => AddWait(process.Step<Book>("hotel", step => step.IsPivot = isPivot)));
+        await SaveAsync(ledger => ledger.Start(Id, new Trip()));
+
+        await RepairAsync(ProcessRepair.Abort);
+
+        Assert.Equal(status, (await GetAsync()).Status);
+        Assert.Equal(notes, string.Join(", ", await NotesAsync()));
+    }
+
     [Fact]
     public async Task Operator_can_skip_a_committed_result_that_a_unique_index_refuses()
     {
@@ -217,6 +279,8 @@ public sealed class RecoveryTests() : SqlTestBase(TestDatabase.Sqlite())
 
     private sealed class Script
     {
+        public Action BeforeCommit { get; set; } = () => { };
+
         public Action<StepContext> AfterCommit { get; set; } = _ => { };
     }
 
@@ -224,6 +288,7 @@ public sealed class RecoveryTests() : SqlTestBase(TestDatabase.Sqlite())
     {
         public async Task<Next<Trip>> RunAsync(Trip state, StepContext context, CancellationToken cancellationToken)
         {
+            script.BeforeCommit();
             var next = await context.CommitAsync(ledger, async () =>
             {
                 await AddNoteAsync(context.Step);
@@ -242,6 +307,12 @@ public sealed class RecoveryTests() : SqlTestBase(TestDatabase.Sqlite())
         }
 
         private async Task AddNoteAsync(string kind) => await ledger.AddAsync(new Note { Kind = kind });
+    }
+
+    private sealed class BookWithoutUndo(Script script, Ledger ledger) : IStep<Trip>
+    {
+        public Task<Next<Trip>> RunAsync(Trip state, StepContext context, CancellationToken cancellationToken)
+            => new Book(script, ledger).RunAsync(state, context, cancellationToken);
     }
 
     private sealed class ChooseSeat(Ledger ledger) : IStep<SeatedTrip>

@@ -12,17 +12,12 @@ public sealed class ProcessPageTests(Chromium chromium) : IClassFixture<Chromium
     public async Task Operator_retries_cancels_and_skips_in_a_process_of_another_service()
     {
         await using var host = await PageHost.StartAsync();
-        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "travel" });
-        builder.Configuration["ConnectionStrings:redis"] = host.ConnectionString;
-        builder.AddRedisCoordination().AddProcess<Trip>(trip => trip.Step<BookHotel>("hotel", step =>
+        using var travel = await StartTravelAsync(host, trip => trip.Step<BookHotel>("hotel", step =>
         {
             step.MaxAttempts = 6;
             step.MaxUndoAttempts = 1;
             step.RetryDelay = TimeSpan.FromMinutes(5);
         }));
-        using var travel = builder.Build();
-        await travel.StartAsync();
-        await travel.Services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Start("trip-7", new Trip("Oslo", "swordfish")));
         await using var tab = await OpenPage.SignInAsync(chromium, host);
 
         await tab.PressAsync(tab.Link("Processes"));
@@ -67,7 +62,53 @@ public sealed class ProcessPageTests(Chromium chromium) : IClassFixture<Chromium
             => (await travel.Services.GetRequiredService<IProcesses>().ListAsync<Trip>(status, step)).Items.Count;
     }
 
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Operator_sees_a_waiting_cancellation_and_decides_an_unknown_outcome()
+    {
+        await using var host = await PageHost.StartAsync();
+        using var travel = await StartTravelAsync(host, trip => trip
+            .Step<SendTicket>("ticket", step => step.IsPivot = true)
+            .WaitFor<Arrived>("arrival", Timeout.InfiniteTimeSpan));
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+        await tab.PressAsync(tab.Link("Processes"));
+        await tab.PressAsync(tab.Link("trip-7"));
+        await tab.ShowsAsync("outcome unknown");
+
+        await tab.PressAsync(tab.Button("Cancel the process"));
+        await tab.PressAsync(tab.Button("Undo its steps"));
+        await tab.ShowsAsync("outcome unknown, a cancellation waits");
+        await tab.TakePictureAsync("process-pivot");
+        await tab.PressAsync(tab.Button("Skip ticket"));
+        await tab.PressAsync(tab.Button("Skip it"));
+        await tab.ShowsAsync("after the pivot ticket, a cancellation came too late");
+        await host.ActAsync("processes/cancel", new { name = "trip", id = "trip-7", visit = 1 }, HttpStatusCode.Conflict);
+        await tab.PressAsync(tab.Button("Abort the process"));
+        await tab.PressAsync(tab.Button("Abort it"));
+
+        await tab.ShowsAsync("Stopped some work was kept");
+        await travel.StopAsync();
+    }
+
+    private static async Task<IHost> StartTravelAsync(PageHost host, Action<ProcessBuilder<Trip>> declare)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "travel" });
+        builder.Configuration["ConnectionStrings:redis"] = host.ConnectionString;
+        builder.AddRedisCoordination().AddProcess(declare);
+        var travel = builder.Build();
+        await travel.StartAsync();
+        await travel.Services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Start("trip-7", new Trip("Oslo", "swordfish")));
+        return travel;
+    }
+
+    private sealed record Arrived;
+
     private sealed record Trip(string City, string Password);
+
+    private sealed class SendTicket : IStep<Trip>
+    {
+        public Task<Next<Trip>> RunAsync(Trip state, StepContext context, CancellationToken cancellationToken)
+            => throw new IOException("The reply was lost.");
+    }
 
     private sealed class BookHotel : IStep<Trip>, IUndo<Trip>
     {

@@ -37,7 +37,7 @@ public sealed class RecipeTests : TestHosts
 
         await _redis.AdvanceAsync(TimeSpan.FromDays(14));
 
-        Assert.Equal(Undone, (await GetAsync<Subscription>()).Status);
+        Assert.Equal(Stopped, (await GetAsync<Subscription>()).Status);
         Assert.Equal(12, _bank.Charges.Count);
         Assert.DoesNotContain($"{Id}/13", _bank.Charges);
     }
@@ -52,7 +52,7 @@ public sealed class RecipeTests : TestHosts
         await WriteAsync(tx => tx.Signal<Subscription>(Id, new CardChanged()));
         await WriteAsync(tx => tx.Cancel<Subscription>(Id, "The customer has left."));
 
-        Assert.True(await GetAsync<Subscription>() is { Status: Undone, State.PaidMonths: 13 });
+        Assert.True(await GetAsync<Subscription>() is { Status: Stopped, State.PaidMonths: 13 });
         Assert.Equal(13, _bank.Charges.Count);
     }
 

@@ -47,7 +47,8 @@ internal sealed class IssueTickets(TicketPrinter printer) : IStep<Booking>
 {
     public async Task<Next<Booking>> RunAsync(Booking booking, StepContext context, CancellationToken cancellationToken)
     {
-        await printer.IssueAsync(booking, context.IdempotencyKey, cancellationToken);
-        return Next.Continue(booking);
+        // An exception would leave it open whether the tickets exist, so only a refusal leads to a refund.
+        var isIssued = await printer.TryIssueAsync(booking, context.IdempotencyKey, cancellationToken);
+        return isIssued ? Next.Continue(booking) : Next.Fail("The printer has jammed.");
     }
 }

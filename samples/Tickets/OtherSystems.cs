@@ -18,14 +18,10 @@ public class PaymentGateway(ILogger<PaymentGateway> logger)
 
 public class TicketPrinter
 {
-    public virtual Task IssueAsync(Booking booking, string key, CancellationToken token)
+    public virtual Task<bool> TryIssueAsync(Booking booking, string key, CancellationToken token)
     {
         // Book the seat A13 to see a refund.
-        if (booking.Seats.Contains("A13"))
-        {
-            throw new IOException("The printer has jammed.");
-        }
-
-        return Task.CompletedTask;
+        var hasJammed = booking.Seats.Contains("A13");
+        return Task.FromResult(!hasJammed);
     }
 }

@@ -7,11 +7,13 @@ builder.Services.AddSingleton<PaymentGateway>();
 builder.Services.AddSingleton<TicketPrinter>();
 
 var holdPeriod = builder.Configuration.GetValue("HoldPeriod", TimeSpan.FromMinutes(10));
+#region process
 builder.AddRedisCoordination().AddProcess<Booking>(booking => booking
     .Step<HoldSeats>("seats")
     .WaitFor<BookingConfirmed>("confirmation", holdPeriod)
     .Step<Charge>("payment")
-    .Step<IssueTickets>("tickets", step => step.MaxAttempts = 3));
+    .Step<IssueTickets>("tickets", step => step.IsPivot = true));
+#endregion
 
 var app = builder.Build();
 
@@ -29,7 +31,12 @@ app.MapPost("/bookings/{id:length(32)}/cancel", (string id, IRedisStore store) =
 app.MapGet("/bookings/{id:length(32)}", async (string id, IProcesses processes) =>
 {
     var booking = await processes.GetAsync<Booking>(id);
-    return booking is null ? Results.NotFound() : Results.Ok(new { id, booking.State.Seats, booking.Status, booking.Step });
+    if (booking is null)
+    {
+        return Results.NotFound();
+    }
+
+    return Results.Ok(new { id, booking.State.Seats, booking.Status, booking.Step, booking.Cancellation });
 });
 
 app.MapHealthChecks("/health");

@@ -13,8 +13,11 @@ internal static class Billing
     {
         #region billing
         redis.AddProcess<Subscription>(process => process
-            .Step<Bill>("bill", step => step.IsPivot = true, onFailure: (subscription, _) => Next.GoTo("new-card", subscription))
-            .WaitFor<CardChanged>("new-card", TimeSpan.FromDays(14), (subscription, _) => Next.GoTo("bill", subscription)));
+            .Step<Bill>("bill", KeepRounds, onFailure: (subscription, _) => Next.GoTo("new-card", subscription))
+            .WaitFor<CardChanged>(
+                "new-card", TimeSpan.FromDays(14), (subscription, _) => Next.GoTo("bill", subscription), configure: KeepRounds));
+
+        static void KeepRounds(StepOptions step) => step.Rounds = LoopRounds.Keep;
         #endregion
     }
 }

@@ -15,7 +15,7 @@ internal static class FanOut
     {
         #region fan-in
         redis.AddProcess<Book>(process => process
-            .Step<StartChapters>("start", step => step.UndoesEachRound = true)
+            .Step<StartChapters>("start", step => step.Rounds = LoopRounds.Undo)
             .WaitUntil<ChapterEnded>("collect", book => book.Deadline, Collect));
 
         redis.AddProcess<Chapter>(process => process

@@ -109,6 +109,7 @@ public static class OperatorPageExtensions
         MapRepair("processes/retry", ProcessRepair.Retry);
         MapRepair("processes/skip", ProcessRepair.Skip);
         MapRepair("processes/cancel", ProcessRepair.Cancel);
+        MapRepair("processes/abort", ProcessRepair.Abort);
 
         void MapRepair(string path, ProcessRepair repair)
         {

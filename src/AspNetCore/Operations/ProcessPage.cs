@@ -45,10 +45,15 @@ internal static class ProcessPage
     {
         var store = Open(scope, request.Name);
         var process = await store.GetAsync(request.Id, scope.Aborted).ConfigureAwait(false);
-        var isCancel = repair == ProcessRepair.Cancel;
-        if (process is not { HasEnded: false } || (!isCancel && process.Record.Visit != request.Visit))
+        var isForStep = repair is ProcessRepair.Retry or ProcessRepair.Skip;
+        if (process is not { HasEnded: false } || (isForStep && process.Record.Visit != request.Visit))
         {
             throw PageProblem.Conflict("The process has moved on in the meantime. Look at it again.");
+        }
+
+        if (repair == ProcessRepair.Cancel && process.IsTooLateToCancel)
+        {
+            throw PageProblem.Conflict("It is too late to cancel the process, because a pivot or its last step has succeeded.");
         }
 
         await store.RepairAsync(request.Id, request.Visit, repair, scope.Aborted).ConfigureAwait(false);
@@ -76,6 +81,11 @@ internal static class ProcessPage
         process.Record.Visit,
         process.Record.Skipped,
         process.Record.IsUndoing,
+        process.Cancellation,
+        process.IsTooLateToCancel,
+        process.Record.AwaitsAnswer,
+        process.Record.HasDoneAllSteps,
+        Pivot = process.Record.Pivots?[^1].Step,
     };
 
     private static async Task<object> DescribeAsync(PageScope scope, ProcessStore store, string id)

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Queue;
 using AspireRedis.Coordination.Tests.Support.Processes;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
@@ -73,6 +74,104 @@ public abstract class ProcessCases : ProcessHosts
     }
 
     [Fact]
+    public async Task Cancellation_during_a_pivot_that_succeeds_is_too_late()
+    {
+        await DeployAsync("flight charge mail");
+        await BeginAndHoldAsync("charge");
+
+        await CancelAsync();
+        Assert.Equal(CancellationStatus.Waiting, (await Trips.GetAsync<Trip>(Id))!.Cancellation);
+        Assert.Equal(CancellationStatus.Waiting, (await Store.TransactAsync(tx => tx.GetProcessAsync<Trip>(Id)))!.Cancellation);
+        _released.SetResult();
+        var trip = await UntilAsync(trip => trip.HasEnded);
+
+        Assert.Equal((Completed, CancellationStatus.TooLate), (trip.Status, trip.Cancellation));
+        Assert.Equal("flight, charge, mail", CallNames);
+        Assert.Single(trip.Timeline, entry => entry.Text == "A cancellation came too late: No longer needed.");
+    }
+
+    [Theory]
+    [InlineData("ship", false)]
+    [InlineData("ship", true)]
+    [InlineData("", false)]
+    public async Task Queued_step_does_not_begin_after_a_cancellation(string stepsOfStarter, bool isStartSent)
+    {
+        var starter = await DeployAsync(stepsOfStarter);
+        await starter.StopAsync();
+        await (isStartSent ? WriteAsync(tx => tx.SendStart(Id, new Trip())) : BeginAsync());
+        await CancelAsync();
+
+        await DeployAsync("ship");
+
+        var trip = await UntilAsync(trip => trip.HasEnded);
+        Assert.Equal((Undone, CancellationStatus.Accepted), (trip.Status, trip.Cancellation));
+        Assert.Empty(Calls);
+    }
+
+    [Theory]
+    [InlineData("hotel", Undone, "flight, hotel, undo hotel, undo flight")]
+    [InlineData("ship", Completed, "flight, ship, ship, mail")]
+    public async Task Step_of_an_interrupted_delivery_counts_as_begun(string step, ProcessStatus end, string calls)
+    {
+        On[step] = call => HoldAsync(call).WaitAsync(call.Token);
+        var first = await DeployAsync($"flight {step} mail", more: trip => trip.Group(group => group.DrainTimeout = TimeSpan.Zero));
+        await BeginAsync();
+        await _entered.Task.WaitAsync(Eventually.DefaultBound);
+        await CancelAsync();
+
+        await first.StopAsync();
+        On.Clear();
+        await DeployAsync($"flight {step} mail");
+
+        Assert.Equal(end, (await UntilAsync(trip => trip.HasEnded)).Status);
+        Assert.Equal(calls, CallNames);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Pause_stops_a_process_between_two_steps(bool isOnlyTenant)
+    {
+        var (stream, group) = (ProcessLayout.StreamOf(Name), ProcessLayout.GroupOf(Name));
+        Delivery? delivery = null;
+        await DeployAsync("", more: trip => trip
+            .WaitFor<Approved>("wait", TimeSpan.FromDays(1), NoteDelivery)
+            .Step<StepWithUndo>("flight")
+            .Step<StepWithUndo>("hotel"));
+        await ApproveAsync();
+        await BeginAndHoldAsync("flight");
+        var groups = Get<IConsumerGroups>();
+
+        await (isOnlyTenant ? groups.PauseKeyAsync(stream, group, "acme") : groups.PauseAsync(stream, group));
+        await Eventually.TrueAsync(() => delivery!.Run.IsPaused, "the worker knows of the pause");
+        _released.SetResult();
+        await Eventually.TrueAsync(() => delivery!.Run.IsSettled, "the delivery has ended");
+
+        Assert.True(await Trips.GetAsync<Trip>(Id) is { Status: Running, Step: "hotel" });
+        Assert.Equal("flight", CallNames);
+        await (isOnlyTenant ? groups.ResumeKeyAsync(stream, group, "acme") : groups.ResumeAsync(stream, group));
+        await UntilAsync(Completed);
+
+        Next<Trip> NoteDelivery(Trip trip, Approved signal)
+        {
+            delivery = (Delivery?)UnitOfWork.Current;
+            return trip;
+        }
+    }
+
+    [Fact]
+    public async Task Looping_processes_take_turns_after_each_round()
+    {
+        Returns("mail", call => call.Trip.Done == "mail mail mail" ? call.Trip : Next.GoTo("mail", call.Trip));
+        await DeployAsync("mail", more: trip => trip.Group(group => group.MaxConcurrency = 1));
+
+        await WriteAsync(tx => Array.ForEach(["acme/1", "acme/2"], id => tx.Start(id, new Trip())));
+        await UntilAsync(Completed, "acme/2");
+
+        Assert.Equal("121212", string.Concat(Calls.Select(call => call.Context.ProcessId[^1])));
+    }
+
+    [Fact]
     public async Task Retry_and_cancellation_do_not_wait_for_the_delay_between_attempts()
     {
         Throws("hotel");
@@ -95,7 +194,7 @@ public abstract class ProcessCases : ProcessHosts
         On["hotel"] = _ =>
         {
             On.Clear();
-            throw new Coordination.Queue.InboxUnavailableException("orders", new IOException());
+            throw new InboxUnavailableException("orders", new IOException());
         };
         await DeployAsync("hotel", step => step.MaxAttempts = 1);
 
@@ -245,7 +344,7 @@ public abstract class ProcessCases : ProcessHosts
     public async Task Each_visit_of_a_step_has_its_own_key_and_its_own_undo()
     {
         Returns("mail", call => call.Trip.Done == "flight mail" ? Next.GoTo("flight", call.Trip) : Next.Fail("Refused."));
-        await DeployAsync("flight mail", step => step.UndoesEachRound = true);
+        await DeployAsync("flight mail", step => step.Rounds = LoopRounds.Undo);
 
         await BeginAsync();
         await UntilAsync(Undone);

@@ -23,7 +23,7 @@ public abstract class ProcessModelCases : TestHosts
     {
         var violations = await new ProcessScenario(seed: 1, StartAsync, hasPlantedFault: true).RunAsync(failOver: () => { });
 
-        Assert.Contains(violations, violation => violation.StartsWith("Wrong undos", StringComparison.Ordinal));
+        Assert.Contains(violations, violation => violation.StartsWith("Wrong effects", StringComparison.Ordinal));
     }
 
     protected abstract void ChooseDeployment(HostApplicationBuilder builder);

@@ -91,6 +91,11 @@ public sealed class ProcessTests : ProcessHosts
     [Fact]
     public async Task Cancellation_does_not_overtake_the_signals_for_a_wait()
     {
+        On["flight"] = async call =>
+        {
+            await Task.Delay(TimeSpan.FromSeconds(1), _redis.Clock, call.Token);
+            return call.Trip;
+        };
         await DeployAsync("flight", more: trip => trip
             .WaitFor<Approved>("collect", TimeSpan.FromDays(1), (state, signal) => Next.GoTo("collect", state.After(signal.By))));
 
@@ -99,9 +104,10 @@ public sealed class ProcessTests : ProcessHosts
             tx.Start(Id, new Trip());
             Array.ForEach(["ann", "bob", "eve"], by => tx.Signal<Trip>(Id, new Approved(by)));
         });
+        await _redis.WaitUntilIdleAsync();
         await CancelAsync();
 
-        Assert.Equal(Undone, await StatusAfterAsync(TimeSpan.Zero));
+        Assert.Equal(Undone, await StatusAfterAsync(TimeSpan.FromSeconds(1)));
         Assert.Equal("flight ann bob eve", (await Trips.GetAsync<Trip>(Id))!.State.Done);
     }
 

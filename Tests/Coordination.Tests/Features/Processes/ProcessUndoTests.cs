@@ -1,30 +1,13 @@
 using AspireRedis.Coordination.Tests.Support.Processes;
-using AspireRedis.Testing;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 using static AspireRedis.Coordination.ProcessStatus;
 
 namespace AspireRedis.Coordination.Tests.Features.Processes;
 
-/// <summary>Checks what is final, and that only a failure, a timeout or a cancellation undoes a process.</summary>
+/// <summary>Checks that only a failure, a timeout or a cancellation undoes a process.</summary>
 [Trait("Speed", "Fast")]
-public sealed class ProcessUndoTests : ProcessHosts
+public sealed class ProcessUndoTests : FakeClockProcessHosts
 {
-    private readonly InMemoryRedis _redis = new(new TestClock()) { DeliverEventsTwice = true };
-
-    [Fact]
-    public async Task Failure_after_a_pivot_undoes_only_the_later_steps()
-    {
-        Throws("car");
-        await DeployAsync("flight", more: trip => trip
-            .Step<StepWithUndo>("ship", step => step.IsPivot = true)
-            .Step<StepWithUndo>("hotel")
-            .Step<StepWithUndo>("car", step => step.MaxAttempts = 1));
-
-        Assert.Equal(Undone, (await RunAsync()).Status);
-        Assert.Equal("flight, ship, hotel, car, undo car, undo hotel", CallNames);
-    }
-
     [Fact]
     public async Task Loop_that_does_not_declare_its_undo_is_stuck_until_a_release_does()
     {
@@ -33,14 +16,14 @@ public sealed class ProcessUndoTests : ProcessHosts
 
         var stuck = await RunAsync(TimeSpan.FromDays(30.01));
         Assert.Equal(Stuck, stuck.Status);
-        Assert.Contains("IsPivot", stuck.Error);
+        Assert.Contains("LoopRounds.Keep", stuck.Error);
         Assert.Equal("bill", CallNames);
 
         await first.StopAsync();
         Throws("bill");
-        await DeployAsync("bill", step => step.IsPivot = true);
+        await DeployAsync("bill", step => step.Rounds = LoopRounds.Keep);
 
-        Assert.Equal(Undone, (await AfterAsync(TimeSpan.FromMinutes(10))).Status);
+        Assert.Equal(Stopped, (await AfterAsync(TimeSpan.FromMinutes(10))).Status);
         Assert.Equal("bill, bill, bill, undo bill", CallNames);
         Assert.False(Calls.Last().Context.HasStepSucceeded);
     }
@@ -85,11 +68,11 @@ public sealed class ProcessUndoTests : ProcessHosts
             redis.AddProcess<Trip>(trip => trip.Step<StepWithUndo>("flight").Step<NeedsUri>("hotel"));
         });
         await Store.WriteAsync(tx => tx.Start(Id, new Trip()));
-        await _redis.AdvanceAsync(TimeSpan.FromHours(1));
+        await Redis.AdvanceAsync(TimeSpan.FromHours(1));
         Assert.True(await Get<IProcesses>().GetAsync<Trip>(Id) is { Status: Stuck, Timeline.Count: < 6 });
 
         address = new Uri("http://hotel");
-        await _redis.AdvanceAsync(TimeSpan.FromMinutes(5));
+        await Redis.AdvanceAsync(TimeSpan.FromMinutes(5));
 
         Assert.True(await Get<IProcesses>().GetAsync<Trip>(Id) is { Status: Completed, State.Done: "flight hotel" });
     }
@@ -160,7 +143,7 @@ public sealed class ProcessUndoTests : ProcessHosts
     {
         await DeployAsync("flight", more: trip => trip.OnEnd((tx, ended) => CreditAsync(tx, Id, ended.Status == Undone ? 100 : 1)));
         await CancelAsync();
-        await _redis.WaitUntilIdleAsync();
+        await Redis.WaitUntilIdleAsync();
 
         Assert.Equal(Undone, (await RunAsync()).Status);
         Assert.Equal(100, await BalanceAsync(Id));
@@ -181,8 +164,6 @@ public sealed class ProcessUndoTests : ProcessHosts
         Assert.Equal("flight ann", (await AfterAsync(TimeSpan.FromMinutes(5))).State.Done);
     }
 
-    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
-
     private async Task<Next<Trip>> MakeAsync(string mistake, Call call)
     {
         switch (mistake)
@@ -201,18 +182,6 @@ public sealed class ProcessUndoTests : ProcessHosts
         }
 
         return call.Trip;
-    }
-
-    private async Task<ProcessInfo<Trip>> RunAsync(TimeSpan? period = null)
-    {
-        await BeginAsync();
-        return await AfterAsync(period ?? TimeSpan.FromHours(1));
-    }
-
-    private async Task<ProcessInfo<Trip>> AfterAsync(TimeSpan period)
-    {
-        await _redis.AdvanceAsync(period);
-        return (await Trips.GetAsync<Trip>(Id))!;
     }
 
     public sealed class NeedsUri(Uri address) : IStep<Trip>

@@ -6,7 +6,21 @@ import { linkTo } from "./navigation.js";
 import { badge, button, errorBanner, externalLink, facts, tab, table } from "./widgets.js";
 
 // The list opens at the first of these statuses that any process has.
-const tones = { Stuck: "bad", Running: "info", Undoing: "warn", Waiting: "info", Completed: "good", Undone: "neutral" };
+const tones = {
+  Stuck: "bad",
+  Running: "info",
+  Undoing: "warn",
+  Waiting: "info",
+  Completed: "good",
+  Undone: "neutral",
+  Stopped: "neutral",
+};
+
+const cancellationTexts = { Waiting: "a cancellation waits", TooLate: "a cancellation came too late" };
+const cancelConsequence = "The steps are undone in reverse, unless a pivot succeeds first. Kept rounds of a loop stay.";
+const abortConsequence = "The steps since the last successful pivot are undone, except for kept rounds. "
+  + "A step with an unknown outcome counts as failed, so first check that its work was not done.";
+const skipConsequence = "If its work is needed, do it by hand. A skipped pivot counts as successful.";
 
 const link = (selection, text) => h("a", { href: linkTo("processes", selection) }, text);
 const tabs = (label, links) => links.length > 0 && h("nav.tabs", { "aria-label": label }, links);
@@ -107,6 +121,7 @@ function actionsForAll({ name, status, step }, page) {
     status !== "Waiting" && button("Retry all now", () => send("retry"), { tone: "primary" }),
     step && button(`Skip ${step} in all`, skip),
     status !== "Undoing" && button("Cancel all", cancel, { tone: "danger" }),
+    status === "Stuck" && step && button("Abort all", abort, { tone: "danger" }),
   ];
 
   function send(action) {
@@ -114,15 +129,21 @@ function actionsForAll({ name, status, step }, page) {
   }
 
   async function skip() {
-    const consequence = "They continue without it. If its work is needed, do it by hand.";
+    const consequence = `They continue without it. ${skipConsequence}`;
     if (await confirmed(`Skip ${step} in ${subject}?`, consequence, "Skip it in all")) {
       await send("skip");
     }
   }
 
   async function cancel() {
-    if (await confirmed(`Cancel ${subject}?`, "Their steps are undone in reverse.", "Undo their steps")) {
+    if (await confirmed(`Cancel ${subject}?`, cancelConsequence, "Undo their steps")) {
       await send("cancel");
+    }
+  }
+
+  async function abort() {
+    if (await confirmed(`Abort ${subject} at ${step}?`, abortConsequence, "Abort them")) {
+      await send("abort");
     }
   }
 }
@@ -173,6 +194,10 @@ function positionOf(process) {
     step && stepTitle,
     awaitedSignal && `needs the signal ${awaitedSignal}`,
     maxAttempts && `attempt ${attempt} of ${maxAttempts}`,
+    process.awaitsAnswer && "outcome unknown",
+    status === "Stopped" && "some work was kept",
+    process.pivot && status !== "Completed" && `after the pivot ${process.pivot}`,
+    cancellationTexts[process.cancellation],
     skipped && `${skipped} skipped by an operator`,
     dueAt && `${dueLabelOf(process)} ${exactTime(dueAt)}`,
   ];
@@ -190,10 +215,14 @@ function dueLabelOf(process) {
 function actionsOf(name, process) {
   const { id, visit, step, isUndoing } = process;
   const subject = isUndoing ? `the undo of ${step}` : step;
+  const mayCancel = !isUndoing && !process.isTooLateToCancel && process.cancellation === "None";
+  const needsDecision = !mayCancel || process.status === "Stuck";
+  const mayAbort = needsDecision && !isUndoing && !process.hasDoneAllSteps;
   return [
     !waitsForSignal(process) && button("Retry now", () => send("retry"), { tone: "primary" }),
     step && button(`Skip ${subject}`, skip),
-    !isUndoing && button("Cancel the process", cancel, { tone: "danger" }),
+    mayCancel && button("Cancel the process", cancel, { tone: "danger" }),
+    mayAbort && button("Abort the process", abort, { tone: "danger" }),
   ];
 
   function send(action) {
@@ -201,15 +230,21 @@ function actionsOf(name, process) {
   }
 
   async function skip() {
-    const consequence = "The process continues without it. If its work is needed, do it by hand.";
+    const consequence = `The process continues without it. ${skipConsequence}`;
     if (await confirmed(`Skip ${subject}?`, consequence, "Skip it")) {
       await send("skip");
     }
   }
 
   async function cancel() {
-    if (await confirmed(`Cancel ${id}?`, "Its steps are undone in reverse.", "Undo its steps")) {
+    if (await confirmed(`Cancel ${id}?`, cancelConsequence, "Undo its steps")) {
       await send("cancel");
+    }
+  }
+
+  async function abort() {
+    if (await confirmed(`Abort ${id}?`, abortConsequence, "Abort it")) {
+      await send("abort");
     }
   }
 }

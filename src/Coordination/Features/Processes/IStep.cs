@@ -10,7 +10,7 @@ public interface IStep<T>
     /// <summary>Does the work, and returns the new state. If the method throws, it is retried.</summary>
     /// <param name="state">The current state.</param>
     /// <param name="context">The id of the process, and the idempotency key for other systems.</param>
-    /// <param name="cancellationToken">A token that is cancelled by the step's timeout or by a shutdown.</param>
+    /// <param name="cancellationToken">A token that is cancelled by the step's timeout, a shutdown, or a long outage of Redis.</param>
     Task<Next<T>> RunAsync(T state, StepContext context, CancellationToken cancellationToken);
 }
 

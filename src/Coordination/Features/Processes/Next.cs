@@ -42,6 +42,7 @@ public sealed record Next
         => With(state) with { IsFinish = true };
 
     /// <summary>Fails without a retry. This step is undone first, and then the earlier steps in reverse.</summary>
+    /// <remarks>After a pivot, nothing is undone. The process is then stuck, unless the step has an <c>onFailure</c>.</remarks>
     public static Next Fail(string reason)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(reason);

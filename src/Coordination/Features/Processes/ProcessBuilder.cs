@@ -24,7 +24,7 @@ public sealed class ProcessBuilder<T>
     /// <param name="name">The name of the step. Running processes store it, so it must not change.</param>
     /// <param name="configure">Configures the retries and the timeout; null for the defaults.</param>
     /// <param name="onFailure">
-    /// A function that gets the state and the error after the step has failed, and returns a result; null to undo the process.
+    /// A function that gets the state and the error after the step has failed, and returns a result; null to fail the process.
     /// It must have no side effects. If the process continues and is later undone, the failed step is undone too.
     /// </param>
     /// <exception cref="ArgumentException">The name is empty or already used, or an option is out of range.</exception>
@@ -49,8 +49,8 @@ public sealed class ProcessBuilder<T>
     /// <param name="name">The name of the step. Running processes store it, so it must not change.</param>
     /// <param name="timeout">The longest wait, up to ten years; <see cref="Timeout.InfiniteTimeSpan"/> for no limit.</param>
     /// <param name="onSignal">A function that returns the new state or another step result; null to leave the state unchanged.</param>
-    /// <param name="onTimeout">A function that returns the result if no signal arrives in time; null to undo the process.</param>
-    /// <param name="configure">Sets <c>IsPivot</c> or <c>IsRetired</c>; null for the defaults.</param>
+    /// <param name="onTimeout">A function that returns the result if no signal arrives in time; null to fail.</param>
+    /// <param name="configure">Sets <c>IsPivot</c>, <c>Rounds</c> or <c>IsRetired</c>; null for the defaults.</param>
     /// <remarks>The functions run inside a commit, and must have no side effects. If one throws, the process is stuck.</remarks>
     /// <inheritdoc cref="Step" path="/exception"/>
     public ProcessBuilder<T> WaitFor<TSignal>(
@@ -78,8 +78,8 @@ public sealed class ProcessBuilder<T>
     /// A function that returns the time by which the signal must reach Redis, or null for no limit. It runs when the wait begins.
     /// </param>
     /// <param name="onSignal">A function that returns the new state or another step result; null to leave the state unchanged.</param>
-    /// <param name="onTimeout">A function that returns the result if no signal arrives in time; null to undo the process.</param>
-    /// <param name="configure">Sets <c>IsPivot</c> or <c>IsRetired</c>; null for the defaults.</param>
+    /// <param name="onTimeout">A function that returns the result if no signal arrives in time; null to fail.</param>
+    /// <param name="configure">Sets <c>IsPivot</c>, <c>Rounds</c> or <c>IsRetired</c>; null for the defaults.</param>
     /// <remarks>The functions run inside a commit, and must have no side effects. If one throws, the process is stuck.</remarks>
     /// <inheritdoc cref="Step" path="/exception"/>
     public ProcessBuilder<T> WaitUntil<TSignal>(
@@ -95,7 +95,7 @@ public sealed class ProcessBuilder<T>
         return Add(wait with { DeadlineOf = state => deadline((T)state) }, configure);
     }
 
-    /// <summary>Sets changes that are committed with the end of each process, whether it is completed or undone.</summary>
+    /// <summary>Sets changes that are committed with the end of each process, whether it is completed, undone or stopped.</summary>
     /// <param name="changes">A function without side effects. If it throws, the process is stuck, and keeps trying.</param>
     /// <exception cref="InvalidOperationException">The process already has such a function.</exception>
     public ProcessBuilder<T> OnEnd(Func<IRedisTransaction, ProcessInfo<T>, Task> changes)

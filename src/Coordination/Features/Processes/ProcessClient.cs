@@ -65,8 +65,8 @@ internal sealed class ProcessClient : IProcesses
             pause = MinPollMilliseconds;
         }
 
-        static (string?, int?, ProcessEntry?) VersionOf(ProcessInfo? process)
-            => (process?.Record.Tag, process?.Record.Visit, process?.Timeline[^1]);
+        static (string?, int?, ProcessEntry?, CancellationStatus?) VersionOf(ProcessInfo? process)
+            => (process?.Record.Tag, process?.Record.Visit, process?.Timeline[^1], process?.Cancellation);
 
         async Task<ProcessInfo<T>?> ReadAsync()
         {
@@ -94,6 +94,9 @@ internal sealed class ProcessClient : IProcesses
 
     public Task SkipAsync(ProcessInfo process, CancellationToken cancellationToken = default)
         => RepairAsync(process, ProcessRepair.Skip, cancellationToken);
+
+    public Task AbortAsync(ProcessInfo process, CancellationToken cancellationToken = default)
+        => RepairAsync(process, ProcessRepair.Abort, cancellationToken);
 
     public Task<int> RepairAllAsync<T>(
         ProcessRepair repair,

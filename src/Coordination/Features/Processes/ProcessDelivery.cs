@@ -29,8 +29,8 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
         }
         else
         {
-            var isResultPending = !await TryStoreResultFromInboxAsync().ConfigureAwait(false);
-            await turn.CommitAnywayAsync((tx, process) => ObeyAsync(tx, process, isResultPending), Token).ConfigureAwait(false);
+            await StoreResultFromInboxAsync().ConfigureAwait(false);
+            await turn.CommitAnywayAsync(ObeyAsync, Token).ConfigureAwait(false);
         }
 
         if (Message.Command == ProcessCommand.Signal && turn.Process.Status == ProcessStatus.Completed)
@@ -56,52 +56,58 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
         }
     }
 
-    /// <summary>Stores the result of a failed attempt that has committed in SQL, before a cancellation or a skip leaves its step.</summary>
-    /// <returns>false if the step has such a result, and this instance cannot store it; otherwise, true.</returns>
-    private async Task<bool> TryStoreResultFromInboxAsync()
+    /// <summary>Stores the result of a failed attempt that has committed in SQL, before a skip or an abort leaves its step.</summary>
+    private async Task StoreResultFromInboxAsync()
     {
-        if (turn.Inboxes.IsEmpty || Message.Command is not (ProcessCommand.Cancel or ProcessCommand.Skip))
+        if (turn.Inboxes.IsEmpty || Message.Command is not (ProcessCommand.Skip or ProcessCommand.Abort))
         {
-            return true;
+            return;
         }
 
         await turn.LoadAsync().ConfigureAwait(false);
         var process = turn.Process;
-        var leavesStep = Message.Command == ProcessCommand.Cancel ? !process.IsUndoing : process.IsAt(Message.Visit);
-        if (!process.HasBegun || !leavesStep)
+        if (!process.HasBegun || !IsRepairCurrent(process))
         {
-            return true;
+            return;
         }
 
         var commit = new StepCommit(turn);
         await commit.CloseAsync().ConfigureAwait(false);
-        if (!commit.HasCommitted)
+        if (commit.HasCommitted)
         {
-            return true;
+            await StoreResultAsync(commit, process.Visit).ConfigureAwait(false);
         }
-
-        await AdvanceAsync().ConfigureAwait(false);
-        if (Message.Command == ProcessCommand.Skip && turn.Process.IsAt(process.Visit))
-        {
-            await SkipWithStateAsync(commit).ConfigureAwait(false);
-        }
-
-        return !turn.Process.IsAt(process.Visit);
     }
 
-    /// <summary>Skips a step that this instance cannot finish, and keeps its committed state for a later undo.</summary>
-    private async Task SkipWithStateAsync(StepCommit commit)
+    private bool IsRepairCurrent(ProcessRecord process)
     {
+        if (Message.Command == ProcessCommand.Abort)
+        {
+            return new UndoRules(Writer.Definition, process).MayAbort(Message.Visit);
+        }
+
+        return process.IsAt(Message.Visit);
+    }
+
+    /// <summary>Finishes a step that has committed in SQL. If this instance cannot, keeps the step's state for a later undo.</summary>
+    private async Task StoreResultAsync(StepCommit commit, int visit)
+    {
+        await WorkAsync(PrepareStepAsync).ConfigureAwait(false);
+        if (!turn.Process.IsAt(visit))
+        {
+            return;
+        }
+
         try
         {
             await turn.CommitAsync(WriteAsync, Token).ConfigureAwait(false);
         }
         catch (Exception e) when (!IsInterruption(e))
         {
-            // A skip is the operator's last resort, so it must work without the state too.
+            // A skip or an abort is the operator's last resort, so it must work without the state too.
             logger.LogWarning(
                 e,
-                "Process {Process} {ProcessId} skips step {Step}, and discards the result of its commit in SQL.",
+                "Process {Process} {ProcessId} leaves step {Step}, and discards the result of its commit in SQL.",
                 Writer.Definition.Name, turn.Id, turn.Process.Step);
         }
 
@@ -110,7 +116,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
             if (commit.Decode().State is T state)
             {
                 tx.Set(turn.Id, state);
-                turn.Change(tx, process, rules => rules.SkipAfterSuccess());
+                turn.Change(tx, process, rules => rules.AssumeSuccess());
             }
 
             return Task.CompletedTask;
@@ -118,9 +124,15 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
     }
 
     /// <summary>Applies the message. Applying it again has no effect, so it needs no mark.</summary>
-    private async Task ObeyAsync(Transaction tx, ProcessRecord process, bool isResultPending)
+    private async Task ObeyAsync(Transaction tx, ProcessRecord process)
     {
-        if (process.Tag == Message.Tag && Message.Command != ProcessCommand.Cancel)
+        if (Message.Command == ProcessCommand.Cancel)
+        {
+            Writer.Store.DeleteCancellation(tx, turn.Id);
+        }
+
+        // An abort may have got its tag by storing a result from SQL, and must then still take effect.
+        if (process.Tag == Message.Tag && Message.Command != ProcessCommand.Abort)
         {
             // An earlier delivery has obeyed the message, and has not finished the steps that follow.
             return;
@@ -134,19 +146,20 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
             case ProcessCommand.Signal:
                 await ReceiveAsync(tx, process).ConfigureAwait(false);
                 break;
-            case ProcessCommand.Cancel when isResultPending:
-                Writer.Store.DeleteCancellation(tx, turn.Id);
-                turn.Change(tx, process, rules => rules.PostponeCancellation(Message.Reason!));
-                break;
             case ProcessCommand.Cancel:
-                Writer.Store.DeleteCancellation(tx, turn.Id);
                 turn.Change(tx, process, rules => rules.Cancel(Message.Reason!));
                 break;
-            case ProcessCommand.Retry when process.IsAt(Message.Visit):
+            case ProcessCommand.Retry when IsRepairCurrent(process):
                 turn.Change(tx, process, rules => rules.Retry());
                 break;
-            case ProcessCommand.Skip when process.IsAt(Message.Visit):
+            case ProcessCommand.Skip when IsRepairCurrent(process):
                 turn.Change(tx, process, rules => rules.Skip());
+                break;
+            case ProcessCommand.Abort when IsRepairCurrent(process):
+                turn.Change(tx, process, rules => rules.Abort());
+                break;
+            case ProcessCommand.Abort when !process.IsUndoing:
+                Writer.Note(tx, turn.Id, process, "Ignored an operator's abort, because the process has moved on.");
                 break;
         }
     }
@@ -181,12 +194,18 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
             return;
         }
 
+        await WorkAsync(CommitOrPrepareAsync).ConfigureAwait(false);
+    }
+
+    /// <summary>Runs the attempt that a function returns, if any. If the function throws, the process is stuck.</summary>
+    private async Task WorkAsync(Func<IServiceProvider, Task<StepAttempt<T>?>> prepareAsync)
+    {
         var scope = scopes.CreateAsyncScope();
         await using var disposal = scope.ConfigureAwait(false);
         StepAttempt<T>? attempt;
         try
         {
-            attempt = await CommitOrPrepareAsync(scope.ServiceProvider).ConfigureAwait(false);
+            attempt = await prepareAsync(scope.ServiceProvider).ConfigureAwait(false);
         }
         catch (Exception e) when (!IsInterruption(e))
         {
@@ -198,6 +217,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
 
         if (attempt is not null)
         {
+            turn.CountCall();
             await attempt.RunAsync().ConfigureAwait(false);
         }
     }
@@ -205,13 +225,99 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
     /// <summary>Returns the attempt of the current step. Work that needs only a transaction is done at once, and returns null.</summary>
     private async Task<StepAttempt<T>?> CommitOrPrepareAsync(IServiceProvider scope)
     {
-        var process = turn.Process;
-        if (process.Step is null)
+        if (turn.Process.Step is null)
         {
             await turn.CommitAsync(BeginOrEndAsync, Token).ConfigureAwait(false);
             return null;
         }
 
+        if (await TryCommitCancellationAsync().ConfigureAwait(false))
+        {
+            return null;
+        }
+
+        if (turn.Delivery.Run.IsPaused)
+        {
+            await turn.CommitAsync(InsteadOfStep(rules => rules.Requeue())).ConfigureAwait(false);
+            return null;
+        }
+
+        return await PrepareStepAsync(scope).ConfigureAwait(false);
+    }
+
+    /// <summary>Stores a new cancellation, or lets a waiting one take effect. Returns false if the current step must run.</summary>
+    private async Task<bool> TryCommitCancellationAsync()
+    {
+        var process = turn.Process;
+        if (process.IsUndoing)
+        {
+            return false;
+        }
+
+        if (process.CancellationReason is null)
+        {
+            return await TryStoreCancellationAsync().ConfigureAwait(false);
+        }
+
+        var mayHaveDoneFinalWork = turn.MayHaveBegun && Writer.Definition.Find(process.Step) is null or { MustAnswer: true };
+        if (mayHaveDoneFinalWork || !turn.Undo.MayCancel)
+        {
+            return false;
+        }
+
+        var commit = new StepCommit(turn);
+        if (turn.MayHaveBegun)
+        {
+            await commit.CloseAsync().ConfigureAwait(false);
+        }
+
+        if (commit.HasCommitted)
+        {
+            // The attempt takes its result from SQL, without calling the step.
+            return false;
+        }
+
+        await turn.CommitAsync(InsteadOfStep(rules => rules.AcceptCancellation())).ConfigureAwait(false);
+        return true;
+    }
+
+    /// <summary>Looks for a cancellation whose message waits behind this delivery.</summary>
+    private async Task<bool> TryStoreCancellationAsync()
+    {
+        // A wait first takes the signals that have arrived before the cancellation.
+        var isWait = Writer.Definition.Find(turn.Process.Step) is WaitDefinition;
+        if (isWait || await turn.FindCancellationAsync().ConfigureAwait(false) is null)
+        {
+            return false;
+        }
+
+        await turn.CommitAsync(WriteAsync, Token).ConfigureAwait(false);
+        return true;
+
+        async Task WriteAsync(Transaction tx, ProcessRecord process)
+        {
+            if (await turn.ReadCancellationAsync(tx).ConfigureAwait(false) is { } reason)
+            {
+                turn.Change(tx, process, InsteadOfStep(rules => rules.Cancel(reason)));
+            }
+        }
+    }
+
+    /// <summary>Returns a change that also stores what only this delivery knows: that an earlier one may have begun the step.</summary>
+    private Action<ProcessRules> InsteadOfStep(Action<ProcessRules> change) => rules =>
+    {
+        if (turn.MayHaveBegun)
+        {
+            rules.AssumeBegun();
+        }
+
+        change(rules);
+    };
+
+    /// <inheritdoc cref="CommitOrPrepareAsync"/>
+    private async Task<StepAttempt<T>?> PrepareStepAsync(IServiceProvider scope)
+    {
+        var process = turn.Process;
         var step = Writer.Definition.Find(process.Step);
         if (step is null || (process.IsUndoing && !step.HasUndo))
         {
@@ -219,13 +325,13 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
             throw Misuse.Create($"The service lacks {missing} '{process.Step}'.");
         }
 
+        turn.Undo.ThrowIfLoopIsUnclear(step);
         if (step is WaitDefinition wait)
         {
             await turn.CommitAsync((tx, current) => WaitAsync(tx, current, wait), Token).ConfigureAwait(false);
             return null;
         }
 
-        ProcessRules.ThrowIfUndoIsUnclear(process, step);
         return await StepAttempt<T>.PrepareAsync(turn, (CallDefinition)step, scope, logger).ConfigureAwait(false);
     }
 
@@ -251,8 +357,8 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
             tx.Set(turn.Id, changed);
         }
 
-        var cancellation = await Writer.Store.ReadCancellationAsync(tx, turn.Id).ConfigureAwait(false);
-        turn.Change(tx, process, rules => rules.EndWait(wait, hasTimedOut: signal is null, next, cancellation));
+        var cancellation = await turn.ReadCancellationAsync(tx).ConfigureAwait(false);
+        turn.Change(tx, process, rules => rules.EndWait(hasTimedOut: signal is null, next, cancellation));
     }
 
     private async Task<DateTimeOffset?> FindDeadlineAsync(WaitDefinition wait, T state)

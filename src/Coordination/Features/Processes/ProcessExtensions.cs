@@ -54,7 +54,8 @@ public static class ProcessExtensions
         writer.Signal(transaction, id, signal, signalId);
     }
 
-    /// <summary>Undoes a process, unless it has ended by then. An attempt that is running or queued ends first, and is the last.</summary>
+    /// <summary>Undoes a process, unless it has passed a pivot or has ended by then. A running attempt ends first.</summary>
+    /// <remarks><see cref="ProcessInfo.Cancellation"/> has the result. See docs/guides/processes.md for pivots and loops.</remarks>
     /// <param name="tx">The transaction.</param>
     /// <param name="id">The id of the process.</param>
     /// <param name="reason">The value for <see cref="ProcessInfo.UndoReason"/>.</param>

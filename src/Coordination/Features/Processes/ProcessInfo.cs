@@ -21,8 +21,14 @@ public enum ProcessStatus
     /// <summary>The process has completed successfully.</summary>
     Completed,
 
-    /// <summary>The process has failed or was cancelled. Its steps since the last pivot are undone.</summary>
+    /// <summary>The process has failed or was cancelled. Each step that has begun and has an undo is undone.</summary>
     Undone,
+
+    /// <summary>
+    /// The process has ended early, and has kept some work: its steps up to a pivot, or the finished rounds of a loop. Its other
+    /// steps are undone.
+    /// </summary>
+    Stopped,
 }
 
 /// <summary>An entry in the timeline of a process.</summary>
@@ -51,7 +57,7 @@ public class ProcessInfo
     /// <summary>Gets the status.</summary>
     public ProcessStatus Status => Record.Status!.Value;
 
-    /// <summary>Gets a value indicating whether the process is completed or undone.</summary>
+    /// <summary>Gets a value indicating whether the process is completed, undone or stopped.</summary>
     public bool HasEnded => Record.HasEnded;
 
     /// <summary>Gets the step that is being run, awaited or undone; null if there is none.</summary>
@@ -75,8 +81,15 @@ public class ProcessInfo
     /// <summary>Gets the last error of the current step or undo; null if there is none.</summary>
     public string? Error => Record.Error;
 
-    /// <summary>Gets the reason why the process has failed or was cancelled; null if neither has happened.</summary>
+    /// <summary>Gets the reason why the process has begun to undo its steps; null if it has not.</summary>
     public string? UndoReason => Record.UndoReason;
+
+    /// <summary>Gets the result of the request to cancel the process.</summary>
+    public CancellationStatus Cancellation => Record.Cancellation;
+
+    /// <summary>Gets a value indicating whether a pivot or the last step has succeeded, so that a cancellation has no effect.</summary>
+    /// <remarks>If this is false, a cancellation can still come too late, for example because the pivot is running.</remarks>
+    public bool IsTooLateToCancel => Record.IsTooLateToCancel;
 
     /// <summary>Gets the last 50 entries of the timeline, oldest first.</summary>
     public IReadOnlyList<ProcessEntry> Timeline => Record.Timeline;

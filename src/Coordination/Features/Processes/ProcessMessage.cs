@@ -14,6 +14,7 @@ internal enum ProcessCommand
     Cancel,
     Retry,
     Skip,
+    Abort,
 }
 
 /// <summary>The event that makes a process act.</summary>
@@ -27,7 +28,7 @@ internal sealed record ProcessMessage(string ProcessId, ProcessCommand Command, 
     /// <summary>Gets the hashed id of a signal; null if the sender has given none, so that the tag identifies the signal.</summary>
     public string? SignalId { get; init; }
 
-    /// <summary>Gets the <see cref="ProcessRecord.Visit"/> that an operator wants to retry or skip.</summary>
+    /// <summary>Gets the <see cref="ProcessRecord.Visit"/> at which an operator wants to retry, skip or abort.</summary>
     public int Visit { get; init; }
 
     public string? Reason { get; init; }

@@ -8,6 +8,9 @@ namespace AspireRedis.Coordination;
 /// <summary>A step that has begun and can be undone.</summary>
 internal sealed record PendingUndo(string Step, int Visit, bool HasSucceeded);
 
+/// <summary>A pivot that has succeeded, or that an operator has skipped.</summary>
+internal sealed record PassedPivot(string Step, int Visit);
+
 /// <summary>The stored progress of one process. The application's state is a separate record with the same id.</summary>
 /// <remarks><see cref="ProcessInfo"/> describes the properties that have no comment here.</remarks>
 internal sealed class ProcessRecord
@@ -32,6 +35,24 @@ internal sealed class ProcessRecord
     /// <summary>Gets or sets a value indicating whether an attempt of the current step or undo has ended without a result.</summary>
     public bool HasBegun { get; set; }
 
+    /// <summary>Gets or sets a value indicating whether the current step has begun as one that must answer.</summary>
+    /// <remarks>This stores <see cref="StepDefinition.MustAnswer"/>, because another release may declare the step differently.</remarks>
+    public bool AwaitsAnswer { get; set; }
+
+    /// <summary>Gets or sets the number of times that the current step has failed after a pivot, and needed an operator.</summary>
+    public int FinalFailures { get; set; }
+
+    /// <summary>Gets or sets the pivots that the process has passed, oldest first; null if there are none.</summary>
+    public PassedPivot[]? Pivots { get; set; }
+
+    /// <summary>Gets or sets a value indicating whether a pivot is passed, and no loop that keeps its rounds follows it.</summary>
+    public bool IsForwardOnly { get; set; }
+
+    /// <summary>Gets or sets the first successful step of an unfinished round that will be kept; null between rounds.</summary>
+    public string? RoundStart { get; set; }
+
+    public bool HasKeptRounds { get; set; }
+
     /// <summary>Gets or sets the number of times that an <see cref="ProcessObstacle"/> has stopped the current step.</summary>
     public int Obstacles { get; set; }
 
@@ -47,8 +68,8 @@ internal sealed class ProcessRecord
 
     public string? UndoReason { get; set; }
 
-    /// <summary>Gets or sets the reason of a cancellation that waits for the current step's result; null if none waits.</summary>
-    public string? PostponedCancellation { get; set; }
+    /// <summary>Gets or sets the reason of the first request to cancel the process; null if there was none.</summary>
+    public string? CancellationReason { get; set; }
 
     public string? AwaitedSignal { get; set; }
 
@@ -68,10 +89,27 @@ internal sealed class ProcessRecord
     public List<ProcessEntry> Timeline { get; set; } = [];
 
     [JsonIgnore]
-    public bool HasEnded => Status is ProcessStatus.Completed or ProcessStatus.Undone;
+    public bool HasEnded => Status is ProcessStatus.Completed or ProcessStatus.Undone or ProcessStatus.Stopped;
 
     [JsonIgnore]
     public bool IsUndoing => UndoReason is not null;
+
+    /// <summary>Gets a value indicating whether the process is completed, or needs only the commit of <c>OnEnd</c> for that.</summary>
+    [JsonIgnore]
+    public bool HasDoneAllSteps
+        => !IsUndoing && this is { HasEnded: true } or { Step: null, Plan.Count: > 0, Status: not ProcessStatus.Waiting };
+
+    [JsonIgnore]
+    public bool IsTooLateToCancel => IsForwardOnly || HasDoneAllSteps;
+
+    [JsonIgnore]
+    public CancellationStatus Cancellation => this switch
+    {
+        { CancellationReason: null } => CancellationStatus.None,
+        { IsTooLateToCancel: true } => CancellationStatus.TooLate,
+        { IsUndoing: true } => CancellationStatus.Accepted,
+        _ => CancellationStatus.Waiting,
+    };
 
     /// <summary>Gets a text that identifies one visit of a step. The undo of that visit has the same text.</summary>
     [JsonIgnore]

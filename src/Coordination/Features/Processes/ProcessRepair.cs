@@ -9,6 +9,9 @@ public enum ProcessRepair
     /// <summary>The process skips its current step or undo; see <see cref="IProcesses.SkipAsync"/>.</summary>
     Skip,
 
-    /// <summary>The process is undone; see <see cref="ProcessExtensions.Cancel"/>.</summary>
+    /// <summary>The process is undone, unless it is too late; see <see cref="ProcessExtensions.Cancel"/>.</summary>
     Cancel,
+
+    /// <summary>The process ends, even during or after a pivot; see <see cref="IProcesses.AbortAsync"/>.</summary>
+    Abort,
 }

@@ -14,37 +14,40 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
     // Each commit writes the whole record, so its size is limited.
     private const int MaxTimeline = 50;
     private const int MaxTextLength = 1000;
-    private const int MaxUndos = 1000;
 
     private const int MaxStuckDelaySeconds = 300;
 
-    /// <summary>Refuses to repeat a step in a loop if a later failure could undo more than its author expects.</summary>
-    public static void ThrowIfUndoIsUnclear(ProcessRecord process, StepDefinition step)
-    {
-        if (process.IsUndoing || !step.HasUndo || step.Options.IsPivot)
-        {
-            return;
-        }
+    private readonly UndoRules _undo = new(definition, process);
 
-        var earlier = process.Undos.FindAll(undo => undo.Visit != process.Visit);
-        if (!step.Options.UndoesEachRound && earlier.Exists(undo => undo.Step == step.Name))
-        {
-            throw Misuse.Create(
-                $"A loop repeats the step '{step.Name}', which has an undo. Set IsPivot in its options if each round is final, "
-                + "or UndoesEachRound if a failure must undo all rounds.");
-        }
-
-        if (earlier.Count >= MaxUndos)
-        {
-            throw Misuse.Create($"The process has reached the limit of {MaxUndos} steps to undo. Set IsPivot on a step of its loop.");
-        }
-    }
+    private bool MustCancel => process is { CancellationReason: not null, IsUndoing: false } && _undo.MayCancel;
 
     public static void ThrowIfStepIsUnknown(ProcessDefinition definition, ProcessRecord process, Next next)
     {
         if (next.Step is { } step && !process.Plan.Contains(step) && definition.Find(step) is not { Options.IsRetired: false })
         {
             throw Misuse.Create($"The process has no step '{step}' to go to, or that step is retired.");
+        }
+    }
+
+    /// <summary>Makes a change, and notes in the timeline if a cancellation now waits or is too late.</summary>
+    public void Apply(Action<ProcessRules> change)
+    {
+        var before = process.Cancellation;
+        _undo.AdoptDeclarations();
+        change(this);
+        if (process.Cancellation == before)
+        {
+            return;
+        }
+
+        if (process.Cancellation == CancellationStatus.TooLate)
+        {
+            Note($"A cancellation came too late: {process.CancellationReason}");
+        }
+        else if (process.Cancellation == CancellationStatus.Waiting)
+        {
+            var awaited = process.HasBegun ? "the outcome of the step" : "the start of a new round";
+            Note($"A cancellation waits for {awaited}: {process.CancellationReason}");
         }
     }
 
@@ -70,6 +73,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
 
     public void BeginWait(string signal, DateTimeOffset? deadline)
     {
+        _undo.ForgetEffect();
         process.Status = ProcessStatus.Waiting;
         process.AwaitedSignal = signal;
         process.Error = null;
@@ -78,75 +82,84 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         process.Tag = deadline is null ? null : ProcessRecord.NewTag();
     }
 
-    public void EndWait(StepDefinition wait, bool hasTimedOut, Next next, string? cancellation)
+    public void EndWait(bool hasTimedOut, Next next, string? cancellation)
     {
         if (next.FailureReason is { } reason)
         {
-            BeginUndo("Failed", reason);
+            Fail("Failed", reason);
             return;
         }
 
+        _undo.ForgetEffect();
         Note(hasTimedOut ? "Timed out." : "Done.");
-        if (wait.Options.IsPivot && !hasTimedOut)
+        if (!hasTimedOut)
         {
-            process.Undos.Clear();
+            _undo.Pass(ChooseStep(next));
         }
 
-        Proceed(next, IsLast(next) ? null : cancellation);
+        Proceed(next, cancellation, mayCancel: !IsLast(next));
     }
 
     /// <summary>Applies the result of a step that has succeeded.</summary>
     public void EndStep(StepDefinition step, Next next, string? cancellation)
     {
         Note("Done.");
-        RememberUndo(hasSucceeded: true);
-        if (step.Options.IsPivot)
-        {
-            process.Undos.Clear();
-        }
+        _undo.Remember(hasSucceeded: true);
+        _undo.Pass(ChooseStep(next));
 
         // If the last step cannot be taken back, undoing the others would leave half of the work.
-        var isFinal = !step.HasUndo || step.Options.IsPivot;
-        if (isFinal && IsLast(next))
-        {
-            process.PostponedCancellation = null;
-            cancellation = null;
-        }
-
-        Proceed(next, cancellation);
+        var isReversible = step is { HasUndo: true, KeepsRounds: false };
+        Proceed(next, cancellation, mayCancel: isReversible || !IsLast(next));
     }
 
     public void EndUndo()
     {
         Note("Undone.");
-        Leave();
+        LeaveUndo();
     }
 
-    /// <summary>Undoes the process after the last attempt of a step.</summary>
+    /// <summary>Undoes the process after a step or a wait has failed. After a pivot, waits for an operator instead.</summary>
     public void Fail(string heading, string error)
     {
-        RememberUndo(hasSucceeded: false);
-        BeginUndo(heading, error);
+        _undo.Remember(hasSucceeded: false);
+        if (!_undo.HasPassedPivot)
+        {
+            BeginUndo(heading, error);
+            return;
+        }
+
+        // An operator's retry begins the step or the wait anew.
+        ForgetAttempts();
+        process.FinalFailures++;
+        if (MustCancel)
+        {
+            Note($"{heading}: {error}");
+            AcceptCancellation();
+            return;
+        }
+
+        NoteStuck(heading, error, isRetried: false);
+        WaitForOperator();
     }
 
     /// <summary>Applies the result of a step's <c>onFailure</c>.</summary>
     public void Recover(string heading, string error, Next next, string? cancellation)
     {
-        RememberUndo(hasSucceeded: false);
+        _undo.Remember(hasSucceeded: false);
         Note($"{heading}: {error}");
         if (next.FailureReason is { } reason)
         {
-            BeginUndo("Failed", reason);
+            Fail("Failed", reason);
             return;
         }
 
-        Proceed(next, cancellation);
+        Proceed(next, cancellation, mayCancel: true);
     }
 
     /// <summary>Repeats a step that has asked for it. Only consecutive failures use up the attempts.</summary>
     public void Postpone(TimeSpan delay)
     {
-        RememberUndo(hasSucceeded: false);
+        _undo.Remember(hasSucceeded: false);
         process.Failures = 0;
         process.MaxAttempts = 0;
         process.Error = null;
@@ -155,7 +168,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
 
     public void RetryAfterFailure(string heading, string error, int maxAttempts, TimeSpan delay)
     {
-        RememberUndo(hasSucceeded: false);
+        _undo.Remember(hasSucceeded: false);
         Note($"{heading}: {error}");
         process.Error = Shorten(error);
         process.MaxAttempts = maxAttempts;
@@ -163,12 +176,12 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         RunAfter(delay);
     }
 
-    /// <summary>Marks an undo as stuck when its regular attempts are used up, and keeps retrying it at a slow rate.</summary>
-    public void KeepTryingUndo(string heading, string error, StepOptions options)
+    /// <summary>Marks the process as stuck when the regular attempts are used up, and keeps retrying at a slow rate.</summary>
+    public void KeepTrying(string heading, string error, StepOptions options)
     {
-        RememberUndo(hasSucceeded: false);
+        _undo.Remember(hasSucceeded: false);
         NoteStuck(heading, error, isRetried: true);
-        process.MaxAttempts = options.MaxUndoAttempts;
+        process.MaxAttempts = options.RetriesOf(process.IsUndoing).MaxAttempts;
         ContinueAfter(RetryPolicy.WithJitter(options.MaxRetryDelay));
     }
 
@@ -176,14 +189,13 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
     {
         if (obstacle.MayHaveBegun)
         {
-            RememberUndo(hasSucceeded: false);
+            _undo.Remember(hasSucceeded: false);
         }
 
         NoteStuck("Cannot continue", obstacle.Cause.Message, obstacle.IsRetried);
         if (!obstacle.IsRetried)
         {
-            process.Tag = null;
-            process.DueAt = null;
+            WaitForOperator();
             return;
         }
 
@@ -201,7 +213,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
             return;
         }
 
-        RememberUndo(hasSucceeded: false);
+        _undo.Remember(hasSucceeded: false);
         NoteStuck("The step became a dead letter", reason, isRetried: false);
         process.DueAt = null;
     }
@@ -228,45 +240,57 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         }
     }
 
+    /// <summary>Stores a cancellation, and undoes the process if that is possible now.</summary>
     public void Cancel(string reason)
     {
-        if (process.IsUndoing)
+        process.CancellationReason ??= Shorten(reason);
+        if (process.Cancellation != CancellationStatus.Waiting)
         {
-            // Usually, the commit of a step has already found this cancellation.
             return;
         }
 
         if (process.Status is null)
         {
             Note($"Cancelled before the start: {reason}");
-            process.UndoReason = Shorten(reason);
+            process.UndoReason = process.CancellationReason;
             ContinueAfter(definition.RetentionPeriod);
-            return;
         }
-
-        var awaitsOnEnd = process is { Step: null, Plan.Count: > 0, Status: not ProcessStatus.Waiting };
-        if (process.HasEnded || awaitsOnEnd)
+        else if (process.HasBegun && (_undo.MayCancel || definition.Find(process.Step) is null))
         {
-            Note($"A cancellation came too late: {reason}");
-            return;
+            // An instance that has the step must first look for its commit in SQL.
+            RunAfter(TimeSpan.Zero);
         }
-
-        BeginUndo("Cancelled", reason);
+        else if (_undo.MayCancel)
+        {
+            AcceptCancellation();
+        }
     }
 
-    /// <summary>Cancels the process when it leaves its step, because the undo needs a result that is still in an inbox.</summary>
-    public void PostponeCancellation(string reason)
+    public void AcceptCancellation()
     {
-        Note($"A cancellation waits for the result that the step has committed in SQL: {reason}");
-        process.PostponedCancellation ??= Shorten(reason);
+        // The process may just have returned to a loop that is declared before its pivot.
+        process.IsForwardOnly = false;
+        BeginUndo("Cancelled", process.CancellationReason!);
     }
 
-    /// <summary>Skips a step that has succeeded in another release.</summary>
-    public void SkipAfterSuccess()
+    /// <summary>Notes that an earlier delivery may have begun the current step.</summary>
+    public void AssumeBegun() => _undo.Remember(hasSucceeded: false);
+
+    /// <summary>Notes that the current step has succeeded in another release.</summary>
+    public void AssumeSuccess()
     {
-        RememberUndo(hasSucceeded: true);
-        Skip();
+        _undo.Remember(hasSucceeded: true);
+        if (!process.IsUndoing)
+        {
+            _undo.Pass(FindFollowingStep());
+        }
     }
+
+    /// <summary>Leaves the current step to a later delivery.</summary>
+    public void Requeue() => ContinueAfter(TimeSpan.Zero);
+
+    /// <summary>Undoes all work that is not final. A step with an unknown outcome counts as failed.</summary>
+    public void Abort() => BeginUndo("Aborted", "An operator has aborted the process.");
 
     public void Retry()
     {
@@ -296,7 +320,15 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
 
         Note(process.IsUndoing ? "An operator has skipped the undo." : "An operator has skipped the step.");
         process.Skipped++;
-        Leave();
+        if (process.IsUndoing)
+        {
+            LeaveUndo();
+            return;
+        }
+
+        var following = FindFollowingStep();
+        _undo.Pass(following);
+        Enter(following);
     }
 
     public void Note(string text)
@@ -317,7 +349,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         if (process.Status != ProcessStatus.Stuck || !isRetried)
         {
             Note($"{heading}: {error}");
-            Note(isRetried ? "Stuck. The process keeps trying at a slow rate." : "Stuck. An operator must retry, skip or cancel.");
+            Note(isRetried ? "Stuck. The process keeps trying at a slow rate." : "Stuck. An operator must retry, skip or abort.");
         }
 
         process.Status = ProcessStatus.Stuck;
@@ -326,17 +358,23 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
 
     private bool IsLast(Next next) => next.Delay <= TimeSpan.Zero && ChooseStep(next) is null;
 
-    private void Proceed(Next next, string? cancellation)
+    private void WaitForOperator()
+    {
+        process.Tag = null;
+        process.DueAt = null;
+    }
+
+    private void Proceed(Next next, string? cancellation, bool mayCancel)
     {
         // A wait has no side effects, so it may still take the signals that have arrived before the cancellation.
         var following = ChooseStep(next);
         if (cancellation is not null && definition.Find(following) is not WaitDefinition)
         {
-            BeginUndo("Cancelled", cancellation);
-            return;
+            process.CancellationReason ??= Shorten(cancellation);
         }
 
-        Enter(following, next.Delay);
+        _undo.FinishRoundBefore(following);
+        Enter(following, next.Delay, mayCancel);
     }
 
     private string? ChooseStep(Next next)
@@ -378,52 +416,26 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         }
     }
 
-    /// <summary>Notes that the current step may have had an effect. An unknown step may have run on another instance.</summary>
-    private void RememberUndo(bool hasSucceeded)
-    {
-        process.HasBegun = true;
-        if (process.IsUndoing || process.Step is null)
-        {
-            return;
-        }
-
-        process.Undos.RemoveAll(undo => undo.Visit == process.Visit);
-        var step = definition.Find(process.Step);
-        if (step is null || (step.HasUndo && (hasSucceeded || !step.IsTransactional)))
-        {
-            process.Undos.Add(new PendingUndo(process.Step, process.Visit, hasSucceeded));
-        }
-    }
-
     private void BeginUndo(string heading, string reason)
     {
         Note($"{heading}: {reason}");
         process.UndoReason = Shorten(reason);
-
-        // A release may have made a step a pivot after it has succeeded.
-        var pivot = process.Undos.FindLastIndex(undo => undo.HasSucceeded && definition.Find(undo.Step) is { Options.IsPivot: true });
-        process.Undos.RemoveRange(0, pivot + 1);
         Enter(process.Undos.LastOrDefault()?.Step);
     }
 
-    private void Leave()
+    private void LeaveUndo()
     {
-        if (!process.IsUndoing)
-        {
-            Enter(FindFollowingStep());
-            return;
-        }
-
         process.Undos.RemoveAt(process.Undos.Count - 1);
         Enter(process.Undos.LastOrDefault()?.Step);
     }
 
-    /// <summary>Moves to a step, or to the end if the step is null.</summary>
-    private void Enter(string? step, TimeSpan delay = default)
+    /// <summary>Moves to a step, or to the end if the step is null. A waiting cancellation can take effect there.</summary>
+    private void Enter(string? step, TimeSpan delay = default, bool mayCancel = true)
     {
-        if (process is { PostponedCancellation: { } reason, IsUndoing: false })
+        MoveTo(step);
+        if (mayCancel && MustCancel)
         {
-            BeginUndo("Cancelled", reason);
+            AcceptCancellation();
             return;
         }
 
@@ -435,7 +447,6 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
             return;
         }
 
-        MoveTo(step);
         RunAfter(delay);
         if (delay > TimeSpan.Zero)
         {
@@ -446,7 +457,12 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
     private void End()
     {
         MoveTo(step: null);
-        process.Status = process.IsUndoing ? ProcessStatus.Undone : ProcessStatus.Completed;
+        process.Status = process switch
+        {
+            { IsUndoing: false } => ProcessStatus.Completed,
+            { Pivots: null, HasKeptRounds: false } => ProcessStatus.Undone,
+            _ => ProcessStatus.Stopped,
+        };
         process.Plan.Clear();
         process.Undos.Clear();
         var unconsumed = process.Signals.Values.Sum(range => range.Count);
@@ -458,7 +474,14 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
     {
         process.Step = step;
         process.Visit++;
+        process.FinalFailures = 0;
+        ForgetAttempts();
+    }
+
+    private void ForgetAttempts()
+    {
         process.HasBegun = false;
+        process.AwaitsAnswer = false;
         process.Failures = 0;
         process.MaxAttempts = 0;
         process.Obstacles = 0;

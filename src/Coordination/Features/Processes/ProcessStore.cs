@@ -30,7 +30,7 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
 
     public void Send(Transaction tx, ProcessMessage message) => tx.PublishEntry(_messages, message);
 
-    /// <summary>Sends a cancellation, and sets a flag. A delivery that is running finds the flag in its next commit.</summary>
+    /// <summary>Sends a cancellation, and sets a flag. The deliveries ahead of the message find it before their next step.</summary>
     public void Cancel(Transaction tx, string id, string reason)
     {
         Send(tx, ProcessMessage.Create(id, ProcessCommand.Cancel) with { Reason = reason });
@@ -42,11 +42,18 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
     /// <summary>Returns the reason of a cancellation whose message has not been delivered yet; null if there is none.</summary>
     public async Task<string?> ReadCancellationAsync(Transaction tx, string id)
     {
-        var key = KeyOf(id, "cancellation");
-        tx.Assume(key, StoredValue.Missing);
-        var reason = await tx.ReadAsync(key).ConfigureAwait(false);
-        return reason is { } text ? Encoding.UTF8.GetString(text.Span) : null;
+        var flag = await tx.ReadAsync(KeyOf(id, "cancellation")).ConfigureAwait(false);
+        return ReasonIn(flag);
     }
+
+    /// <inheritdoc cref="ReadCancellationAsync(Transaction, string)"/>
+    public async Task<string?> ReadCancellationAsync(string id, CancellationToken cancellationToken)
+    {
+        var flag = await store.Storage.ReadAsync(KeyOf(id, "cancellation"), cancellationToken).ConfigureAwait(false);
+        return ReasonIn(flag.Value);
+    }
+
+    public void AssumeNoCancellation(Transaction tx, string id) => tx.Assume(KeyOf(id, "cancellation"), StoredValue.Missing);
 
     public void DeleteCancellation(Transaction tx, string id) => tx.Write(KeyOf(id, "cancellation"), value: null);
 
@@ -63,7 +70,12 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
                 return;
             }
 
-            var command = repair == ProcessRepair.Retry ? ProcessCommand.Retry : ProcessCommand.Skip;
+            var command = repair switch
+            {
+                ProcessRepair.Retry => ProcessCommand.Retry,
+                ProcessRepair.Skip => ProcessCommand.Skip,
+                _ => ProcessCommand.Abort,
+            };
             Send(tx, ProcessMessage.Create(id, command) with { Visit = visit });
         }
     }
@@ -72,7 +84,7 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
     public async Task<int> RepairAllAsync(ProcessRepair repair, ProcessStatus status, string? step, CancellationToken cancellationToken)
     {
         OptionRange.CheckDefined<ProcessRepair>(repair);
-        if (status is ProcessStatus.Completed or ProcessStatus.Undone)
+        if (status is ProcessStatus.Completed or ProcessStatus.Undone or ProcessStatus.Stopped)
         {
             throw new ArgumentException("A process that has ended cannot be repaired.", nameof(status));
         }
@@ -95,8 +107,11 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
     /// <summary>Returns a process; null if it has not started, or was deleted.</summary>
     public async Task<ProcessInfo?> GetAsync(string id, CancellationToken cancellationToken)
     {
+        // A cancellation moves from its flag into the record, so this order always finds it.
+        var cancellation = await ReadCancellationAsync(id, cancellationToken).ConfigureAwait(false);
         var stored = await store.Storage.ReadAsync(KeyOf(id), cancellationToken).ConfigureAwait(false);
         var process = ProcessRecord.Parse(stored.Value);
+        process.CancellationReason ??= cancellation;
         return process.Status is null ? null : new ProcessInfo(type.Name, id, process);
     }
 
@@ -112,8 +127,8 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
     /// <param name="id">The id of the process.</param>
     /// <param name="process">The record.</param>
     /// <param name="change">The function that changes the record. It gets the current time.</param>
-    /// <param name="pendingTag">The tag of a delivery that will continue the process itself; null if there is none.</param>
-    public void Change(Transaction tx, string id, ProcessRecord process, Action<DateTimeOffset> change, string? pendingTag)
+    /// <param name="turn">The delivery that makes the change, and may continue the process itself; null if there is none.</param>
+    public void Change(Transaction tx, string id, ProcessRecord process, Action<DateTimeOffset> change, ProcessTurn? turn)
     {
         var now = store.Clock.GetUtcNow();
         var earlierLists = ListsOf(id, process);
@@ -122,10 +137,10 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
         change(now);
 
         var hasNewTag = process.Tag != earlierTag;
-        var continuesHere = hasNewTag && pendingTag is not null && process is { Tag: not null, DueAt: null };
+        var continuesHere = hasNewTag && process is { Tag: not null, DueAt: null } && turn is not null && turn.MayContinue(process);
         if (continuesHere)
         {
-            process.Tag = pendingTag;
+            process.Tag = turn!.Message.Tag;
         }
 
         if (process.HasEnded)
@@ -196,6 +211,8 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
         var next = entries.Count > PageSize ? entries[PageSize - 1].ToCursor() : null;
         return new Page<ProcessInfo>(matching, next);
     }
+
+    private static string? ReasonIn(ReadOnlyMemory<byte>? flag) => flag is { } text ? Encoding.UTF8.GetString(text.Span) : null;
 
     private static void Index(Transaction tx, IEnumerable<string> lists, string id, DateTimeOffset? time)
     {

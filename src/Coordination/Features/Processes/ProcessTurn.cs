@@ -12,14 +12,18 @@ internal delegate Task ProcessWrite(Transaction tx, ProcessRecord process);
 /// </remarks>
 internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, InboxSet inboxes)
 {
-    // These limits keep a loop from occupying its worker, and from delaying the signals of its process.
+    // These limits keep a long chain from occupying its worker, and from delaying the signals of its process.
     private const int MaxSteps = 20;
     private static readonly TimeSpan s_maxDuration = TimeSpan.FromMinutes(1);
 
     private readonly long _startedAt = writer.Records.Clock.GetTimestamp();
+    private readonly HashSet<(string? Step, bool IsUndo)> _called = [];
     private StoredValue? _progress;
     private StoredValue? _state;
     private int _steps;
+    private int? _firstVisit;
+    private bool _hasReadCancellation;
+    private string? _cancellation;
 
     public ProcessWriter Writer => writer;
 
@@ -40,7 +44,9 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
     public bool IsResponsible => Process.Tag == Message.Tag;
 
     /// <summary>Gets a value indicating whether an earlier attempt of the current step or undo may have had an effect.</summary>
-    public bool MayHaveBegun => Process.HasBegun || (delivery.IsRepeated && _steps <= 1);
+    public bool MayHaveBegun => Process.HasBegun || (delivery.IsRepeated && Process.Visit == _firstVisit);
+
+    public UndoRules Undo => new(writer.Definition, Process);
 
     private string ProgressKey => field ??= writer.Store.KeyOf(Id);
 
@@ -55,25 +61,62 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
                 return true;
             }
 
-            return delivery.Group.Stopping.IsCancellationRequested || delivery.Token.IsCancellationRequested;
+            return delivery.Run.IsPaused || delivery.Group.Stopping.IsCancellationRequested || delivery.Token.IsCancellationRequested;
         }
     }
 
-    public void CountStep() => _steps++;
+    public void CountStep()
+    {
+        _firstVisit ??= Process.Visit;
+        _steps++;
+    }
 
-    /// <summary>Reads the process and its state.</summary>
+    /// <summary>Notes that this delivery calls the current step or undo.</summary>
+    public void CountCall() => _called.Add((Process.Step, Process.IsUndoing));
+
+    /// <summary>Returns true if this delivery may do the next work of a process. A loop gives up its worker after each round.</summary>
+    public bool MayContinue(ProcessRecord process) => !IsOver && !_called.Contains((process.Step, process.IsUndoing));
+
+    /// <summary>Reads the process, its state, and the flag of a cancellation.</summary>
     public async Task LoadAsync()
     {
-        var values = await Task.WhenAll(ReadAsync(ProgressKey), ReadAsync(StateKey)).ConfigureAwait(false);
+        var reads = Task.WhenAll(ReadAsync(ProgressKey), ReadAsync(StateKey));
+        await Task.WhenAll(reads, FindCancellationAsync()).ConfigureAwait(false);
+        var values = await reads.ConfigureAwait(false);
         _progress = values[0];
         _state = values[1];
         Process = ProcessRecord.Parse(values[0].Value);
         if (!IsResponsible)
         {
             // A former primary may have answered. A commit checks the read before the message is dropped,
-            // and before a cancellation or a skip concludes that the step has no commit in an inbox.
+            // and before a skip or an abort concludes that the step has no commit in an inbox.
             await CommitAnywayAsync((_, _) => Task.CompletedTask, delivery.Token).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Returns the reason in the flag of a cancellation, as this delivery has last read it; null if there is none.</summary>
+    public async Task<string?> FindCancellationAsync()
+    {
+        if (!_hasReadCancellation)
+        {
+            _cancellation = await writer.Store.ReadCancellationAsync(Id, delivery.Token).ConfigureAwait(false);
+            _hasReadCancellation = true;
+        }
+
+        return _cancellation;
+    }
+
+    /// <summary>Reads the flag of a cancellation again, so that the commit checks it.</summary>
+    public async Task<string?> ReadCancellationAsync(Transaction tx)
+    {
+        if (_cancellation is null)
+        {
+            writer.Store.AssumeNoCancellation(tx, Id);
+        }
+
+        _cancellation = await writer.Store.ReadCancellationAsync(tx, Id).ConfigureAwait(false);
+        _hasReadCancellation = true;
+        return _cancellation;
     }
 
     public async ValueTask<StoredValue> ReadStateAsync()
@@ -133,7 +176,7 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
 
     /// <summary>Applies rules to a process that the transaction has read.</summary>
     public void Change(Transaction tx, ProcessRecord process, Action<ProcessRules> change)
-        => writer.Change(tx, Id, process, change, pendingTag: IsOver ? null : Message.Tag);
+        => writer.Change(tx, Id, process, change, this);
 
     private static void Assume(Transaction tx, string key, StoredValue? known)
     {

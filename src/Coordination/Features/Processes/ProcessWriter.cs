@@ -51,6 +51,7 @@ internal sealed class ProcessWriter : IProcessWriter
     {
         _ = State.TagOf(id);
         var process = await Store.ReadAsync(tx, id).ConfigureAwait(false);
+        process.CancellationReason ??= await Store.ReadCancellationAsync(tx, id).ConfigureAwait(false);
         return process.Status is null ? null : new ProcessInfo(Definition.Name, id, process);
     }
 
@@ -125,8 +126,8 @@ internal sealed class ProcessWriter : IProcessWriter
     }
 
     /// <inheritdoc cref="ProcessStore.Change"/>
-    public void Change(Transaction tx, string id, ProcessRecord process, Action<ProcessRules> change, string? pendingTag = null)
-        => Store.Change(tx, id, process, now => change(new ProcessRules(Definition, process, now)), pendingTag);
+    public void Change(Transaction tx, string id, ProcessRecord process, Action<ProcessRules> change, ProcessTurn? turn = null)
+        => Store.Change(tx, id, process, now => new ProcessRules(Definition, process, now).Apply(change), turn);
 
     /// <summary>Adds an entry to the timeline, unless it repeats the last one.</summary>
     public void Note(Transaction tx, string id, ProcessRecord process, string text)

@@ -178,7 +178,7 @@ internal sealed class StepAttempt<T>
     /// <summary>Commits the failure. The last attempt commits a result instead if SQL has one, for example after a timeout.</summary>
     private async Task EndFailedAttemptAsync(DeliveryDecision decision)
     {
-        var isLastAttempt = decision.Outcome == EntryOutcome.GivenUp && !IsUndo;
+        var isLastAttempt = decision.Outcome == EntryOutcome.GivenUp && !MustKeepTrying(decision);
         if (isLastAttempt)
         {
             await _inbox.CloseAsync().ConfigureAwait(false);
@@ -191,6 +191,29 @@ internal sealed class StepAttempt<T>
         }
 
         await CommitFailureAsync(decision).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns true if the regular attempts are over, but the process must not treat the step or the undo as failed.</summary>
+    private bool MustKeepTrying(DeliveryDecision decision)
+    {
+        if (decision.Outcome != EntryOutcome.GivenUp)
+        {
+            return false;
+        }
+
+        if (IsUndo)
+        {
+            return true;
+        }
+
+        var isPermanent = decision.Cause is PermanentFailureException;
+        if (_step.MustAnswer || _turn.Process.AwaitsAnswer)
+        {
+            // After the step has returned, an exception comes from its commit, and does not mean that its work has failed.
+            return !isPermanent || _hasReturned;
+        }
+
+        return !isPermanent && _step.OnFailure is null && _turn.Undo.HasPassedPivot;
     }
 
     private Task CommitResultAsync(Next next, CancellationToken cancellationToken)
@@ -207,6 +230,12 @@ internal sealed class StepAttempt<T>
         if (failure is DuplicateValueException && _inbox.HasCommitted)
         {
             // The step has committed in SQL, so it can no longer fail.
+            return new ProcessObstacle(failure, MayHaveBegun: true, IsRetried: true);
+        }
+
+        if (failure is InboxUnavailableException && _turn.Process.Cancellation == CancellationStatus.Waiting)
+        {
+            // A retry inside the queue would not show what delays the cancellation.
             return new ProcessObstacle(failure, MayHaveBegun: true, IsRetried: true);
         }
 
@@ -268,7 +297,7 @@ internal sealed class StepAttempt<T>
         }
         else
         {
-            var cancellation = await Writer.Store.ReadCancellationAsync(tx, _turn.Id).ConfigureAwait(false);
+            var cancellation = await _turn.ReadCancellationAsync(tx).ConfigureAwait(false);
             _turn.Change(tx, process, rules => rules.EndStep(_step, next, cancellation));
         }
     }
@@ -312,15 +341,15 @@ internal sealed class StepAttempt<T>
             return _turn.CommitAsync(rules => rules.RetryAfterFailure(heading, error, maxAttempts, RetryPolicy.DelayWithJitter(decision)));
         }
 
-        if (IsUndo)
+        if (MustKeepTrying(decision))
         {
-            return _turn.CommitAsync(rules => rules.KeepTryingUndo(heading, error, _step.Options));
+            return _turn.CommitAsync(rules => rules.KeepTrying(heading, error, _step.Options));
         }
 
         return _turn.CommitAsync((tx, process) => StoreFailureAsync(tx, process, heading, error), CancellationToken.None);
     }
 
-    /// <summary>Undoes the process after the last attempt, unless the step's <c>onFailure</c> chooses another result.</summary>
+    /// <summary>Fails the process after the last attempt, unless the step's <c>onFailure</c> chooses another result.</summary>
     private async Task StoreFailureAsync(Transaction tx, ProcessRecord process, string heading, string error)
     {
         if (_step.OnFailure is not { } onFailure)
@@ -345,13 +374,13 @@ internal sealed class StepAttempt<T>
             tx.Set(_turn.Id, changed);
         }
 
-        var cancellation = await Writer.Store.ReadCancellationAsync(tx, _turn.Id).ConfigureAwait(false);
+        var cancellation = await _turn.ReadCancellationAsync(tx).ConfigureAwait(false);
         _turn.Change(tx, process, rules => rules.Recover(heading, error, next, cancellation));
     }
 
     private void Log(DeliveryDecision decision, int maxAttempts)
     {
-        var getsStuck = IsUndo && decision.Outcome == EntryOutcome.GivenUp && _turn.Process.Status != ProcessStatus.Stuck;
+        var getsStuck = MustKeepTrying(decision) && _turn.Process.Status != ProcessStatus.Stuck;
         Activity.Current.Fail(decision.Cause!);
         _logger.Log(
             getsStuck ? LogLevel.Error : LogLevel.Warning,

@@ -36,9 +36,10 @@ internal sealed class StepCommit(ProcessTurn turn)
     /// <summary>Gets the id of the inbox's entry.</summary>
     /// <remarks>
     /// The current visit alone is not enough. After Redis has lost data, a process can reach another step with the same
-    /// visit, or the same undo with another visit.
+    /// visit, or the same undo with another visit. A step that has failed after a pivot needs a new entry for its retry.
     /// </remarks>
-    public string Id => $"process:{turn.Writer.Definition.Name}:{_process.IdempotencyKey}:{(IsUndo ? "undo" : "run")}";
+    public string Id
+        => $"process:{turn.Writer.Definition.Name}:{_process.IdempotencyKey}:{(IsUndo ? "undo" : "run")}:{_process.FinalFailures}";
 
     public bool IsUndo => _process.IsUndoing;
 

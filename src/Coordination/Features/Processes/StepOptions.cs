@@ -34,17 +34,24 @@ public sealed class StepOptions
     public bool IsRetired { get; set; }
 
     /// <summary>
-    /// Gets or sets a value indicating whether the work so far is final when this step has succeeded. A later failure or
-    /// cancellation then undoes only the steps after it. A wait succeeds when it takes its signal. Default false.
+    /// Gets or sets a value indicating whether this step is the point of no return. After its success, a cancellation is too late,
+    /// and a failure undoes nothing. A wait succeeds when it takes its signal. Default false.
     /// </summary>
-    /// <remarks>This is the pivot transaction of a saga; see Chris Richardson, "Microservices Patterns", chapter 4.</remarks>
+    /// <remarks>
+    /// <para>
+    /// A pivot without an undo is retried until it returns a result or throws a <see cref="PermanentFailureException"/>. A
+    /// cancellation waits for that. After <see cref="MaxAttempts"/>, the process is stuck, and keeps trying at a slow rate.
+    /// </para>
+    /// <para>This is the pivot transaction of a saga; see Chris Richardson, "Microservices Patterns", chapter 4.</para>
+    /// </remarks>
     public bool IsPivot { get; set; }
 
     /// <summary>
-    /// Gets or sets a value indicating whether a loop may repeat this step although its earlier rounds can still be undone.
-    /// A failure then undoes each round, for up to 1,000 steps. Default false: the first repetition makes the process stuck.
+    /// Gets or sets whether a failure or a cancellation keeps or undoes the finished rounds of a loop. Set it on each step
+    /// of the loop. Default <see cref="LoopRounds.Unspecified"/>.
     /// </summary>
-    public bool UndoesEachRound { get; set; }
+    /// <remarks>With <see cref="LoopRounds.Keep"/>, a step without an undo is retried like a pivot; see <see cref="IsPivot"/>.</remarks>
+    public LoopRounds Rounds { get; set; }
 
     internal RetryPolicy RetriesOf(bool isUndo) => new(isUndo ? MaxUndoAttempts : MaxAttempts, RetryDelay, MaxRetryDelay);
 
@@ -55,9 +62,10 @@ public sealed class StepOptions
         OptionRange.CheckTime(Timeout, TimeSpan.FromMilliseconds(1));
         OptionRange.CheckTime(RetryDelay, TimeSpan.FromMilliseconds(1));
         OptionRange.CheckTime(MaxRetryDelay, RetryDelay);
-        if (IsPivot && UndoesEachRound)
+        OptionRange.CheckDefined<LoopRounds>(Rounds);
+        if (IsPivot && Rounds != LoopRounds.Unspecified)
         {
-            throw new ArgumentException("A step cannot have both IsPivot and UndoesEachRound, because a pivot is final.");
+            throw new ArgumentException("A step cannot have both IsPivot and Rounds, because a pivot succeeds only once.");
         }
     }
 }

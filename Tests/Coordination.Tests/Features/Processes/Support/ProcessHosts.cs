@@ -34,6 +34,7 @@ public abstract class ProcessHosts : TestHosts
     protected IProcesses Trips => Latest.Services.GetRequiredService<IProcesses>();
 
     /// <summary>Starts a host. A step whose name begins with "wait" waits for an approval, and "mail" has no undo.</summary>
+    /// <remarks>"charge" is a pivot with an undo, and "ship" is one without.</remarks>
     protected async Task<IHost> DeployAsync(
         string steps,
         Action<StepOptions>? options = null,
@@ -53,11 +54,19 @@ public abstract class ProcessHosts : TestHosts
                 _ = step switch
                 {
                     "mail" => trip.Step<StepWithoutUndo>(step, Configure),
+                    "ship" => trip.Step<StepWithoutUndo>(step, ConfigurePivot),
+                    "charge" => trip.Step<StepWithUndo>(step, ConfigurePivot),
                     "wait" or "wait2" => trip.WaitFor<Approved>(step, TimeSpan.FromDays(2), (state, signal) => state.After(signal.By)),
                     _ => trip.Step<StepWithUndo>(step, Configure),
                 };
             }
             more?.Invoke(trip);
+        }
+
+        void ConfigurePivot(StepOptions step)
+        {
+            Configure(step);
+            step.IsPivot = true;
         }
 
         void Configure(StepOptions step)

@@ -5,11 +5,14 @@ namespace AspireRedis.Coordination.Tests.Support.Processes;
 internal enum Behaviour
 {
     Succeeds,
-    ThrowsOnce,
-    ThrowsAlways,
+    LosesOneReply,
+    LosesAllReplies,
     Fails,
     Repeats,
     Delays,
+
+    /// <summary>The step loses more replies than it has regular attempts, and then succeeds.</summary>
+    AnswersLate,
 }
 
 internal enum SignalTime
@@ -32,17 +35,24 @@ internal sealed record UndoJournal(string[] Keys);
 /// added one. Timing determines whether a process runs the added steps.
 /// The model therefore checks only that they succeed at most once and are undone correctly.
 /// </remarks>
-internal sealed class ProcessModel(string id, string[] order, Random random)
+internal sealed class ProcessModel(string id, string[] order, bool hasPivotUndo, Random random)
 {
     public const string Pivot = "ship";
+
+    /// <summary>The step whose loop keeps its rounds.</summary>
+    public const string Rent = "rent";
+
+    /// <summary>The <see cref="CancelledAt"/> of a process that is cancelled by its watcher, at a time that no step controls.</summary>
+    public const int AnyTime = -1;
 
     /// <summary>The text that the wait adds to the state if a signal is missing or repeated.</summary>
     public const string Disorder = "disorder";
 
-    public static readonly string[] CommonSteps = ["flight", "hotel", "payment", Pivot, "mail", "wait"];
+    public static readonly string[] CommonSteps = ["flight", "hotel", Rent, Pivot, "mail", "wait"];
 
     private readonly Dictionary<string, Behaviour> _runs = order.ToDictionary(step => step, _ => Choose(random, 6));
     private readonly Dictionary<string, Behaviour> _undos = order.ToDictionary(step => step, _ => Choose(random, 3));
+    private int _callCount;
 
     public string Id => id;
 
@@ -54,13 +64,34 @@ internal sealed class ProcessModel(string id, string[] order, Random random)
     /// <summary>Gets the number of times that a step with <see cref="Behaviour.Repeats"/> runs.</summary>
     public int Rounds { get; } = random.Next(4) == 0 ? 22 : 2;
 
-    public bool IsCancelled { get; } = random.Next(5) == 0;
+    /// <summary>Gets the number of the call during which the customer cancels; 0 for the start, and null for never.</summary>
+    public int? CancelledAt { get; } = random.Next(2) == 0 ? random.Next(AnyTime, 10) : null;
+
+    /// <summary>Gets the number of the call during which the group is paused. Most processes make fewer calls.</summary>
+    public int PausedAt { get; } = random.Next(1, 40);
+
+    public bool IsCancelled { get; set; }
+
+    public bool IsAborted { get; set; }
+
+    public EffectLedger Ledger { get; } = new();
 
     public ConcurrentQueue<(string Step, string Key)> Calls { get; } = [];
 
-    public List<string> StuckAt { get; } = [];
+    /// <summary>Gets the idempotency keys of the undos that the operator has skipped.</summary>
+    public List<string> SkippedUndos { get; } = [];
 
-    public Behaviour RunOf(string step) => step == "wait" ? Behaviour.Succeeds : _runs.GetValueOrDefault(step);
+    /// <summary>Returns the number of a new call of a step or an undo.</summary>
+    public int CountCall() => Interlocked.Increment(ref _callCount);
+
+    public Behaviour RunOf(string step) => (step, _runs.GetValueOrDefault(step)) switch
+    {
+        ("wait", _) => Behaviour.Succeeds,
+        (Pivot, Behaviour.Repeats) => Behaviour.LosesOneReply,
+        (Pivot, Behaviour.LosesAllReplies) when !hasPivotUndo => Behaviour.AnswersLate,
+        (Rent, Behaviour.Succeeds) => Behaviour.Repeats,
+        (_, var chosen) => chosen,
+    };
 
     public Behaviour UndoOf(string step) => _undos.GetValueOrDefault(step);
 
@@ -82,8 +113,13 @@ internal sealed class ProcessModel(string id, string[] order, Random random)
         }
 
         var stoppedAt = planned.ElementAtOrDefault(done.Count);
+        if (CheckLedger(end, all, stoppedAt) is { } violation)
+        {
+            return violation;
+        }
+
         var mayTimeOut = stoppedAt == "wait" && SignalTime == SignalTime.Later;
-        var mayBeUndone = IsCancelled || mayTimeOut || (stoppedAt is not null && MustFail(stoppedAt));
+        var mayBeUndone = IsCancelled || IsAborted || mayTimeOut || (stoppedAt is not null && MustFail(stoppedAt));
         var isCompleted = end.Status == ProcessStatus.Completed;
         if (isCompleted ? stoppedAt is not null : !mayBeUndone)
         {
@@ -97,20 +133,17 @@ internal sealed class ProcessModel(string id, string[] order, Random random)
             return "Wrong number of idempotency keys";
         }
 
-        var lastPivot = visits.Where(visit => visit.Step == Pivot).Take(done.Count(step => step == Pivot)).LastOrDefault();
-        var afterPivot = visits.Skip(visits.IndexOf(lastPivot) + 1);
-        var byFailure = afterPivot.Where(visit => !isCompleted && visit.Step != "mail").Reverse()
-            .ToLookup(visit => UndoOf(visit.Step) == Behaviour.ThrowsAlways);
+        var pivot = done.Contains(Pivot) ? visits.FindIndex(visit => visit.Step == Pivot) : -1;
+        var keptRounds = visits.Where(visit => visit.Step == Rent).Take(done.Count(step => step == Rent));
+        var byFailure = visits.Skip(pivot + 1).Except(keptRounds).Where(visit => !isCompleted && HasUndo(visit.Step)).Reverse()
+            .ToLookup(visit => UndoOf(visit.Step) == Behaviour.LosesAllReplies, visit => visit.Key);
 
-        // After a crash, an instance that lacks a step must assume that it has begun. A cancellation then undoes it.
+        // After a crash, an instance must assume that the current step has begun, and undoes it first.
         var undone = journal?.Keys ?? [];
-        if (IsCancelled && undone is [var first, .. var rest] && !visits.Exists(visit => visit.Key == first))
-        {
-            undone = rest;
-        }
-
-        var areUndosRight = byFailure[false].Select(visit => visit.Key).SequenceEqual(undone)
-            && byFailure[true].Select(visit => visit.Step).SequenceEqual(StuckAt);
+        var uncalled = undone.Take(1).Concat(SkippedUndos.Take(1)).Except(visits.Select(visit => visit.Key));
+        var assumed = IsCancelled || IsAborted ? uncalled.FirstOrDefault() : null;
+        var areUndosRight = byFailure[false].SequenceEqual(undone.Where(key => key != assumed))
+            && byFailure[true].SequenceEqual(SkippedUndos.Where(key => key != assumed));
         return areUndosRight ? null : "Wrong undos";
     }
 
@@ -126,6 +159,37 @@ internal sealed class ProcessModel(string id, string[] order, Random random)
 
     private static Behaviour Choose(Random random, int kinds) => random.Next(2) == 0 ? Behaviour.Succeeds : (Behaviour)random.Next(kinds);
 
+    /// <summary>Checks that the process has done all of its work, or has kept only what its declaration allows.</summary>
+    private string? CheckLedger(ProcessInfo end, string[] succeeded, string? stoppedAt)
+    {
+        var isCompleted = end.Status == ProcessStatus.Completed;
+        var pivot = Array.IndexOf(succeeded, Pivot);
+        var allowed = succeeded.Where((step, index) => isCompleted || index <= pivot || step == Rent).ToList();
+        if (!Ledger.Remaining.Where(IsChecked).Order().SequenceEqual(allowed.Where(IsChecked).Order()))
+        {
+            return $"Wrong effects ({string.Join(' ', Ledger.Remaining)})";
+        }
+
+        if (isCompleted)
+        {
+            return null;
+        }
+
+        var isCancelledBetweenRounds = IsCancelled && stoppedAt == Rent;
+        if (pivot >= 0 && !IsAborted && !isCancelledBetweenRounds)
+        {
+            return "Unfinished work after the pivot";
+        }
+
+        var expected = allowed.Count > 0 ? ProcessStatus.Stopped : ProcessStatus.Undone;
+        return end.Status == expected ? null : "Wrong report of the kept work";
+
+        // A wait has no effect, and the declaration allows a mail to stay.
+        bool IsChecked(string step) => step != "wait" && (isCompleted || step != "mail");
+    }
+
+    private bool HasUndo(string step) => step != "mail" && (step != Pivot || hasPivotUndo);
+
     private bool MustFail(string step)
-        => step == "wait" ? SignalTime >= SignalTime.AfterDeadline : RunOf(step) is Behaviour.ThrowsAlways or Behaviour.Fails;
+        => step == "wait" ? SignalTime >= SignalTime.AfterDeadline : RunOf(step) is Behaviour.LosesAllReplies or Behaviour.Fails;
 }

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Queue;
 using AspireRedis.Coordination.Tests.Support.Queue;
 using AspireRedis.Harness;
@@ -9,6 +10,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace AspireRedis.Coordination.Tests.Support.Processes;
 
 /// <summary>Runs generated processes while releases overlap, some or all instances crash, and commits or replies get lost.</summary>
+/// <remarks>Customers cancel, and an operator pauses the group, during any call. With an odd seed, the pivot has no undo.</remarks>
 internal sealed class ProcessScenario(
     int seed,
     Func<Action<RedisCoordinationBuilder>, Task<IHost>> startHostAsync,
@@ -20,22 +22,32 @@ internal sealed class ProcessScenario(
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(3);
     private static readonly TimeSpan s_signalTimeout = TimeSpan.FromMilliseconds(100);
 
+    // This is longer than the time between two heartbeats.
+    private static readonly TimeSpan s_maxPause = TimeSpan.FromMilliseconds(300);
+
     private readonly Random _random = new(seed);
     private readonly ConcurrentDictionary<string, ProcessModel> _models = [];
     private readonly List<Action> _crashes = [];
     private readonly List<Task> _consumers = [];
+    private readonly bool _hasPivotUndo = seed % 2 == 0;
+    private IHost? _firstHost;
+
+    private IConsumerGroups Groups => _firstHost!.Services.GetRequiredService<IConsumerGroups>();
 
     public async Task<List<string>> RunAsync(Action failOver)
     {
         using var stopping = new CancellationTokenSource(s_bound);
         List<Task<string?>> results = [];
+        Task? resuming = null;
         for (var release = 0; release < Releases; release++)
         {
             string[] steps = [.. ProcessModel.CommonSteps, .. Enumerable.Range(0, release + 1).Select(number => $"added{number}")];
             _random.Shuffle(steps);
             var root = await DeployAsync(steps, retired: $"added{release - 2}", stopping.Token);
+            resuming ??= KeepResumingAsync(stopping.Token);
+            var order = steps.Intersect(ProcessModel.CommonSteps).ToArray();
             var models = Enumerable.Range(0, ProcessesInRelease)
-                .Select(number => new ProcessModel(IdOf(release, number), [.. steps.Intersect(ProcessModel.CommonSteps)], _random))
+                .Select(number => new ProcessModel(IdOf(release, number), order, _hasPivotUndo, _random))
                 .ToList();
             results.AddRange(models.Select(model => JudgeAsync(root, model, stopping.Token)));
 
@@ -56,11 +68,41 @@ internal sealed class ProcessScenario(
 
         var violations = await Task.WhenAll(results);
         await stopping.CancelAsync();
-        await Task.WhenAll(_consumers);
+        await Task.WhenAll([.. _consumers, resuming!]);
         return [.. violations.OfType<string>()];
     }
 
     private static Task RepeatAsync(Func<Task> call) => Eventually.HoldsAsync(call, "a call gets its reply", s_bound);
+
+    private static void Cancel(IRedisTransaction tx, ProcessModel model)
+    {
+        model.IsCancelled = true;
+        tx.Cancel<Trip>(model.Id, "No longer needed.");
+    }
+
+    private async Task KeepResumingAsync(CancellationToken stopping)
+    {
+        while (!stopping.IsCancellationRequested)
+        {
+            await Task.Delay(s_maxPause, CancellationToken.None);
+            await RepeatAsync(() => Groups.ResumeAsync("process:trip", "process-trip", CancellationToken.None));
+        }
+    }
+
+    /// <summary>Cancels the process or pauses its group while a step or an undo runs, if the model has chosen that call.</summary>
+    private Task InterfereAsync(ProcessModel model) => Background.Run(async () =>
+    {
+        var call = model.CountCall();
+        if (call == model.CancelledAt)
+        {
+            await RepeatAsync(() => _firstHost!.Store().WriteAsync(tx => Cancel(tx, model)));
+        }
+
+        if (call == model.PausedAt)
+        {
+            await RepeatAsync(() => Groups.PauseAsync("process:trip", "process-trip"));
+        }
+    });
 
     private async Task<string?> JudgeAsync(DeploymentRoot root, ProcessModel model, CancellationToken token)
     {
@@ -89,6 +131,7 @@ internal sealed class ProcessScenario(
         var eventfulVisit = _random.Next(1, 6);
         await WriteIfAsync(model.SignalTime == SignalTime.BeforeStart, Signal);
         await WriteIfAsync(true, tx => tx.Start(model.Id, new Trip()));
+        await WriteIfAsync(model.CancelledAt == 0, tx => Cancel(tx, model));
 
         var skipped = 0;
         var owesLateSignal = model.SignalTime == SignalTime.AfterDeadline;
@@ -98,8 +141,13 @@ internal sealed class ProcessScenario(
             {
                 eventfulVisit = int.MaxValue;
                 await WriteIfAsync(model.SignalTime <= SignalTime.Later, Signal);
-                await WriteIfAsync(model.IsCancelled, tx => tx.Cancel<Trip>(model.Id, "No longer needed."));
-                await RepeatAsync(() => root.Processes.RetryAsync(trip, token));
+                await WriteIfAsync(model.CancelledAt == ProcessModel.AnyTime, tx => Cancel(tx, model));
+
+                // After the pivot, a retry would begin the wait again, and take the late signals.
+                if (trip.Step != "wait" || model.SignalTime != SignalTime.AfterDeadline)
+                {
+                    await RepeatAsync(() => root.Processes.RetryAsync(trip, token));
+                }
             }
             if (owesLateSignal && trip.AwaitedSignal is not null && await TryPassDeadlineAsync())
             {
@@ -108,14 +156,25 @@ internal sealed class ProcessScenario(
             }
 
             // A process at a step that an old instance lacks is stuck too, but continues by itself.
-            if (trip is { Status: ProcessStatus.Stuck, Error: "IOException: No reply." })
+            var hasFailed = trip.Error is "IOException: No reply." or "Sold out." or "The wait for 'wait' has timed out.";
+            if (trip.Status != ProcessStatus.Stuck || !hasFailed)
+            {
+                continue;
+            }
+
+            if (trip.UndoReason is not null)
             {
                 if (trip.Record.Visit > skipped)
                 {
                     skipped = trip.Record.Visit;
-                    model.StuckAt.Add(trip.Step!);
+                    model.SkippedUndos.Add(trip.Record.IdempotencyKey);
                 }
                 await RepeatAsync(() => root.Processes.SkipAsync(trip, token));
+            }
+            else if (trip.Step != ProcessModel.Pivot && CountVisits(trip.State, ProcessModel.Pivot) > 0)
+            {
+                model.IsAborted = true;
+                await RepeatAsync(() => root.Processes.AbortAsync(trip, token));
             }
         }
 
@@ -173,6 +232,7 @@ internal sealed class ProcessScenario(
             });
         });
 
+        _firstHost ??= host;
         var root = host.Services.Deployment();
         var type = root.Types.Events.Of(handler!.Event);
         var route = handler.CreateRoute(type, host.Services.GetRequiredService<IServiceScopeFactory>());
@@ -218,6 +278,7 @@ internal sealed class ProcessScenario(
             {
                 "wait" => trip.WaitFor<Vote>(name, s_signalTimeout, Collect),
                 "mail" => trip.Step<StepWithoutUndo>(name, Configure),
+                ProcessModel.Pivot when !_hasPivotUndo => trip.Step<StepWithoutUndo>(name, Configure),
                 _ => trip.Step<StepWithUndo>(name, Configure),
             };
 
@@ -231,7 +292,14 @@ internal sealed class ProcessScenario(
                 step.RetryDelay = TimeSpan.FromMilliseconds(5);
                 step.IsRetired = name == retired;
                 step.IsPivot = name == ProcessModel.Pivot;
-                step.UndoesEachRound = !step.IsPivot;
+                if (!step.IsPivot)
+                {
+                    step.Rounds = name == ProcessModel.Rent ? LoopRounds.Keep : LoopRounds.Undo;
+                }
+                else if (!_hasPivotUndo)
+                {
+                    step.MaxRetryDelay = TimeSpan.FromMilliseconds(50);
+                }
             }
         }
     }
@@ -242,6 +310,11 @@ internal sealed class ProcessScenario(
         {
             var model = ModelOf(context);
             model.Calls.Enqueue((context.Step, context.IdempotencyKey));
+            if (model.RunOf(context.Step) != Behaviour.Fails)
+            {
+                model.Ledger.Apply(context);
+            }
+
             await WorkAsync(model.RunOf(context.Step), context, cancellationToken);
             var after = state.After(context.Step);
             return model.RunOf(context.Step) switch
@@ -253,10 +326,18 @@ internal sealed class ProcessScenario(
             };
         }
 
-        protected static async Task WorkAsync(Behaviour behaviour, StepContext context, CancellationToken cancellationToken)
+        protected async Task WorkAsync(Behaviour behaviour, StepContext context, CancellationToken cancellationToken)
         {
+            var model = ModelOf(context);
+            await scenario.InterfereAsync(model);
             await Task.Delay(Random.Shared.Next(5), cancellationToken);
-            if (behaviour == Behaviour.ThrowsAlways || (behaviour == Behaviour.ThrowsOnce && context.Attempt == 1))
+            var isReplyLost = behaviour switch
+            {
+                Behaviour.LosesOneReply => context.Attempt == 1,
+                Behaviour.AnswersLate => model.Calls.Count(call => call.Step == context.Step) <= 5,
+                _ => behaviour == Behaviour.LosesAllReplies,
+            };
+            if (isReplyLost)
             {
                 throw new IOException("No reply.");
             }
@@ -274,6 +355,7 @@ internal sealed class ProcessScenario(
                 var journal = await tx.GetAsync<UndoJournal>(context.ProcessId);
                 tx.Set(context.ProcessId, new UndoJournal([.. journal?.Keys ?? [], context.IdempotencyKey]));
             });
+            ModelOf(context).Ledger.Undo(context);
             return WorkAsync(ModelOf(context).UndoOf(context.Step), context, cancellationToken);
         }
     }
