@@ -2,8 +2,8 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.AspNetCore.Operations;
 
-/// <summary>Selects a process. The visit identifies the step or undo that the operator has seen.</summary>
-internal sealed record ProcessRequest(string Name, string Id, int Visit);
+/// <summary>Selects a process. The numbers identify the step and the attempt that the operator has seen.</summary>
+internal sealed record ProcessRequest(string Name, string Id, int Visit, int Calls = 0);
 
 /// <summary>Selects all processes with a status, at one step or, if that is null, at any step.</summary>
 internal sealed record AllProcessesRequest(string Name, ProcessStatus Status, string? Step = null);
@@ -56,7 +56,7 @@ internal static class ProcessPage
             throw PageProblem.Conflict("It is too late to cancel the process, because a pivot or its last step has succeeded.");
         }
 
-        await store.RepairAsync(request.Id, request.Visit, repair, scope.Aborted).ConfigureAwait(false);
+        await store.RepairAsync(request.Id, new SeenPosition(request.Visit, request.Calls), repair, scope.Aborted).ConfigureAwait(false);
         return new ChangeCount(1);
     }
 
@@ -79,6 +79,7 @@ internal static class ProcessPage
         process.ChangedAt,
         process.DueAt,
         process.Record.Visit,
+        process.Record.Calls,
         process.Record.Skipped,
         process.Record.IsUndoing,
         process.Cancellation,

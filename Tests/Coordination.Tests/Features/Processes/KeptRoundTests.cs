@@ -22,7 +22,7 @@ public sealed class KeptRoundTests : FakeClockProcessHosts
 
         await CancelAsync();
 
-        var trip = await WhenIdleAsync();
+        var trip = await AfterAsync(s_day);
         Assert.Equal((end, CancellationStatus.Accepted), (trip.Status, trip.Cancellation));
         Assert.Equal(calls, CallNames);
     }
@@ -36,7 +36,7 @@ public sealed class KeptRoundTests : FakeClockProcessHosts
         await CancelAsync();
 
         Assert.True(await WhenIdleAsync() is { Status: Waiting, Step: "pay", Cancellation: CancellationStatus.Waiting });
-        Assert.Equal(Stopped, (await AfterAsync(s_day)).Status);
+        Assert.Equal(Stopped, (await AfterAsync(s_day * 2)).Status);
         Assert.Equal("charge, debit, pay", CallNames);
     }
 
@@ -92,6 +92,54 @@ public sealed class KeptRoundTests : FakeClockProcessHosts
         Assert.Equal("charge, debit, pay, debit, undo debit", CallNames);
     }
 
+    [Theory]
+    [InlineData(true, Undone, "debit, mail, undo debit")]
+    [InlineData(false, Stopped, "debit, pay")]
+    public async Task Step_that_reports_a_failure_does_not_decide_whether_a_round_is_kept(bool fails, ProcessStatus end, string calls)
+    {
+        Returns("debit", call => fails ? Next.Fail("Declined.") : call.Trip);
+        Returns("mail", call => Next.GoTo("wait", call.Trip));
+        await DeployAsync("", more: trip => trip
+            .Step<StepWithUndo>("debit", KeepRounds, (state, _) => Next.GoTo("mail", state))
+            .Step<StepWithoutUndo>("pay", KeepRounds)
+            .WaitFor<Approved>("wait", s_day, configure: KeepRounds)
+            .Step<StepWithoutUndo>("mail"));
+        await RunAsync();
+
+        await CancelAsync();
+
+        Assert.Equal(end, (await WhenIdleAsync()).Status);
+        Assert.Equal(calls, CallNames);
+    }
+
+    [Fact]
+    public async Task Failed_step_is_undone_although_another_has_finished_its_round()
+    {
+        Returns("card", _ => Next.Fail("Declined."));
+        Returns("invoice", call => Next.GoTo("card", call.Trip).After(s_day));
+        await DeployAsync("", more: trip => trip
+            .Step<StepWithUndo>("card", KeepRounds, (state, _) => state)
+            .Step<StepWithUndo>("invoice", KeepRounds));
+        await RunAsync();
+
+        await CancelAsync();
+
+        Assert.Equal(Stopped, (await WhenIdleAsync()).Status);
+        Assert.Equal("card, invoice, undo card", CallNames);
+    }
+
+    [Fact]
+    public async Task Failed_wait_for_a_reply_undoes_its_round()
+    {
+        await DeployAsync("", more: trip => trip
+            .Step<StepWithUndo>("debit", KeepRounds)
+            .WaitFor<Approved>("reply", s_day, (state, _) => Next.GoTo("debit", state), configure: KeepRounds));
+        await ApproveAsync();
+
+        Assert.Equal(Stopped, (await RunAsync(s_day * 2)).Status);
+        Assert.Equal("debit, debit, undo debit", CallNames);
+    }
+
     private static void KeepRounds(StepOptions step) => step.Rounds = LoopRounds.Keep;
 
     private async Task DeployLoopAsync(string stepsBefore)
@@ -100,7 +148,7 @@ public sealed class KeptRoundTests : FakeClockProcessHosts
         await DeployAsync(stepsBefore, more: trip => trip
             .Step<StepWithUndo>("debit", KeepRounds)
             .Step<StepWithoutUndo>("pay", KeepRounds)
-            .WaitFor<Approved>("rest", s_day, onTimeout: state => Next.GoTo("debit", state), configure: KeepRounds)
+            .WaitFor<Approved>("rest", s_day, onTimeout: state => Next.GoTo("debit", state))
             .Step<StepWithUndo>("invoice"));
     }
 }

@@ -1,4 +1,6 @@
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Tests.Support.Processes;
+using AspireRedis.Testing;
 using static AspireRedis.Coordination.ProcessStatus;
 
 namespace AspireRedis.Coordination.Tests.Features.Processes;
@@ -123,6 +125,57 @@ public sealed class PivotTests : FakeClockProcessHosts
     }
 
     [Fact]
+    public async Task Abort_is_ignored_if_the_pivot_has_made_another_attempt()
+    {
+        Throws("ship");
+        await DeployAsync("flight ship");
+        var seen = await RunAsync();
+        await AfterAsync(s_slowRetry);
+
+        await Trips.AbortAsync(seen);
+
+        Assert.Equal(Stuck, (await WhenIdleAsync()).Status);
+        Assert.DoesNotContain("undo", CallNames);
+    }
+
+    [Theory]
+    [InlineData(ProcessRepair.Abort, "flight, ship, ship, undo flight")]
+    [InlineData(ProcessRepair.Skip, "flight, ship, ship, mail")]
+    public async Task Repair_during_a_pause_comes_before_the_queued_attempt(ProcessRepair repair, string calls)
+    {
+        Throws("ship");
+        await DeployAsync("flight ship mail");
+        await RunAsync();
+        await Get<IConsumerGroups>().PauseAsync($"process:{Name}", $"process-{Name}");
+        await AfterAsync(s_slowRetry);
+
+        await Trips.RepairAllAsync<Trip>(repair, Stuck);
+        await Get<IConsumerGroups>().ResumeAsync($"process:{Name}", $"process-{Name}");
+
+        Assert.True((await WhenIdleAsync()).HasEnded);
+        Assert.Equal(calls, CallNames);
+    }
+
+    [Theory]
+    [InlineData("ship", ProcessRepair.Abort, Undone)]
+    [InlineData("ship", ProcessRepair.Skip, Waiting)]
+    [InlineData("charge", ProcessRepair.Skip, Waiting)]
+    public async Task Operator_decides_about_a_pivot_that_was_rolled_back(string pivot, ProcessRepair repair, ProcessStatus status)
+    {
+        Returns(pivot, _ => throw new RetryLaterException(TimeSpan.FromHours(2)));
+        var release = await DeployAsync($"flight {pivot} wait");
+        await RunAsync();
+        await release.StopAsync();
+        await DeployAsync("flight wait");
+        await AfterAsync(TimeSpan.FromHours(1.1));
+
+        await Trips.RepairAllAsync<Trip>(repair, Stuck);
+        await CancelAsync();
+
+        Assert.Equal(status, (await WhenIdleAsync()).Status);
+    }
+
+    [Fact]
     public async Task Failure_after_a_pivot_undoes_nothing_until_an_operator_aborts()
     {
         Returns("car", _ => Next.Fail("Sold out."));
@@ -188,16 +241,40 @@ public sealed class PivotTests : FakeClockProcessHosts
         Assert.Equal(pivot, CallNames);
     }
 
-    [Fact]
-    public async Task Step_that_a_release_makes_a_pivot_after_its_success_is_final()
+    [Theory]
+    [InlineData("flight wait")]
+    [InlineData("mail wait")]
+    public async Task Step_that_a_release_makes_a_pivot_after_its_success_is_final(string steps)
     {
-        var first = await DeployAsync("flight wait");
+        var first = await DeployAsync(steps);
         await RunAsync();
         await first.StopAsync();
-        await DeployAsync("flight wait", step => step.IsPivot = true);
+        await DeployAsync(steps, step => step.IsPivot = true);
 
         await CancelAsync();
 
         Assert.True(await WhenIdleAsync() is { Status: Waiting, Cancellation: CancellationStatus.TooLate });
+    }
+
+    [Fact]
+    public async Task Cancellation_during_a_slow_commit_keeps_the_pivot_from_beginning()
+    {
+        Returns("flight", call =>
+        {
+            call.Context.OnCommit(_ => ((TestClock)Redis.Clock).Advance(TimeSpan.FromSeconds(1)));
+            return call.Trip;
+        });
+        await DeployAsync("", more: trip => trip
+            .Step<CancelsAfterCommit>("flight")
+            .Step<StepWithoutUndo>("ship", step => step.IsPivot = true));
+
+        Assert.Equal(Undone, (await RunAsync()).Status);
+        Assert.Equal("flight", CallNames);
+    }
+
+    /// <summary>A step is disposed after its commit, and before the next step begins.</summary>
+    private sealed class CancelsAfterCommit(TestHosts hosts, IRedisStore store) : StepWithoutUndo(hosts), IAsyncDisposable
+    {
+        public async ValueTask DisposeAsync() => await Background.Run(() => store.WriteAsync(tx => tx.Cancel<Trip>(Id, "Too slow.")));
     }
 }

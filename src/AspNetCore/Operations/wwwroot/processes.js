@@ -20,7 +20,8 @@ const cancellationTexts = { Waiting: "a cancellation waits", TooLate: "a cancell
 const cancelConsequence = "The steps are undone in reverse, unless a pivot succeeds first. Kept rounds of a loop stay.";
 const abortConsequence = "The steps since the last successful pivot are undone, except for kept rounds. "
   + "A step with an unknown outcome counts as failed, so first check that its work was not done.";
-const skipConsequence = "If its work is needed, do it by hand. A skipped pivot counts as successful.";
+const skipConsequence = "If its work is needed, do it by hand. A skipped pivot counts as successful. "
+  + "The next declared step follows, which can end a loop.";
 
 const link = (selection, text) => h("a", { href: linkTo("processes", selection) }, text);
 const tabs = (label, links) => links.length > 0 && h("nav.tabs", { "aria-label": label }, links);
@@ -213,7 +214,7 @@ function dueLabelOf(process) {
 }
 
 function actionsOf(name, process) {
-  const { id, visit, step, isUndoing } = process;
+  const { id, visit, calls, step, isUndoing } = process;
   const subject = isUndoing ? `the undo of ${step}` : step;
   const mayCancel = !isUndoing && !process.isTooLateToCancel && process.cancellation === "None";
   const needsDecision = !mayCancel || process.status === "Stuck";
@@ -226,7 +227,7 @@ function actionsOf(name, process) {
   ];
 
   function send(action) {
-    return act(`processes/${action}`, { name, id, visit }, `The request to ${action} ${id} is queued.`);
+    return act(`processes/${action}`, { name, id, visit, calls }, `The request to ${action} ${id} is queued.`);
   }
 
   async function skip() {

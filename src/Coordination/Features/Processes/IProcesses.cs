@@ -40,17 +40,17 @@ public interface IProcesses
     Task RetryAsync(ProcessInfo process, CancellationToken cancellationToken = default);
 
     /// <summary>Requests that a process continues without its current step or undo. A running attempt ends first.</summary>
-    /// <remarks>A skipped pivot counts as successful, so the process can no longer be undone.</remarks>
+    /// <remarks>The next declared step follows, even in a loop. A skipped pivot counts as successful.</remarks>
     /// <inheritdoc cref="RetryAsync" path="/param"/>
     Task SkipAsync(ProcessInfo process, CancellationToken cancellationToken = default);
 
-    /// <summary>Requests that a process ends, even if it cannot be cancelled. The steps that are running in a row end first.</summary>
+    /// <summary>Requests that a process ends, even if it cannot be cancelled. A running attempt ends first.</summary>
     /// <remarks>
     /// The steps since the last successful pivot are undone, except for kept rounds. A pivot with an unknown outcome counts as
     /// failed, so first check that its work was not done.
     /// </remarks>
     /// <param name="process">
-    /// A snapshot of the process. Nothing happens if a pivot has succeeded since then, or if another one has an unknown outcome.
+    /// A snapshot of the process. Nothing happens if a later attempt of a pivot has succeeded or has an unknown outcome.
     /// </param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     Task AbortAsync(ProcessInfo process, CancellationToken cancellationToken = default);

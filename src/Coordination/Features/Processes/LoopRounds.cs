@@ -7,8 +7,8 @@ public enum LoopRounds
     Unspecified,
 
     /// <summary>
-    /// Finished rounds are never undone. A round is finished when the last of its steps with this value has succeeded; waits do
-    /// not count. Between two rounds, the process can be cancelled even after a pivot.
+    /// Finished rounds are never undone. The steps and waits with this value form a round. The round is finished when the process
+    /// leaves them after a success, or returns to the first. Before a round, the process can be cancelled even after a pivot.
     /// </summary>
     Keep,
 

@@ -110,6 +110,6 @@ internal sealed class ProcessClient : IProcesses
     {
         ArgumentNullException.ThrowIfNull(process);
         var store = All.First(writer => writer.Definition.Name == process.Name).Store;
-        return store.RepairAsync(process.Id, process.Record.Visit, repair, cancellationToken);
+        return store.RepairAsync(process.Id, process.Position, repair, cancellationToken);
     }
 }

@@ -83,13 +83,13 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
     {
         if (Message.Command == ProcessCommand.Abort)
         {
-            return new UndoRules(Writer.Definition, process).MayAbort(Message.Visit);
+            return new UndoRules(Writer.Definition, process).MayAbort(Message.Seen);
         }
 
-        return process.IsAt(Message.Visit);
+        return process.IsAt(Message.Seen.Visit);
     }
 
-    /// <summary>Finishes a step that has committed in SQL. If this instance cannot, keeps the step's state for a later undo.</summary>
+    /// <summary>Finishes a step that has committed in SQL. If that fails, stores only the step's state, for a later undo.</summary>
     private async Task StoreResultAsync(StepCommit commit, int visit)
     {
         await WorkAsync(PrepareStepAsync).ConfigureAwait(false);
@@ -159,7 +159,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
                 turn.Change(tx, process, rules => rules.Abort());
                 break;
             case ProcessCommand.Abort when !process.IsUndoing:
-                Writer.Note(tx, turn.Id, process, "Ignored an operator's abort, because the process has moved on.");
+                Writer.Note(tx, turn.Id, process, "Ignored an operator's abort, because the process has moved on or made another attempt.");
                 break;
         }
     }
@@ -236,7 +236,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
             return null;
         }
 
-        if (turn.Delivery.Run.IsPaused)
+        if (turn.MustYield)
         {
             await turn.CommitAsync(InsteadOfStep(rules => rules.Requeue())).ConfigureAwait(false);
             return null;
@@ -281,7 +281,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
         return true;
     }
 
-    /// <summary>Looks for a cancellation whose message waits behind this delivery.</summary>
+    /// <summary>Stores a cancellation whose message is still in the queue.</summary>
     private async Task<bool> TryStoreCancellationAsync()
     {
         // A wait first takes the signals that have arrived before the cancellation.

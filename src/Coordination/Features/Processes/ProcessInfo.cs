@@ -95,6 +95,8 @@ public class ProcessInfo
     public IReadOnlyList<ProcessEntry> Timeline => Record.Timeline;
 
     internal ProcessRecord Record { get; }
+
+    internal SeenPosition Position => new(Record.Visit, Record.Calls);
 }
 
 /// <inheritdoc/>

@@ -28,8 +28,8 @@ internal sealed record ProcessMessage(string ProcessId, ProcessCommand Command, 
     /// <summary>Gets the hashed id of a signal; null if the sender has given none, so that the tag identifies the signal.</summary>
     public string? SignalId { get; init; }
 
-    /// <summary>Gets the <see cref="ProcessRecord.Visit"/> at which an operator wants to retry, skip or abort.</summary>
-    public int Visit { get; init; }
+    /// <summary>Gets the position at which an operator wants to retry, skip or abort.</summary>
+    public SeenPosition Seen { get; init; }
 
     public string? Reason { get; init; }
 
@@ -37,6 +37,9 @@ internal sealed record ProcessMessage(string ProcessId, ProcessCommand Command, 
 
     public static ProcessMessage Create(string id, ProcessCommand command) => new(id, command, ProcessRecord.NewTag());
 }
+
+/// <summary>The <see cref="ProcessRecord.Visit"/> and the <see cref="ProcessRecord.Calls"/> that an operator has seen.</summary>
+internal readonly record struct SeenPosition(int Visit, int Calls);
 
 /// <summary>A signal or the first state of a process. It has the rules and versions of a record.</summary>
 internal sealed record ProcessPayload(string Type, string Shape, int Version, JsonElement Value)

@@ -8,8 +8,8 @@ namespace AspireRedis.Coordination;
 /// <summary>A step that has begun and can be undone.</summary>
 internal sealed record PendingUndo(string Step, int Visit, bool HasSucceeded);
 
-/// <summary>A pivot that has succeeded, or that an operator has skipped.</summary>
-internal sealed record PassedPivot(string Step, int Visit);
+/// <summary>A step that has succeeded, or that an operator has skipped.</summary>
+internal sealed record DoneStep(string Step, int Visit);
 
 /// <summary>The stored progress of one process. The application's state is a separate record with the same id.</summary>
 /// <remarks><see cref="ProcessInfo"/> describes the properties that have no comment here.</remarks>
@@ -39,13 +39,26 @@ internal sealed class ProcessRecord
     /// <remarks>This stores <see cref="StepDefinition.MustAnswer"/>, because another release may declare the step differently.</remarks>
     public bool AwaitsAnswer { get; set; }
 
+    /// <summary>Gets or sets a value indicating whether the current step was a pivot when the process reached it.</summary>
+    public bool IsAtPivot { get; set; }
+
+    /// <summary>Gets or sets a number that increases whenever an attempt of the current step may have run.</summary>
+    public int Calls { get; set; }
+
+    /// <summary>Gets or sets a value indicating whether a skip or an abort is queued, and must run before the next step.</summary>
+    public bool HasQueuedRepair { get; set; }
+
+    /// <summary>Gets or sets the last visit of each step that is done, but has nothing to undo; null if there is none.</summary>
+    /// <remarks>A later release may declare such a step to be a pivot.</remarks>
+    public DoneStep[]? DoneWithoutUndo { get; set; }
+
     /// <summary>Gets or sets the number of times that the current step has failed after a pivot, and needed an operator.</summary>
     public int FinalFailures { get; set; }
 
-    /// <summary>Gets or sets the pivots that the process has passed, oldest first; null if there are none.</summary>
-    public PassedPivot[]? Pivots { get; set; }
+    /// <summary>Gets or sets the successful pivots, oldest first; null if there are none.</summary>
+    public DoneStep[]? Pivots { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether a pivot is passed, and no loop that keeps its rounds follows it.</summary>
+    /// <summary>Gets or sets a value indicating whether a pivot has succeeded, and no step with <c>LoopRounds.Keep</c> follows.</summary>
     public bool IsForwardOnly { get; set; }
 
     /// <summary>Gets or sets the first successful step of an unfinished round that will be kept; null between rounds.</summary>

@@ -286,8 +286,12 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         }
     }
 
-    /// <summary>Leaves the current step to a later delivery.</summary>
-    public void Requeue() => ContinueAfter(TimeSpan.Zero);
+    /// <summary>Leaves the current step to a new message, which follows all that are queued.</summary>
+    public void Requeue()
+    {
+        process.HasQueuedRepair = false;
+        ContinueAfter(TimeSpan.Zero);
+    }
 
     /// <summary>Undoes all work that is not final. A step with an unknown outcome counts as failed.</summary>
     public void Abort() => BeginUndo("Aborted", "An operator has aborted the process.");
@@ -465,6 +469,7 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         };
         process.Plan.Clear();
         process.Undos.Clear();
+        process.DoneWithoutUndo = null;
         var unconsumed = process.Signals.Values.Sum(range => range.Count);
         Note(unconsumed == 0 ? $"{process.Status}." : $"{process.Status}. Unconsumed signals are discarded: {unconsumed}.");
         ContinueAfter(definition.RetentionPeriod);
@@ -475,6 +480,8 @@ internal sealed class ProcessRules(ProcessDefinition definition, ProcessRecord p
         process.Step = step;
         process.Visit++;
         process.FinalFailures = 0;
+        process.Calls = 0;
+        process.IsAtPivot = definition.Find(step) is { Options.IsPivot: true };
         ForgetAttempts();
     }
 

@@ -30,7 +30,7 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
 
     public void Send(Transaction tx, ProcessMessage message) => tx.PublishEntry(_messages, message);
 
-    /// <summary>Sends a cancellation, and sets a flag. The deliveries ahead of the message find it before their next step.</summary>
+    /// <summary>Sends a cancellation, and sets a flag. Earlier deliveries check the flag before each step.</summary>
     public void Cancel(Transaction tx, string id, string reason)
     {
         Send(tx, ProcessMessage.Create(id, ProcessCommand.Cancel) with { Reason = reason });
@@ -58,11 +58,11 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
     public void DeleteCancellation(Transaction tx, string id) => tx.Write(KeyOf(id, "cancellation"), value: null);
 
     /// <summary>Requests a repair. A retry or a skip applies only while the process is at the given visit.</summary>
-    public Task RepairAsync(string id, int visit, ProcessRepair repair, CancellationToken cancellationToken)
+    public Task RepairAsync(string id, SeenPosition seen, ProcessRepair repair, CancellationToken cancellationToken)
     {
-        return store.WriteAsync(tx => Write((Transaction)tx), options: null, cancellationToken);
+        return store.TransactAsync(tx => WriteAsync((Transaction)tx), options: null, cancellationToken);
 
-        void Write(Transaction tx)
+        async Task WriteAsync(Transaction tx)
         {
             if (repair == ProcessRepair.Cancel)
             {
@@ -76,7 +76,12 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
                 ProcessRepair.Skip => ProcessCommand.Skip,
                 _ => ProcessCommand.Abort,
             };
-            Send(tx, ProcessMessage.Create(id, command) with { Visit = visit });
+            Send(tx, ProcessMessage.Create(id, command) with { Seen = seen });
+            if (repair != ProcessRepair.Retry && await ReadAsync(tx, id).ConfigureAwait(false) is { Step: not null } process)
+            {
+                process.HasQueuedRepair = true;
+                Write(tx, id, process);
+            }
         }
     }
 
@@ -96,7 +101,7 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
         foreach (var ids in parts.SelectMany(part => part).Chunk(PageSize))
         {
             var processes = await GetMatchingAsync(ids, status, step, cancellationToken).ConfigureAwait(false);
-            var requests = processes.Select(process => RepairAsync(process.Id, process.Record.Visit, repair, cancellationToken));
+            var requests = processes.Select(process => RepairAsync(process.Id, process.Position, repair, cancellationToken));
             await Task.WhenAll(requests).ConfigureAwait(false);
             count += processes.Count;
         }

@@ -16,6 +16,9 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
     private const int MaxSteps = 20;
     private static readonly TimeSpan s_maxDuration = TimeSpan.FromMinutes(1);
 
+    // After a slower commit, its check for a cancellation is out of date.
+    private static readonly TimeSpan s_slowCommit = TimeSpan.FromMilliseconds(250);
+
     private readonly long _startedAt = writer.Records.Clock.GetTimestamp();
     private readonly HashSet<(string? Step, bool IsUndo)> _called = [];
     private StoredValue? _progress;
@@ -44,9 +47,14 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
     public bool IsResponsible => Process.Tag == Message.Tag;
 
     /// <summary>Gets a value indicating whether an earlier attempt of the current step or undo may have had an effect.</summary>
-    public bool MayHaveBegun => Process.HasBegun || (delivery.IsRepeated && Process.Visit == _firstVisit);
+    public bool MayHaveBegun => Process.HasBegun || WasInterrupted;
+
+    /// <summary>Gets a value indicating whether a pause or an operator's repair must come before the next step.</summary>
+    public bool MustYield => delivery.Run.MayBePaused || Process.HasQueuedRepair;
 
     public UndoRules Undo => new(writer.Definition, Process);
+
+    private bool WasInterrupted => delivery.IsRepeated && Process.Visit == _firstVisit;
 
     private string ProgressKey => field ??= writer.Store.KeyOf(Id);
 
@@ -61,7 +69,7 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
                 return true;
             }
 
-            return delivery.Run.IsPaused || delivery.Group.Stopping.IsCancellationRequested || delivery.Token.IsCancellationRequested;
+            return MustYield || delivery.Group.Stopping.IsCancellationRequested || delivery.Token.IsCancellationRequested;
         }
     }
 
@@ -75,9 +83,9 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
     public void CountCall() => _called.Add((Process.Step, Process.IsUndoing));
 
     /// <summary>Returns true if this delivery may do the next work of a process. A loop gives up its worker after each round.</summary>
-    public bool MayContinue(ProcessRecord process) => !IsOver && !_called.Contains((process.Step, process.IsUndoing));
+    public bool MayContinue(ProcessRecord process) => !IsOver && !HasCalledStepOf(process);
 
-    /// <summary>Reads the process, its state, and the flag of a cancellation.</summary>
+    /// <summary>Reads the process, its state, and whether it was cancelled.</summary>
     public async Task LoadAsync()
     {
         var reads = Task.WhenAll(ReadAsync(ProgressKey), ReadAsync(StateKey));
@@ -94,7 +102,7 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
         }
     }
 
-    /// <summary>Returns the reason in the flag of a cancellation, as this delivery has last read it; null if there is none.</summary>
+    /// <summary>Returns the reason of a queued cancellation, from the last read; null if there is none.</summary>
     public async Task<string?> FindCancellationAsync()
     {
         if (!_hasReadCancellation)
@@ -106,7 +114,7 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
         return _cancellation;
     }
 
-    /// <summary>Reads the flag of a cancellation again, so that the commit checks it.</summary>
+    /// <summary>Looks for a queued cancellation again, so that the commit checks the result.</summary>
     public async Task<string?> ReadCancellationAsync(Transaction tx)
     {
         if (_cancellation is null)
@@ -157,7 +165,9 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
     /// <summary>Commits a change, whichever step the process is at.</summary>
     public async Task CommitAnywayAsync(ProcessWrite writeAsync, CancellationToken cancellationToken)
     {
+        var startedAt = writer.Records.Clock.GetTimestamp();
         var run = await writer.Records.RunFinalAsync(delivery, RunAsync, options: null, cancellationToken).ConfigureAwait(false);
+        _hasReadCancellation &= writer.Records.Clock.GetElapsedTime(startedAt) < s_slowCommit;
         _state = run.Commit.Writes.GetValueOrDefault(StateKey)?.Stored;
         _progress = run.Commit.Writes.GetValueOrDefault(ProgressKey)?.Stored ?? run.Read;
         Process = _progress.Value.Value is null ? new ProcessRecord() : run.Process;
@@ -176,7 +186,14 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
 
     /// <summary>Applies rules to a process that the transaction has read.</summary>
     public void Change(Transaction tx, ProcessRecord process, Action<ProcessRules> change)
-        => writer.Change(tx, Id, process, change, this);
+    {
+        if (WasInterrupted || HasCalledStepOf(process))
+        {
+            process.Calls++;
+        }
+
+        writer.Change(tx, Id, process, change, this);
+    }
 
     private static void Assume(Transaction tx, string key, StoredValue? known)
     {
@@ -185,6 +202,8 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
             tx.Assume(key, value);
         }
     }
+
+    private bool HasCalledStepOf(ProcessRecord process) => _called.Contains((process.Step, process.IsUndoing));
 
     private Task<StoredValue> ReadAsync(string key) => writer.Records.Storage.ReadAsync(key, delivery.Token);
 }

@@ -48,9 +48,9 @@ public sealed class StepOptions
 
     /// <summary>
     /// Gets or sets whether a failure or a cancellation keeps or undoes the finished rounds of a loop. Set it on each step
-    /// of the loop. Default <see cref="LoopRounds.Unspecified"/>.
+    /// of a round. Default <see cref="LoopRounds.Unspecified"/>.
     /// </summary>
-    /// <remarks>With <see cref="LoopRounds.Keep"/>, a step without an undo is retried like a pivot; see <see cref="IsPivot"/>.</remarks>
+    /// <remarks>With <see cref="LoopRounds.Keep"/>, a step without an undo acts as the pivot of its round.</remarks>
     public LoopRounds Rounds { get; set; }
 
     internal RetryPolicy RetriesOf(bool isUndo) => new(isUndo ? MaxUndoAttempts : MaxAttempts, RetryDelay, MaxRetryDelay);

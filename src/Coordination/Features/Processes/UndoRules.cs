@@ -8,7 +8,7 @@ internal sealed class UndoRules(ProcessDefinition definition, ProcessRecord proc
     // Each commit writes the whole record, so its size is limited.
     private const int MaxUndos = 1000;
 
-    public bool HasPassedPivot => process.Pivots is not null || process.Undos.Exists(IsSuccessOfPivot);
+    public bool HasPassedPivot => process.Pivots is not null || FindNewPivots().Any();
 
     /// <summary>Gets a value indicating whether the current step may have done work that is final.</summary>
     /// <remarks>A step that this instance lacks may be a pivot.</remarks>
@@ -39,10 +39,11 @@ internal sealed class UndoRules(ProcessDefinition definition, ProcessRecord proc
             return;
         }
 
-        var earlier = process.Undos.FindAll(undo => undo.Visit != process.Visit);
-        if (step.Options.IsPivot)
+        if (step.Options.IsPivot && FindNewPivots().Concat(process.Pivots ?? []).Any(pivot => pivot.Step == step.Name))
         {
-            ThrowIfPivotHasSucceeded(step, earlier);
+            throw Misuse.Create(
+                $"A loop repeats the pivot '{step.Name}', which has already succeeded. "
+                + "To make each round final, set its option Rounds to LoopRounds.Keep instead of setting IsPivot.");
         }
 
         if (!step.HasUndo)
@@ -50,6 +51,7 @@ internal sealed class UndoRules(ProcessDefinition definition, ProcessRecord proc
             return;
         }
 
+        var earlier = process.Undos.FindAll(undo => undo.Visit != process.Visit);
         var lacksChoice = step.Options is { IsPivot: false, Rounds: LoopRounds.Unspecified };
         if (lacksChoice && earlier.Exists(undo => undo.Step == step.Name))
         {
@@ -65,7 +67,7 @@ internal sealed class UndoRules(ProcessDefinition definition, ProcessRecord proc
         }
     }
 
-    /// <summary>Makes work final if a release has declared it so after it was done.</summary>
+    /// <summary>Applies <c>IsPivot</c> and <c>LoopRounds.Keep</c> to steps that succeeded before a release added the option.</summary>
     public void AdoptDeclarations()
     {
         if (process.IsUndoing || process.HasEnded)
@@ -73,14 +75,14 @@ internal sealed class UndoRules(ProcessDefinition definition, ProcessRecord proc
             return;
         }
 
-        if (process.Undos.FindLast(IsSuccessOfPivot) is { } pivot)
+        foreach (var pivot in FindNewPivots().OrderBy(done => done.Visit).ToList())
         {
-            PassPivot(pivot.Step, pivot.Visit);
+            PassPivot(pivot);
         }
 
-        if (process.RoundStart is null && process.Undos.FindLast(undo => undo.HasSucceeded && IsInKeptLoop(undo)) is { } last)
+        if (process.RoundStart is null && process.Undos.Exists(undo => undo.HasSucceeded && IsInKeptLoop(undo)))
         {
-            KeepRounds(last.Visit);
+            KeepWorkOfRound();
         }
 
         UpdateForwardOnly();
@@ -94,14 +96,17 @@ internal sealed class UndoRules(ProcessDefinition definition, ProcessRecord proc
             return;
         }
 
+        // An instance that lacks the step must not replace what another one has stored about it.
+        var step = CurrentStep;
+        var isStored = step is null && process.HasBegun && !hasSucceeded;
         process.HasBegun = true;
-        if (process.IsUndoing)
+        if (process.IsUndoing || isStored)
         {
             return;
         }
 
-        var step = CurrentStep;
         process.AwaitsAnswer |= step is { MustAnswer: true };
+        process.IsAtPivot |= step is { Options.IsPivot: true };
         process.Undos.RemoveAll(undo => undo.Visit == process.Visit);
         if (step is null || (step.HasUndo && (hasSucceeded || !step.IsTransactional)))
         {
@@ -116,78 +121,105 @@ internal sealed class UndoRules(ProcessDefinition definition, ProcessRecord proc
         process.Undos.RemoveAll(undo => undo.Visit == process.Visit);
     }
 
-    /// <summary>Counts the current step as done, which can pass a pivot or finish a round.</summary>
+    /// <summary>Counts the current step as successful, which can make earlier work final.</summary>
     /// <param name="following">The step that runs next; null if there is none.</param>
     public void Pass(string? following)
     {
         var step = CurrentStep;
-        if (step is CallDefinition { KeepsRounds: true })
+        var done = new DoneStep(process.Step!, process.Visit);
+        var isPivot = step is { Options.IsPivot: true } || (process.IsAtPivot && step is not { KeepsRounds: true });
+        if (isPivot)
+        {
+            PassPivot(done);
+            return;
+        }
+
+        if (!process.Undos.Exists(undo => undo.Visit == done.Visit && undo.HasSucceeded))
+        {
+            process.DoneWithoutUndo = WithLatest(process.DoneWithoutUndo, done);
+        }
+
+        if (step is { KeepsRounds: true } || process.AwaitsAnswer)
         {
             ContinueRound(step, following);
         }
-        else if (step is { Options.IsPivot: true } || process.AwaitsAnswer)
-        {
-            PassPivot(process.Step!, process.Visit);
-        }
     }
 
-    /// <summary>Finishes the current round if the process returns to its start without running its remaining steps.</summary>
+    /// <summary>Finishes the current round if the process returns to its start.</summary>
     public void FinishRoundBefore(string? following)
     {
         if (process.RoundStart is { } start && PositionOf(following) <= PositionOf(start))
         {
-            KeepRounds(process.Visit);
+            FinishRound();
         }
     }
 
-    /// <summary>Returns true if an operator's decision to abort the process at a visit still applies.</summary>
-    public bool MayAbort(int visit)
+    /// <summary>Returns true if an operator's decision to abort the process still applies.</summary>
+    public bool MayAbort(SeenPosition seen)
     {
         if (process.Status is null || process.IsUndoing || process.HasDoneAllSteps)
         {
             return false;
         }
 
-        // A loop can move on faster than an operator can act. That matters only if more work has become final, or may have.
+        if (seen.Visit == process.Visit)
+        {
+            // The operator cannot have checked the outcome of a later attempt.
+            return seen.Calls == process.Calls || !IsOutcomeUnknown;
+        }
+
+        // A loop can move on faster than an operator can act. That matters only if a pivot has run in the meantime.
         var lastFinalVisit = process.Pivots?[^1].Visit ?? ProcessRecord.FirstVisitOf(process.Seed!);
-        var isSameSituation = visit > lastFinalVisit && visit < process.Visit && !IsOutcomeUnknown;
-        return visit == process.Visit || isSameSituation;
+        return seen.Visit > lastFinalVisit && seen.Visit < process.Visit && !IsOutcomeUnknown;
     }
 
-    private void ThrowIfPivotHasSucceeded(StepDefinition step, List<PendingUndo> earlier)
+    private static DoneStep[] WithLatest(DoneStep[]? steps, DoneStep latest)
+        => [.. Array.FindAll(steps ?? [], earlier => earlier.Step != latest.Step), latest];
+
+    private void ContinueRound(StepDefinition? step, string? following)
     {
-        var isPassed = Array.Exists(process.Pivots ?? [], pivot => pivot.Step == step.Name);
-        if (isPassed || earlier.Exists(undo => undo.HasSucceeded && undo.Step == step.Name))
+        if (step is not WaitDefinition)
         {
-            throw Misuse.Create(
-                $"A loop repeats the pivot '{step.Name}', which has already succeeded. "
-                + "To make each round final, set its option Rounds to LoopRounds.Keep instead of setting IsPivot.");
+            process.RoundStart ??= process.Step;
+        }
+
+        var leavesRound = following is null || definition.Find(following) is { KeepsRounds: false };
+        if (leavesRound && process.RoundStart is not null)
+        {
+            FinishRound();
+        }
+        else if (step is null or CallDefinition { HasUndo: false })
+        {
+            KeepWorkOfRound();
         }
     }
 
-    private void ContinueRound(StepDefinition step, string? following)
+    private void FinishRound()
     {
-        process.RoundStart ??= step.Name;
-        var firstRemaining = Math.Max(PositionOf(step.Name) + 1, PositionOf(following));
-        if (!StepsFrom(firstRemaining).Any(later => later is CallDefinition { KeepsRounds: true, Options.IsRetired: false }))
-        {
-            KeepRounds(process.Visit);
-        }
-    }
-
-    private void KeepRounds(int lastVisit)
-    {
-        process.Undos.RemoveAll(undo => undo.Visit <= lastVisit && IsInKeptLoop(undo));
+        KeepWorkOfRound();
         process.RoundStart = null;
+    }
+
+    /// <summary>Forgets the undos of the loop. A failed step is still undone, unless the process has run it again.</summary>
+    private void KeepWorkOfRound()
+    {
+        var ofLoop = process.Undos.FindAll(IsInKeptLoop);
+        var failed = ofLoop.GroupBy(undo => undo.Step).Select(visits => visits.Last()).Where(undo => !undo.HasSucceeded);
+        var kept = ofLoop.Except(failed).ToHashSet();
+        process.Undos.RemoveAll(kept.Contains);
         process.HasKeptRounds = true;
     }
 
-    private void PassPivot(string step, int visit)
+    private void PassPivot(DoneStep pivot)
     {
-        var others = Array.FindAll(process.Pivots ?? [], pivot => pivot.Step != step);
-        process.Pivots = [.. others, new PassedPivot(step, visit)];
-        process.Undos.RemoveAll(undo => undo.Visit <= visit);
-        process.RoundStart = null;
+        process.Pivots = WithLatest(process.Pivots, pivot);
+        process.Undos.RemoveAll(undo => undo.Visit <= pivot.Visit);
+        process.DoneWithoutUndo = process.DoneWithoutUndo?.Where(done => done.Visit > pivot.Visit).ToArray();
+        if (pivot.Visit == process.Visit)
+        {
+            process.RoundStart = null;
+        }
+
         UpdateForwardOnly();
     }
 
@@ -200,7 +232,12 @@ internal sealed class UndoRules(ProcessDefinition definition, ProcessRecord proc
         }
     }
 
-    private bool IsSuccessOfPivot(PendingUndo undo) => undo.HasSucceeded && definition.Find(undo.Step) is { Options.IsPivot: true };
+    /// <summary>Returns the steps that have succeeded before a release made them pivots.</summary>
+    private IEnumerable<DoneStep> FindNewPivots()
+    {
+        var withUndo = process.Undos.Where(undo => undo.HasSucceeded).Select(undo => new DoneStep(undo.Step, undo.Visit));
+        return withUndo.Concat(process.DoneWithoutUndo ?? []).Where(done => definition.Find(done.Step) is { Options.IsPivot: true });
+    }
 
     private bool IsInKeptLoop(PendingUndo undo) => definition.Find(undo.Step) is { KeepsRounds: true };
 

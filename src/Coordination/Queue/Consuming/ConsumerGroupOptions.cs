@@ -67,8 +67,8 @@ public class ConsumerGroupOptions
     /// Redis does not count. Handlers can run longer, because their instance sends heartbeats. Default 15 s, at most 1 h.
     /// </summary>
     /// <remarks>
-    /// An instance that gets no reply from Redis for almost this long cancels each handler that has an ordering key, a fairness key or
-    /// <see cref="MaxGroupConcurrency"/>. That does not count as a failure.
+    /// An instance that gets no reply from Redis for almost this long cancels the handlers of events with an ordering or fairness key.
+    /// With <see cref="MaxGroupConcurrency"/>, it cancels all handlers. That does not count as a failure.
     /// </remarks>
     public TimeSpan MinIdle { get; set; } = TimeSpan.FromSeconds(15);
 

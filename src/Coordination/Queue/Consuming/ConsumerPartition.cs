@@ -32,7 +32,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
     private TimeSpan _heartbeatAt;
     private TimeSpan _dueAt = TimeSpan.MaxValue;
 
-    // Shortly after this time, other instances may take the runs. Each reply moves it. It is null once it has passed.
+    // Shortly after this time, other instances may take the runs. Each reply sets a later time. Null after the cut-off.
     private TimeSpan? _cutOffAt;
 
     // Before this time, only a heartbeat calls the queue. It is null without a batch delay.
@@ -157,7 +157,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
             return null;
         }
 
-        // The queue has run the call at some time after its start. A cancelled handler gets one interval to end.
+        // The queue has run the call at some time after its start. A cancelled handler gets one heartbeat interval to end.
         _cutOffAt = call.StartedAt + group.Options.MinIdle - group.Options.HeartbeatInterval;
         _lastCallDuration = Now - call.StartedAt;
         if (call.Request.Held is not null && !_isStopping)
@@ -167,6 +167,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
         }
 
         UpdateRuns(call.Request, reply);
+        UpdatePauses(call, reply);
         ReportUnreadable(reply.Unreadable);
         PlanNextCall(reply);
         PlanIdleHeartbeat(call.Request, reply);
@@ -174,7 +175,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
     }
 
     /// <summary>Cancels the handlers that must not run twice at once, if the queue has not replied for almost MinIdle.</summary>
-    /// <remarks>This includes the new runs of a reply that came so late. Their handlers then do not start.</remarks>
+    /// <remarks>If a reply arrives after that time, the handlers of its new runs do not start.</remarks>
     public void CutOffIfSilent()
     {
         if (_cutOffAt is not { } cutOffAt || Now < cutOffAt)
@@ -225,11 +226,6 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
             _runs.GetValueOrDefault(id)?.Lose();
         }
 
-        foreach (var id in reply.Paused)
-        {
-            _runs.GetValueOrDefault(id)?.IsPaused = true;
-        }
-
         foreach (var report in request.Reports)
         {
             var previous = report.Run.Confirm(report);
@@ -248,6 +244,19 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
         foreach (var run in reply.Runs)
         {
             _runs.Add(run.Id, run);
+        }
+    }
+
+    private void UpdatePauses(Call call, ExchangeReply reply)
+    {
+        foreach (var id in reply.Paused)
+        {
+            _runs.GetValueOrDefault(id)?.IsPaused = true;
+        }
+
+        foreach (var id in call.Request.Held ?? [])
+        {
+            _runs.GetValueOrDefault(id)?.PauseCheckedAt = call.StartedAt;
         }
     }
 

@@ -12,6 +12,9 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
     /// <summary>The age at which a run returns its unstarted events, so that a slow handler does not hold them back.</summary>
     public static readonly TimeSpan MaxAge = TimeSpan.FromMilliseconds(50);
 
+    // A pause must take effect within this time.
+    private static readonly TimeSpan s_maxPauseDelay = TimeSpan.FromSeconds(2);
+
     private readonly Lock _lock = new();
     private readonly long _receivedAt = Stopwatch.GetTimestamp();
     private readonly DeliveryDecision[] _decisions = new DeliveryDecision[events.Length];
@@ -55,13 +58,19 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
     /// <summary>Gets or sets a value indicating whether the shutdown has cancelled the handler, which may still clean up.</summary>
     public bool IsCancelledByShutdown { get; set; }
 
-    /// <summary>Gets a value indicating whether the run keeps its events after <see cref="CutOff"/> has cancelled it.</summary>
+    /// <summary>Gets a value indicating whether <see cref="CutOff"/> has cancelled the run, and no instance has taken it over.</summary>
     public bool IsCutOff { get; private set; }
 
-    /// <summary>Gets or sets a value indicating whether the group or tenant was paused. A process then begins no further step.</summary>
+    /// <summary>Gets or sets a value indicating whether the group or tenant was paused.</summary>
     public bool IsPaused { get; set; }
 
-    /// <summary>Gets a value indicating whether a second handler for an unfinished event would break an order or a limit.</summary>
+    /// <summary>Gets or sets the time at which the queue was last asked for <see cref="IsPaused"/>, by the stopwatch.</summary>
+    public TimeSpan PauseCheckedAt { get; set; } = Stopwatch.GetElapsedTime(0);
+
+    /// <summary>Gets a value indicating whether the run is paused, or has had no heartbeat that could report a pause.</summary>
+    public bool MayBePaused => IsPaused || Stopwatch.GetElapsedTime(0) - PauseCheckedAt > s_maxPauseDelay;
+
+    /// <summary>Gets a value indicating whether an unfinished event has an ordering key or a shared concurrency limit.</summary>
     public bool IsExclusive
     {
         get
