@@ -17,22 +17,29 @@ internal sealed class MimeMessageFactory(IOptions<MailOptions> options)
     /// <exception cref="PermanentFailureException">The address is invalid.</exception>
     public MimeMessage Create(EmailRequested request, EventContext context, string address)
     {
+        var mail = Create(address, request.Subject, request.Body, context);
+        mail.Headers.Add("X-Order-Id", OneLine(request.OrderId));
+        return mail;
+    }
+
+    /// <exception cref="PermanentFailureException">The address is invalid.</exception>
+    public MimeMessage Create(string address, string subject, string body, EventContext context)
+    {
         // The parser accepts names without a domain, but no email can be sent to them.
         if (!MailboxAddress.TryParse(address, out var recipient) || string.IsNullOrEmpty(recipient.Domain))
         {
-            throw new PermanentFailureException("the address in the order is not valid");
+            throw new PermanentFailureException("the address of the recipient is not valid");
         }
         var mail = new MimeMessage
         {
             Date = context.OccurredAt,
             MessageId = $"{Identify(context.EventId)}@{_from.Domain}",
-            Subject = OneLine(request.Subject),
-            Body = new TextPart("plain") { Text = request.Body },
+            Subject = OneLine(subject),
+            Body = new TextPart("plain") { Text = body },
         };
         // Clones the address. MimeKit registers each list that contains an address, so a shared address would keep all emails in memory.
         mail.From.Add(_from.Clone());
         mail.To.Add(recipient);
-        mail.Headers.Add("X-Order-Id", OneLine(request.OrderId));
         // Prevents out-of-office replies (RFC 3834).
         mail.Headers.Add("Auto-Submitted", "auto-generated");
         // Selects a seven-bit transfer encoding, which every mail relay accepts.

@@ -16,11 +16,23 @@ builder.Services.AddSingleton(typeof(IMailTransport), writesFiles ? typeof(Picku
 builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(MailHandler.SourceName));
 
 var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
-builder.AddRedisCoordination()
+var redis = builder.AddRedisCoordination()
     .AddShopContracts(partitions)
     // If the mail server is unavailable, the group retries for more than an hour. A mail server accepts only a few
     // connections from each client.
     .AddHandler<EmailRequested, MailHandler>("mailers", group => group.MaxConcurrency = writesFiles ? 32 : 8);
+
+if (builder.Environment.IsDevelopment())
+{
+    #region plain-email
+    redis.Partition(partitions.Orders).Event<PlainEmail>(email => email.Recipient, options =>
+    {
+        options.Stream = "email_stream";
+        options.AcceptsPlainEntries = true;
+    });
+    redis.AddHandler<PlainEmail, PlainEmailHandler>("mailers");
+    #endregion
+}
 
 var app = builder.Build();
 app.UseServiceDefaults();

@@ -84,6 +84,8 @@ internal sealed class EndpointsFile(
         var addresses = string.Join(',', connection.EndPoints.Select(EndPointCollection.ToString));
         _values["SENTINELS"] = redis.Resource is RedisSentinelResource ? addresses : null;
         _values["CLUSTER_NODES"] = redis.Resource is RedisClusterResource ? addresses : null;
+        _values["REDIS_ADDRESS"] = redis.Resource is RedisResource ? addresses : null;
+        _values["REDIS_USES_TLS"] = connection.Ssl ? "true" : null;
         _values["REDIS_SERVICE"] = connection.ServiceName;
         _values["REDIS_USER"] = connection.User ?? "default";
         _values["REDIS_PASSWORD"] = connection.Password;

@@ -6,6 +6,7 @@ public enum RequiredProgram
     Chromium,
     PostgreSql,
     Python,
+    NodeJs,
     Fuzzer,
     Spin,
 }

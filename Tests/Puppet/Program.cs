@@ -46,6 +46,9 @@ switch (args)
     case ["tenants", .. var rest]:
         await TenantWorkerCommand.RunAsync(rest);
         break;
+    case ["plain", .. var rest]:
+        await PlainWorkerCommand.RunAsync(rest);
+        break;
     case ["job", .. var rest]:
         await JobCommand.RunAsync(rest);
         break;
@@ -58,7 +61,7 @@ switch (args)
         break;
     default:
         Console.Error.WriteLine("lease | queue | permits | consume | child | port | bank | contend | stream-worker | partitions | job | "
-            + "count | tenants | region-operator | region-stalling-switch | region-agent");
+            + "count | tenants | plain | region-operator | region-stalling-switch | region-agent");
         return 2;
 }
 return 0;

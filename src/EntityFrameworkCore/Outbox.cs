@@ -18,7 +18,7 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
 
     private static readonly AsyncLocal<bool> s_isInOwnWork = new();
 
-    private readonly ConcurrentDictionary<(string Stream, Partitions? Partitions), PartitionLayout> _layouts = new();
+    private readonly ConcurrentDictionary<(string Stream, Partitions? Partitions, bool UsesNameAsKey), PartitionLayout> _layouts = new();
     private readonly Dictionary<string, long> _nextLogTimes = [];
 
     /// <summary>Gets a value indicating whether the calling code is inside <see cref="UseAsync"/>.</summary>
@@ -86,11 +86,15 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
         };
     }
 
-    public PartitionLayout LayoutOf(StoredChange content) => _layouts.GetOrAdd((content.Stream, content.Partitions), _ =>
+    public PartitionLayout LayoutOf(StoredChange content)
     {
-        var known = Store.Events.StreamOf(content.Stream).Layout;
-        return known.Partitions == content.Partitions ? known : new PartitionLayout(content.Stream, content.Partitions);
-    });
+        return _layouts.GetOrAdd((content.Stream, content.Partitions, content.UsesNameAsKey), _ =>
+        {
+            var known = Store.Events.StreamOf(content.Stream).Layout;
+            var stored = PartitionLayout.OfStream(content.Stream, content.Partitions, content.UsesNameAsKey);
+            return known.Text == stored.Text ? known : stored;
+        });
+    }
 
     /// <summary>Logs a problem of the relay. Repetitions within a minute are logged at Debug level.</summary>
     public void LogFailure(LogLevel level, Exception failure, string problem)

@@ -13,6 +13,9 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
     /// <summary>Gets the alternating names and values of the stream entry; null if the row cancels a timer.</summary>
     public string[]? Fields { get; init; }
 
+    /// <inheritdoc cref="PartitionLayout.UsesNameAsKey"/>
+    public bool UsesNameAsKey { get; init; }
+
     public string? Timer { get; init; }
 
     public DateTimeOffset DueAt { get; init; }
@@ -23,7 +26,7 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
     public static StoredChange From(Commit commit)
     {
         var layout = commit.Layouts[0];
-        var stored = new StoredChange(layout.Name, layout.Partitions);
+        var stored = new StoredChange(layout.Name, layout.Partitions) { UsesNameAsKey = layout.UsesNameAsKey };
         if (commit.Writes.Values.SingleOrDefault() is { Stored.Value: { } reason } flag)
         {
             stored = stored with { Cancellation = new StoredFlag(flag.Key, reason.ToArray()) };

@@ -1,5 +1,6 @@
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Time.Testing;
+using StackExchange.Redis;
 
 namespace AspireRedis.Testing;
 
@@ -151,6 +152,25 @@ public sealed class InMemoryRedis
         where T : class
     {
         return State.Read(() => EventsOf<T>().Select(found => found.Event).ToList());
+    }
+
+    /// <summary>Appends an entry as another program would with <c>XADD</c>; see <see cref="EventOptions.AcceptsPlainEntries"/>.</summary>
+    /// <param name="key">The key that the stream would have in Redis, such as <c>events:order-placed:{default}</c>.</param>
+    /// <param name="fields">The names and values of at least one field.</param>
+    /// <exception cref="ArgumentException">There is no field, or no running host handles a stream with this key.</exception>
+    public void AppendPlainEntry(string key, IReadOnlyDictionary<string, string> fields)
+    {
+        ArgumentNullException.ThrowIfNull(fields);
+        ArgumentOutOfRangeException.ThrowIfZero(fields.Count);
+        var entry = fields.Select(field => new NameValueEntry(StreamFields.Raw(field.Key), StreamFields.Raw(field.Value))).ToArray();
+        State.Change(() =>
+        {
+            var stream = State.Streams.FirstOrDefault(HasKey)
+                ?? throw new ArgumentException($"No handler reads the key '{key}'. Check its hash tag.", nameof(key));
+            stream.Append(key, entry);
+        });
+
+        bool HasKey(StoredStream stream) => stream.Groups.Values.Any(group => group.Consumers.Exists(consumer => consumer.Reads(key)));
     }
 
     /// <summary>Returns the dead letters of all streams.</summary>

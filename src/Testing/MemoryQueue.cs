@@ -54,6 +54,8 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     public Task<ExchangeReply> ExchangeAsync(ExchangeRequest request, CancellationToken cancellationToken)
         => state.CallAsync(() => Exchange(request), cancellationToken);
 
+    public bool Reads(string key) => group.Stream.Parts.Any(part => part.Key == key);
+
     public void EndRuns() => _runs.Values.ToList().ForEach(End);
 
     public void WakeIfReady()
@@ -160,7 +162,7 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     {
         string? hash = StreamFields.Find(entry.Fields, StreamFields.RawOrderingHash);
         var route = group.Routes.Of(entry.Fields);
-        var isUnordered = route is null ? group.Routes.Skips(entry.EventName!) : route.Type.OrderingKeyOf is null;
+        var isUnordered = route is null ? group.Routes.Skips(group.Stream.EventNameOf(entry.Fields)!) : route.Type.OrderingKeyOf is null;
         return hash ?? (isUnordered ? "" : SharedLane);
     }
 

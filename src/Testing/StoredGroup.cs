@@ -185,6 +185,12 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 
     private void AddDeadLetter(StoredEntry entry, GiveUpReason reason)
     {
+        if (StreamFields.DeriveEventId(entry.Key, entry.Id, entry.Fields) is { } eventId)
+        {
+            var others = entry.Fields.Where(field => field.Name != StreamFields.RawEventId);
+            entry = entry with { Fields = [.. others, new(StreamFields.RawEventId, eventId)] };
+        }
+
         var fields = StreamFields.ToText(entry.Fields);
         var id = stream.NextDeadLetterId();
         var letter = new DeadLetter(id, stream.Name, name, entry.Id, reason.Text, reason.Deliveries, state.Now, fields)

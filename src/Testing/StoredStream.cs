@@ -12,7 +12,7 @@ namespace AspireRedis.Testing;
 /// <param name="OnlyFor">The group whose dead letter was requeued; null for an entry that all groups get.</param>
 internal sealed record StoredEntry(string Id, string Key, NameValueEntry[] Fields, string? OnlyFor)
 {
-    public string EventName { get; } = StreamFields.Find(Fields, StreamFields.RawEventType)!;
+    public string? EventName { get; } = StreamFields.Find(Fields, StreamFields.RawEventType);
 
     public string FairnessKey { get; } = StreamFields.Find(Fields, StreamFields.RawFairnessKey).ToString();
 }

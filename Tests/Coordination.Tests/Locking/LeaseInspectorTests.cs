@@ -95,11 +95,11 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var inspector = new LeaseInspector(client.Deployment);
-        await client.Database.StringSetAsync("foreign:{default}", "host:7:x");
+        await client.Database.StringSetAsync("foreign:{default}", "secret:7");
         await client.Database.HashSetAsync("no-lease:{default}", "a", "b");
 
         var statuses = await Task.WhenAll(inspector.DescribeAsync("foreign"), inspector.DescribeAsync("free"));
-        Assert.Equal([new LeaseStatus("foreign", "host:7:x", null, null, 0, 0), new LeaseStatus("free", null, null, null, 0, 0)], statuses);
+        Assert.Equal([new LeaseStatus("foreign", "external", null, null, 0, 0), new LeaseStatus("free", null, null, null, 0, 0)], statuses);
         var thrown = await Assert.ThrowsAsync<RedisServerException>(() => inspector.DescribeAsync("no-lease"));
         Assert.Equal(RedisErrorKind.WrongType, thrown.Kind);
         await Assert.ThrowsAsync<ArgumentException>(() => inspector.DescribeAsync("stock:{a}:queue"));

@@ -138,6 +138,11 @@ public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : ICl
         await AssertIdleAsync(shop, maxIdleRate);
         await using var visitor = await CreateVisitorAsync();
         await WalkAsync(visitor, shop, shop["ORDERS_URL"]);
+        if (shop["SENTINELS"].Length > 0)
+        {
+            await new PlainRedisTutorial(shop, visitor).FollowAsync();
+        }
+
         await AssertNoProblemAsync(visitor, shop);
     }
 

@@ -9,10 +9,16 @@ internal static class PageActions
 {
     private const int MaxBatch = 500;
 
-    public static Task<object> PauseGroupAsync(PageScope scope, GroupRequest request)
+    public static async Task<object> PauseGroupAsync(PageScope scope, GroupRequest request)
     {
         var stream = scope.RequireStream(request.Stream);
-        return RequireGroupAsync(scope.Groups.PauseAsync(stream, request.Group, scope.Aborted), stream, request.Group);
+        if (await scope.Groups.DescribeAsync(stream, request.Group, scope.Aborted).ConfigureAwait(false) is { IsExternal: true })
+        {
+            throw PageProblem.Conflict($"The group '{request.Group}' belongs to another program. To pause it, stop that program.");
+        }
+
+        var pausing = scope.Groups.PauseAsync(stream, request.Group, scope.Aborted);
+        return await RequireGroupAsync(pausing, stream, request.Group).ConfigureAwait(false);
     }
 
     public static Task<object> ResumeGroupAsync(PageScope scope, GroupRequest request)

@@ -91,7 +91,7 @@ internal sealed class PageScope(
 
         var streams = Instances
             .SelectMany(instance => instance.Streams)
-            .Select(stream => new EventStream(stream.Name, stream.Partitions));
+            .Select(stream => stream.ToStream());
         Events = Events.With(streams);
     }
 

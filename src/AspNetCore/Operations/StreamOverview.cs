@@ -9,6 +9,9 @@ internal sealed record StreamOverview(string Name)
 
     public string? Error { get; private init; }
 
+    /// <summary>Gets the Redis keys of the first and the last partition, or the only key.</summary>
+    public IReadOnlyList<string> Keys { get; private init; } = [];
+
     public long Length { get; private init; }
 
     public long Dead { get; private init; }
@@ -42,7 +45,16 @@ internal sealed record StreamOverview(string Name)
                 backlogs.AddRange(keys.Select(key => new { status.Group, key.Key, key.Count, key.IsPaused }));
             }
 
-            return new StreamOverview(name) { Length = length, Dead = dead, Scheduled = scheduled, Groups = groups, Backlogs = backlogs };
+            var parts = scope.Events.StreamOf(name).Parts;
+            return new StreamOverview(name)
+            {
+                Keys = parts.Count == 1 ? [parts[0].Key] : [parts[0].Key, parts[^1].Key],
+                Length = length,
+                Dead = dead,
+                Scheduled = scheduled,
+                Groups = groups,
+                Backlogs = backlogs,
+            };
         }
         catch (Exception e) when (PageProblem.IsAboutRedis(e))
         {

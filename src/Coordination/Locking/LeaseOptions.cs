@@ -86,8 +86,8 @@ public sealed record LeaseOptions
     /// partition.
     /// </summary>
     /// <remarks>
-    /// Use true to share a lock with clients that do not use this library. All callers of one lease must use the same
-    /// value. Any text is then a valid name. While another library holds the lock, waiters poll it every 100 to 300 ms.
+    /// Use true if a client that does not use this library dictates the key. All callers of one lease must use the same value. Any
+    /// text is then a valid name. With either value, waiters poll every 100 to 300 ms while such a client holds the lock.
     /// </remarks>
     public bool UseNameAsKey { get; set; }
 

@@ -83,7 +83,7 @@ public sealed class RedisAccessRules
     public RedisAccessRules Publishes(params string[] streams)
     {
         return With($"{Strings} {Hashes} {SortedSets} {Streams} {Queues} {Messages}", streams, PatternsOf)
-            .With("+xsetid +xgroup|create +xclaim +persist", streams, stream => [$"~{stream}:*copy"])
+            .With("+xsetid +xgroup|create +xgroup|createconsumer +xclaim +persist", streams, stream => [$"~{stream}:*copy"])
             .With("+zrange +zscore", streams, _ => ["%R~group:*:holds"]);
 
         static string[] PatternsOf(string stream)

@@ -43,7 +43,9 @@ internal sealed class GroupRow : StatusRow
     {
         _groups = groups;
         _deadLetters = deadLetters;
-        _streams = streams;
+
+        // The commands have no effect on the group of another program.
+        _streams = Array.FindAll(streams, status => !status.IsExternal);
 
         // The status also counts the dead letters of the stream's other groups.
         var counting = streams
@@ -59,6 +61,11 @@ internal sealed class GroupRow : StatusRow
         IsHidden = streams.Length == 0;
         Figures = $"lag {lag}, pending {pending}";
         Problem = ProblemOf(streams.Select(status => status.State).DefaultIfEmpty().Max());
+        if (_streams.Length == 0)
+        {
+            Figures += ", another program";
+        }
+
         if (dead > 0)
         {
             // This figure comes first, because the dashboard cuts off a long text.

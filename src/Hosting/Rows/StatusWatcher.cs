@@ -138,7 +138,7 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
         var streams = reports
             .OrderByDescending(report => report.At)
             .SelectMany(report => report.Streams)
-            .Select(stream => new EventStream(stream.Name, stream.Partitions));
+            .Select(stream => stream.ToStream());
         var events = store.Events.With(streams);
         var groups = backend.CreateConsumerGroups(events);
         var deadLetters = backend.CreateDeadLetters(events);

@@ -96,7 +96,7 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
 
         var message = group.Received.Single();
         Assert.Equal(7, message.Value.Number);
-        Assert.Equal("{by-hand}:1767225600000-5", message.EventId);
+        Assert.Equal("1767225600000-5-cecb9db623c10e70", message.EventId);
         Assert.Equal(new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero), message.Context.OccurredAt);
     }
 

@@ -110,7 +110,7 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
         Assert.Null(await groups.DescribeAsync("{no-such-stream}", "g"));
         await client.Database.ReadWithoutAcknowledgingAsync("{lagging}", "g", "c", 3);
         var status = await groups.DescribeAsync("{lagging}", "g");
-        Assert.Equal((107L, 3L, 0L, 0L), (status!.Lag, status.Pending, status.Consumers, status.DeadLetters));
+        Assert.Equal((107L, 3L, 1L, 0L), (status!.Lag, status.Pending, status.Consumers, status.DeadLetters));
         Assert.InRange(status.OldestPendingAge!.Value, TimeSpan.Zero, TimeSpan.FromMinutes(1));
 
         // Deletes an unread entry, so that the server can no longer compute the lag.

@@ -62,6 +62,16 @@ internal sealed class RunningShop : IAsyncDisposable
         return (exitCode, process.Output);
     }
 
+    /// <summary>Types a command into <c>eng/redis-cli</c>, and returns the reply.</summary>
+    public async Task<string> RunRedisCliAsync(string command, string options = "")
+    {
+        var environment = new Dictionary<string, string?> { ["RUN_ENDPOINTS"] = EndpointsFile, ["TYPED"] = command };
+        string[] arguments = ["-c", $"eng/redis-cli {options} <<<\"$TYPED\""];
+        await using var process = ServiceProcess.Start("bash", arguments, environment, workingDirectory: Repository.Root);
+        await process.WaitForExitAsync();
+        return (await File.ReadAllTextAsync(process.LogFile)).Trim();
+    }
+
     /// <summary>Returns the commands per second of all servers, including those in scripts and on replicas.</summary>
     public async Task<double> MeasureCommandRateAsync()
     {

@@ -7,6 +7,7 @@ import { linkTo } from "./navigation.js";
 import { button, errorBanner, externalLink, facts, notify } from "./widgets.js";
 
 const timeTitles = { dead: "Given up", scheduled: "Due" };
+const externalAdvice = "Another program reads in this group. It must acknowledge and retry its entries itself.";
 
 /** Shows everything about an event. Calls onMoved after an action has moved it to another state. */
 export async function showEvent(row, overview, onMoved) {
@@ -31,7 +32,7 @@ async function readWhole(row) {
 
 function openDrawer(row, overview, onMoved) {
   const stream = overview.streams.find(({ name }) => name === row.stream);
-  const isPaused = stream?.groups?.find(({ group }) => group === row.group)?.isPaused;
+  const { isPaused, isExternal } = stream?.groups?.find(({ group }) => group === row.group) ?? {};
   const actions = overview.mayAct && actionsOf(row, isPaused, finish);
   const errorTone = row.state === "dead" ? "bad" : "warn";
   const payload = row.fields.filter(field => !field.isMetadata);
@@ -39,7 +40,7 @@ function openDrawer(row, overview, onMoved) {
   const dialog = openDialog("drawer", typeOf(row),
     button("Close", () => dialog.close(), { tone: "close" }),
     row.error && h(`p.banner.${errorTone}`, row.error),
-    h("p.muted", adviceFor(row, isPaused)),
+    h("p.muted", isExternal ? externalAdvice : adviceFor(row, isPaused)),
     actions && h("div.actions", actions),
     summaryOf(row, overview.traceUrl),
     h("h3", "Payload"),

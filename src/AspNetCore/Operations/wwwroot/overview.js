@@ -61,7 +61,9 @@ function draw(root, state, findings, titleWithoutFindings) {
     tilesOf(state),
     h("h2", "Consumer groups"),
     groupTable(state),
-    keyTable(state));
+    keyTable(state),
+    h("h2", "Streams"),
+    streamTable(state));
 }
 
 function findingOf({ isSevere, text, view, parameters }) {
@@ -107,9 +109,22 @@ function groupTable(state) {
       { title: "Pending", isNumber: true, cell: group => eventsLink(group, "pending", group.pending) },
       { title: "Oldest pending", isNumber: true, cell: ageOf },
       { title: "Backlog trend", cell: group => graph(samples.get(keyOf(group))) },
-      state.mayAct && { title: "Action", cell: groupAction },
+      state.mayAct && { title: "Action", cell: group => group.isExternal ? muted("none") : groupAction(group) },
     ],
     emptyText: "No consumer group was found.",
+  });
+}
+
+function streamTable(state) {
+  return table({
+    items: state.streams.filter(stream => !stream.error),
+    keyOf: stream => stream.name,
+    columns: [
+      { title: "Stream", cell: stream => h("b", stream.name) },
+      { title: "Keys in Redis", cell: stream => h("code", stream.keys.join(" … ")) },
+      { title: "Entries", isNumber: true, cell: stream => number(stream.length) },
+    ],
+    emptyText: "No stream was found.",
   });
 }
 
@@ -120,6 +135,10 @@ function stateBadge(name) {
 
 /** Returns the number of a group's instances, and the names of its services, including those that have stopped. */
 function instancesOf(group, state) {
+  if (group.isExternal) {
+    return [number(group.consumers), h("small", "another program")];
+  }
+
   const instances = state.instances.filter(instance => instance.groups.some(own => haveSameGroup(own, group)));
   const services = new Set(instances.map(instance => instance.service));
   const running = state.instancesError ? "unknown" : number(group.consumers);

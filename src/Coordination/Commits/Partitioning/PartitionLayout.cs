@@ -41,6 +41,9 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
 
     public Partitions? Partitions => partitions;
 
+    /// <summary>Gets a value indicating whether this is a stream whose key has no hash tag.</summary>
+    public bool UsesNameAsKey { get; private init; }
+
     private string Key => $"{name}:partitions";
 
     /// <summary>
@@ -54,6 +57,16 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
         }
 
         return new Partitions(quotedName[..^1], int.Parse(count, CultureInfo.InvariantCulture));
+    }
+
+    public static PartitionLayout OfStream(string name, Partitions? partitions, bool usesNameAsKey)
+    {
+        if (!usesNameAsKey)
+        {
+            return new PartitionLayout(name, partitions);
+        }
+
+        return new PartitionLayout(name, partitions: null) { UsesNameAsKey = true, Description = "the option UseNameAsKey" };
     }
 
     public int NumberOf(string key) => partitions?.NumberOf(key) ?? 0;

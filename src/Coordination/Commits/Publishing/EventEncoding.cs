@@ -40,11 +40,12 @@ internal sealed partial class EventEncoding
     private readonly HashSet<string> _subtypes = [""];
     private readonly JsonTypeInfo _json;
     private readonly Dictionary<string, Property> _properties;
+    private readonly PlainBinding? _plain;
 
     /// <exception cref="ArgumentException">
     /// The JSON contract describes an array, or a property has the name of a metadata field.
     /// </exception>
-    public EventEncoding(string eventType, int version, JsonTypeInfo json)
+    public EventEncoding(string eventType, int version, JsonTypeInfo json, bool acceptsPlainEntries = false)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(eventType);
         if (json.Kind == JsonTypeInfoKind.Enumerable)
@@ -61,6 +62,7 @@ internal sealed partial class EventEncoding
         _eventType = eventType;
         _version = version;
         _json = json;
+        _plain = acceptsPlainEntries ? new PlainBinding(eventType, json) : null;
         CollectSubtypes(json, []);
 
         _properties = json.Properties
@@ -111,6 +113,8 @@ internal sealed partial class EventEncoding
     /// <exception cref="StreamDecodeException">The fields do not contain a valid event.</exception>
     public object Decode(NameValueEntry[] fields)
     {
+        var bound = _plain?.Bind(fields);
+        string? writing = null;
         try
         {
             var buffer = new ArrayBufferWriter<byte>();
@@ -122,9 +126,12 @@ internal sealed partial class EventEncoding
             WriteProperties(writer, StreamFields.Find(fields, StreamFields.RawJson));
             foreach (var property in _properties.Values)
             {
-                WriteReadable(writer, property, StreamFields.Find(fields, property.Raw));
+                writing = property.Name;
+                var text = bound is null ? StreamFields.Find(fields, property.Raw) : bound.GetValueOrDefault(property.Name).Value;
+                WriteReadable(writer, property, text);
             }
 
+            writing = null;
             writer.WriteEndObject();
             writer.Flush();
             var value = JsonSerializer.Deserialize(buffer.WrittenSpan, _json);
@@ -132,11 +139,17 @@ internal sealed partial class EventEncoding
         }
         catch (Exception e) when (IsInvalidData(e))
         {
+            var unknownFormat = FormatIfUnknown(UnrecognizedSubtype().Match(e.Message).Groups[1].Value);
+            if (unknownFormat is null && bound is not null && bound.TryGetValue(writing ?? PropertyOf(e), out var field))
+            {
+                throw _plain!.Invalid(field, e.Message);
+            }
+
             var lacksProperty = e.Message.Contains("missing required properties", StringComparison.Ordinal);
             var remedy = lacksProperty ? " If the publisher omits a property, give its parameter a default value, such as '= null'." : "";
             throw new StreamDecodeException($"'{_eventType}' cannot be read: {e.Message}{remedy}")
             {
-                UnknownFormat = FormatIfUnknown(UnrecognizedSubtype().Match(e.Message).Groups[1].Value),
+                UnknownFormat = unknownFormat,
             };
         }
     }
@@ -190,6 +203,9 @@ internal sealed partial class EventEncoding
     // System.Text.Json names an unknown discriminator only in its message.
     [GeneratedRegex("unrecognized type discriminator id '(.*?)'\\.")]
     private static partial Regex UnrecognizedSubtype();
+
+    /// <summary>Returns the first name in the path of a JSON error, such as <c>$.lines[0].price</c>; empty if there is none.</summary>
+    private static string PropertyOf(Exception e) => (e as JsonException)?.Path?.Split('.', '[').ElementAtOrDefault(1) ?? "";
 
     private static bool IsInvalidData(Exception e)
         => e is JsonException or FormatException or NotSupportedException or InvalidOperationException or ArgumentException;

@@ -21,6 +21,26 @@ public class EventOptions
     public string? Stream { get; set; }
 
     /// <summary>
+    /// Gets or sets a value indicating whether this is the type of the entries that other programs append with <c>XADD</c>. Only one
+    /// type of a stream can have this option. The default is false. See docs/reference/other-clients.md.
+    /// </summary>
+    /// <remarks>
+    /// Fields bind to properties regardless of case and underscores, and all metadata is optional. Each instance of a group checks
+    /// each partition twice a second. This service's <see cref="RetentionPeriod"/> applies as if it were a publisher.
+    /// </remarks>
+    public bool AcceptsPlainEntries { get; set; }
+
+    /// <summary>
+    /// Gets or sets a value indicating whether the Redis key of the stream is exactly its name. The default is false, which adds the
+    /// hash tag of a partition. Use true only if another program dictates the key, and set it in each service.
+    /// </summary>
+    /// <remarks>
+    /// Such a stream has no partitions, and a transaction that publishes to it can change nothing else. Its handlers commit in the
+    /// default partition, unless their group calls <c>CommitIn</c>.
+    /// </remarks>
+    public bool UseNameAsKey { get; set; }
+
+    /// <summary>
     /// Gets or sets the schema version. The default is 1. Increase it when old handlers cannot read the new schema. They then leave the new
     /// events to upgraded instances.
     /// </summary>

@@ -1,3 +1,5 @@
+using StackExchange.Redis;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>A stream with all its partitions. Safe for concurrent use.</summary>
@@ -5,13 +7,13 @@ internal sealed class EventStream
 {
     private volatile bool _isOwned;
 
-    public EventStream(string name, Partitions? partitions)
+    public EventStream(string name, Partitions? partitions, bool usesNameAsKey = false)
     {
         Name = name;
-        Layout = new PartitionLayout(name, partitions);
+        Layout = PartitionLayout.OfStream(name, partitions, usesNameAsKey);
         if (partitions is null)
         {
-            Parts = [new StreamPart(HashTag.OrDefault(name), name, null)];
+            Parts = [new StreamPart(usesNameAsKey ? name : HashTag.OrDefault(name), name, null)];
             return;
         }
 
@@ -27,6 +29,9 @@ internal sealed class EventStream
 
     /// <summary>Gets the partitions, ordered by number. Each is a stream in Redis.</summary>
     public IReadOnlyList<StreamPart> Parts { get; init; }
+
+    /// <summary>Gets the name of the type that has <see cref="EventOptions.AcceptsPlainEntries"/>; null if there is none.</summary>
+    public string? PlainEventName { get; init; }
 
     public TimeSpan RetentionPeriod { get; init; }
 
@@ -44,4 +49,7 @@ internal sealed class EventStream
         get => _isOwned;
         set => _isOwned = value;
     }
+
+    /// <summary>Returns the name of an entry's event type; null if neither the entry nor a declaration names one.</summary>
+    public string? EventNameOf(NameValueEntry[] fields) => (string?)StreamFields.Find(fields, StreamFields.RawEventType) ?? PlainEventName;
 }

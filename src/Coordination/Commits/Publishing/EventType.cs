@@ -34,11 +34,11 @@ internal sealed class EventType
         }
 
         _schema = options.Schema ?? new Schema(type, json);
-        _encoding = new EventEncoding(Name, Version, _schema.Json);
+        _encoding = new EventEncoding(Name, Version, _schema.Json, options.AcceptsPlainEntries);
         foreach (var (version, earlier) in options.Upcasts)
         {
             var schema = new Schema(earlier.Type, json);
-            _earlier[version] = (new EventEncoding(Name, version, schema.Json), earlier.Upcast);
+            _earlier[version] = (new EventEncoding(Name, version, schema.Json, options.AcceptsPlainEntries), earlier.Upcast);
         }
     }
 
@@ -99,7 +99,7 @@ internal sealed class EventType
     /// <exception cref="StreamDecodeException">The entry does not contain a valid event of this type.</exception>
     public object Decode(NameValueEntry[] fields)
     {
-        var version = VersionOf(fields);
+        var version = VersionOf(Stream, fields);
         if (version == Version)
         {
             return _encoding.Decode(fields);
@@ -130,7 +130,7 @@ internal sealed class EventType
     /// </summary>
     public List<RedisValue> KnownPayloadOf(NameValueEntry[] fields)
     {
-        var encoding = EncodingOf(VersionOf(fields))!;
+        var encoding = EncodingOf(VersionOf(Stream, fields))!;
         List<RedisValue> known = [];
         encoding.Encode(encoding.Reserialize(fields), known);
         return known;
@@ -142,13 +142,16 @@ internal sealed class EventType
     public bool CanRead(EventFormat format) => EncodingOf(format.Version)?.Knows(format.Subtype) == true;
 
     /// <exception cref="StreamDecodeException">The entry has no valid schema version.</exception>
-    public static int VersionOf(NameValueEntry[] fields)
+    public static int VersionOf(EventStream stream, NameValueEntry[] fields)
     {
         var version = StreamFields.Find(fields, StreamFields.RawSchemaVersion);
         if (version.IsNull)
         {
-            throw new StreamDecodeException(
-                $"the entry has no field '{StreamFields.SchemaVersion}', so this library did not write it");
+            // The current version would give the same entry another meaning after an upgrade.
+            var isDeclared = stream.PlainEventName is { } name && stream.EventNameOf(fields) == name;
+            return isDeclared ? 1 : throw new StreamDecodeException(
+                $"the entry has no field '{StreamFields.SchemaVersion}'. If another program writes such entries, "
+                + $"set {nameof(EventOptions.AcceptsPlainEntries)} for their event type with ConfigureEvent");
         }
 
         if (!version.TryParse(out int number) || number < 1)

@@ -140,11 +140,31 @@ internal sealed class EventTypes
                 $"The Stream of {type} must not be empty. With Partitions, it must not contain braces.");
         }
 
+        if (options.UseNameAsKey && (options.Partitions is not null || name.AsSpan().ContainsAny('{', '}')))
+        {
+            throw new InvalidOperationException($"{type} has UseNameAsKey, so it can have neither partitions nor braces in its Stream.");
+        }
+
         if (options.RetentionPeriod < TimeSpan.Zero || options.DeadLetterRetentionPeriod < TimeSpan.Zero)
         {
             throw new InvalidOperationException(
                 $"The RetentionPeriod and DeadLetterRetentionPeriod of {type} must not be negative.");
         }
+    }
+
+    private string? FindPlainEvent(string stream)
+    {
+        var names = _configured
+            .Where(type => type.Value.AcceptsPlainEntries && StreamNameOf(type.Key, type.Value) == stream)
+            .Select(type => TypeName.Of(type.Key, type.Value.Name))
+            .ToList();
+        if (names.Count > 1)
+        {
+            throw new InvalidOperationException(
+                $"Only one event type in the stream '{stream}' can have AcceptsPlainEntries, but these do: {string.Join(", ", names)}.");
+        }
+
+        return names.FirstOrDefault();
     }
 
     private EventStream StreamOf(Type type, EventOptions options)
@@ -156,16 +176,17 @@ internal sealed class EventTypes
             .Where(other => StreamNameOf(other.Key, other.Value) == name)
             .Select(other => other.Value)
             .ToList();
-        var stream = _streams.GetOrAdd(name, _ => new EventStream(name, options.Partitions)
+        var stream = _streams.GetOrAdd(name, _ => new EventStream(name, options.Partitions, options.UseNameAsKey)
         {
-            IsOwned = sharing.Exists(other => other.RetentionPeriod is not null),
+            PlainEventName = FindPlainEvent(name),
+            IsOwned = sharing.Exists(other => other.RetentionPeriod is not null || other.AcceptsPlainEntries),
             RetentionPeriod = sharing.Max(other => other.RetentionPeriod) ?? _retentionPeriod,
             DeadLetterRetentionPeriod = sharing.Max(other => other.DeadLetterRetentionPeriod),
         });
-        if (stream.Layout.Partitions != options.Partitions)
+        if (stream.Layout.Partitions != options.Partitions || stream.Layout.UsesNameAsKey != options.UseNameAsKey)
         {
             throw new InvalidOperationException(
-                $"All event types in the stream '{name}' need the same Partitions, but {type} differs.");
+                $"All event types in the stream '{name}' need the same Partitions and UseNameAsKey, but {type} differs.");
         }
 
         return stream;

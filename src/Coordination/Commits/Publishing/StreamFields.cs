@@ -1,6 +1,7 @@
 using System.Collections.ObjectModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
+using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
@@ -112,6 +113,33 @@ internal static class StreamFields
     {
         return name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState
             or Headers or OnlyFor or Json or Packed or FairnessKey or OrderingHash;
+    }
+
+    /// <summary>Returns true if an entry has the four fields that this library always writes.</summary>
+    internal static bool HasAllMetadata(NameValueEntry[] fields)
+    {
+        RedisValue[] names = [RawEventType, RawSchemaVersion, RawOccurredAt, RawEventId];
+        return Array.TrueForAll(names, name => !Find(fields, name).IsNull);
+    }
+
+    /// <summary>Returns an event id for an entry that has none; null if it has one.</summary>
+    /// <remarks>After a failover, Redis can give the id of a lost entry to a new one, so the result depends on the fields too.</remarks>
+    internal static string? DeriveEventId(string streamKey, string entryId, NameValueEntry[] fields)
+    {
+        // An empty id would make all such events duplicates of the first.
+        if (!Find(fields, RawEventId).IsNullOrEmpty)
+        {
+            return null;
+        }
+
+        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        foreach (var text in fields.SelectMany(field => new[] { field.Name, field.Value }).Prepend(streamKey))
+        {
+            hash.AppendData(Encoding.UTF8.GetBytes($"{text.Length()}:"));
+            hash.AppendData((byte[])text!);
+        }
+
+        return $"{entryId}-{Convert.ToHexStringLower(hash.GetHashAndReset(), 0, 8)}";
     }
 
     internal static RedisValue Raw(string name) => Encoding.UTF8.GetBytes(name);

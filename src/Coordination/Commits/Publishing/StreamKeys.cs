@@ -9,28 +9,28 @@ namespace AspireRedis.Coordination;
 internal static class StreamKeys
 {
     /// <summary>The stream for entries that could not be handled.</summary>
-    public static string DeadLettersOf(string stream) => $"{stream}:dead";
+    public static string DeadLettersOf(string stream) => $"{StemOf(stream)}:dead";
 
     /// <summary>The hash whose field <c>entries</c> counts the entries that the application has erased.</summary>
-    public static string ErasedOf(string stream) => $"{stream}:erased";
+    public static string ErasedOf(string stream) => $"{StemOf(stream)}:erased";
 
     /// <summary>The temporary stream that replaces a stream after an erasure; see <c>compact.lua</c>.</summary>
-    public static string CopyOf(string stream) => $"{stream}:copy";
+    public static string CopyOf(string stream) => $"{StemOf(stream)}:copy";
 
     /// <summary>The hash with the retention period of each service that publishes to a stream, for all its partitions.</summary>
     public static string RetentionOf(string streamName) => $"{streamName}:retention";
 
     /// <summary>The hash that records a group's <see cref="EventContext.Generation"/>, and whether it is paused.</summary>
-    public static string StateOf(string stream, string group) => $"{stream}:state:{Escape(group)}";
+    public static string StateOf(string stream, string group) => $"{StemOf(stream)}:state:{Escape(group)}";
 
     /// <summary>The hash with the <see cref="Queue.EntryAttempts"/> of a group's unfinished entries.</summary>
-    public static string AttemptsOf(string stream, string group) => $"{stream}:queue:{Escape(group)}:attempts";
+    public static string AttemptsOf(string stream, string group) => $"{StemOf(stream)}:queue:{Escape(group)}:attempts";
 
     /// <summary>The hash with the texts of the exceptions that the attempts refer to.</summary>
-    public static string FailuresOf(string stream, string group) => $"{stream}:queue:{Escape(group)}:failures";
+    public static string FailuresOf(string stream, string group) => $"{StemOf(stream)}:queue:{Escape(group)}:failures";
 
     /// <summary>The hash with the events that each worker of a group has.</summary>
-    public static string RunsOf(string stream, string group) => $"{stream}:queue:{Escape(group)}:runs";
+    public static string RunsOf(string stream, string group) => $"{StemOf(stream)}:queue:{Escape(group)}:runs";
 
     /// <summary>The prefix of the keys that all streams of a group share.</summary>
     public static string PrefixOfGroup(string group) => $"group:{Escape(group)}:";
@@ -47,7 +47,7 @@ internal static class StreamKeys
         [
             stream,
             StateOf(stream, group),
-            .. own.Select(name => $"{stream}:queue:{Escape(group)}:{name}"),
+            .. own.Select(name => $"{StemOf(stream)}:queue:{Escape(group)}:{name}"),
             .. shared.Select(name => $"{PrefixOfGroup(group)}{HashTag.Of(stream)}:{name}"),
             DeadLettersOf(stream),
             .. ScheduleOf(stream),
@@ -56,7 +56,7 @@ internal static class StreamKeys
     }
 
     /// <summary>The schedule of a stream: a sorted set of event ids with their due times, and a hash with the events.</summary>
-    public static RedisKey[] ScheduleOf(string stream) => [$"{stream}:schedule", $"{stream}:scheduled"];
+    public static RedisKey[] ScheduleOf(string stream) => [$"{StemOf(stream)}:schedule", $"{StemOf(stream)}:scheduled"];
 
     /// <summary>The pub/sub channel that wakes the consumers of a stream.</summary>
     public static string ChannelOf(string stream) => $"stream-wake:{stream}";
@@ -68,4 +68,7 @@ internal static class StreamKeys
             .Replace(":", "%3A", StringComparison.Ordinal)
             .Replace("{", "%7B", StringComparison.Ordinal);
     }
+
+    /// <summary>Returns the beginning of the keys that must be in the same slot as a stream, even if that has no hash tag.</summary>
+    private static string StemOf(string stream) => HashTag.IndexIn(stream) >= 0 ? stream : $"{stream}:{HashTag.Of(stream)}";
 }

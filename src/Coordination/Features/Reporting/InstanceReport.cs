@@ -44,7 +44,12 @@ internal sealed record InstanceReport(
     public bool IsUninterrupted { get; init; }
 }
 
-internal sealed record StreamReport(string Name, Partitions? Partitions);
+internal sealed record StreamReport(string Name, Partitions? Partitions, bool UsesNameAsKey = false)
+{
+    public static StreamReport Of(EventStream stream) => new(stream.Name, stream.Layout.Partitions, stream.Layout.UsesNameAsKey);
+
+    public EventStream ToStream() => new(Name, Partitions, UsesNameAsKey);
+}
 
 /// <summary>The options that another instance needs to change a job.</summary>
 internal sealed record JobReport(string Name, TimeSpan OverdueAfter, bool FreesMemory);

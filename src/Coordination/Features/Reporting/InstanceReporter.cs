@@ -41,7 +41,7 @@ internal sealed class InstanceReporter(
 
     public InstanceReport Describe()
     {
-        var streamReports = events.Streams.Select(stream => new StreamReport(stream.Name, stream.Layout.Partitions));
+        var streamReports = events.Streams.Select(StreamReport.Of);
         var jobReports = jobs.Monitors
             .Select(monitor => monitor.Job)
             .Where(job => !migrations.IsIdleJob(job))

@@ -25,7 +25,7 @@ public interface ILeaseInspector
 /// <param name="Resource">The name of the lease.</param>
 /// <param name="Holder">
 /// The id of the holder; null if the lease is free. Ids from the same <see cref="ILeaseProvider"/> start with the same
-/// 32 characters. If the holder does not use this library, this is the value that it stored in the key.
+/// 32 characters. If the holder does not use this library, this is <c>external</c>.
 /// </param>
 /// <param name="FencingToken">
 /// The fencing token of the holder; null if the lease is free or being handed off, or if the holder does not use this

@@ -8,6 +8,9 @@ internal delegate Task<long> WaiterCounter(string resource, CancellationToken ca
 /// <inheritdoc cref="ILeaseInspector"/>
 internal sealed class LeaseInspector(RedisDeployment deployment, WaiterCounter? countWaitersAsync = null) : ILeaseInspector
 {
+    private const string ExternalHolder = "external";
+    private const long TtlOfMissingKey = -2;
+
     private static readonly RedisScript s_describeScript
         = RedisScript.Load<LeaseInspector>("describe-lease", repeatable: true).ForAnyRegion();
 
@@ -28,7 +31,7 @@ internal sealed class LeaseInspector(RedisDeployment deployment, WaiterCounter? 
         var ttlMilliseconds = (long)reply[1];
         var waiting = (long)reply[2];
         var lastToken = ParseToken((string)reply[3]!) ?? 0;
-        if (value.Length == 0)
+        if (ttlMilliseconds == TtlOfMissingKey)
         {
             return new LeaseStatus(resource, null, null, null, waiting, lastToken);
         }
@@ -39,11 +42,17 @@ internal sealed class LeaseInspector(RedisDeployment deployment, WaiterCounter? 
             waiting = Math.Max(waiting, await countWaitersAsync(resource, cancellationToken).ConfigureAwait(false));
         }
 
-        // A client that does not use this library stores a value without a fencing token.
+        TimeSpan? remaining = ttlMilliseconds < 0 ? null : TimeSpan.FromMilliseconds(ttlMilliseconds);
+        if (!LeaseWaiters.IsOwnerId(value))
+        {
+            // The value is another client's secret, or not a lease at all.
+            return new LeaseStatus(resource, ExternalHolder, null, remaining, waiting, lastToken);
+        }
+
+        // During a hand-off, the value has no fencing token.
         var colon = value.LastIndexOf(':');
         var token = colon > 0 ? ParseToken(value.AsSpan(colon + 1)) : null;
         var holder = token is null ? value : value[..colon];
-        TimeSpan? remaining = ttlMilliseconds < 0 ? null : TimeSpan.FromMilliseconds(ttlMilliseconds);
         return new LeaseStatus(resource, holder, token, remaining, waiting, lastToken);
     }
 

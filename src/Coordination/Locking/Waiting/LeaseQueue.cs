@@ -277,7 +277,7 @@ internal sealed class LeaseQueue(
     /// <summary>Returns the time after which a waiter tries again, in case its message is lost.</summary>
     private TimeSpan RetryDelayOf(AcquireReply reply, LeaseOptions options)
     {
-        var isForeign = options.UseNameAsKey && script.IsExclusive && !LeaseWaiters.IsOwnerId(reply.Holder!);
+        var isForeign = script.IsExclusive && !LeaseWaiters.IsOwnerId(reply.Holder!);
 
         // Wait no longer than this call's own TTL, because the next holder's lease may be shorter.
         var maxDelay = isForeign ? s_foreignPollInterval : options.Ttl;

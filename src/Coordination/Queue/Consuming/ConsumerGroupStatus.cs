@@ -12,7 +12,10 @@ namespace AspireRedis.Coordination;
 /// <param name="OldestPendingAge">
 /// The age of the oldest unfinished event that the group has read, by the server's clock; null if there is none.
 /// </param>
-/// <param name="Consumers">The number of running instances. One that has crashed counts for up to 20 s more.</param>
+/// <param name="Consumers">
+/// The number of running instances. One that has crashed counts for up to 20 s more. For the group of another program, this is the
+/// number of consumer names that Redis knows.
+/// </param>
 /// <param name="DeadLetters">The number of dead letters of the stream, for all groups.</param>
 /// <param name="SilentFor">
 /// The time for which events have waited without a call from any consumer; null if the lag is 0.
@@ -34,10 +37,14 @@ public sealed record ConsumerGroupStatus(
     /// <summary>Gets a value indicating whether the group is paused.</summary>
     public bool IsPaused { get; init; }
 
+    /// <summary>Gets a value indicating whether another program has created the group, and this library has never read in it.</summary>
+    /// <remarks>A pause has no effect on such a group, and it has neither retries nor dead letters.</remarks>
+    public bool IsExternal { get; init; }
+
     /// <summary>Gets the state that the dashboard and the page for operators show for these figures.</summary>
     public ConsumerGroupState State => this switch
     {
-        { Consumers: 0 } => ConsumerGroupState.NoInstance,
+        { Consumers: 0, IsExternal: false } => ConsumerGroupState.NoInstance,
         { IsPaused: true } => ConsumerGroupState.Paused,
         _ when SilentFor > s_maxDelay => ConsumerGroupState.NotReading,
         _ when Lag > MaxLag || OldestPendingAge > s_maxDelay => ConsumerGroupState.Delayed,

@@ -12,7 +12,7 @@ internal sealed record QueuedEvent(string Id, NameValueEntry[] Fields, string La
 {
     public bool IsDeleted => Fields.Length == 0;
 
-    public string? EventName => Field(StreamFields.RawEventType);
+    public string EventIdIn(StreamPart part) => StreamFields.DeriveEventId(part.Key, Id, Fields) ?? Field(StreamFields.RawEventId)!;
 
     public string? Field(RedisValue name) => StreamFields.Find(Fields, name);
 }

@@ -77,7 +77,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
             json.WriteNumber("tenantInterval", options.KeyInterval.TotalMilliseconds);
         }
 
-        json.WriteString("withoutType", TreatmentOf(group.Routes.Of([])!));
+        json.WriteString("defaultType", group.Stream.PlainEventName ?? group.Routes.Of([])!.Type.Name);
         json.WriteStartObject("types");
         foreach (var name in options.SkippedEvents)
         {
@@ -174,7 +174,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         {
             if (report.Decisions[i] is not { Attempts: null, Failure: null })
             {
-                WriteDetail(json, report.Run.Events[i].Id, report.Decisions[i], texts);
+                WriteDetail(json, report.Run.Part, report.Run.Events[i], report.Decisions[i], texts);
             }
         }
 
@@ -182,9 +182,14 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
         json.WriteEndObject();
     }
 
-    private static void WriteDetail(Utf8JsonWriter json, string entryId, DeliveryDecision decision, FailureTexts texts)
+    private static void WriteDetail(Utf8JsonWriter json, StreamPart part, QueuedEvent entry, DeliveryDecision decision, FailureTexts texts)
     {
-        json.WriteStartObject(entryId);
+        json.WriteStartObject(entry.Id);
+        if (decision.Outcome == EntryOutcome.DeadLettered && StreamFields.DeriveEventId(part.Key, entry.Id, entry.Fields) is { } eventId)
+        {
+            json.WriteString("eventId", eventId);
+        }
+
         if (decision.Attempts is { } attempts)
         {
             json.WritePropertyName("attempts");

@@ -43,7 +43,7 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
         return [.. names.Distinct().Order(StringComparer.Ordinal)];
     }
 
-    /// <summary>Returns the state of the group without the number of its consumers, or null if the group does not exist.</summary>
+    /// <summary>Returns the state of the group without the number of its instances, or null if the group does not exist.</summary>
     public async Task<ConsumerGroupStatus?> DescribeAsync(CancellationToken cancellationToken)
     {
         var reading = await ReadAsync(cancellationToken).ConfigureAwait(false);
@@ -54,7 +54,7 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
     public async Task<GroupReading?> ReadAsync(CancellationToken cancellationToken)
     {
         var reply = await RunAsync(s_describe, [], cancellationToken).ConfigureAwait(false);
-        if ((long[])reply! is not [var lag, var pending, var oldest, var dead, var silence, var isPaused, var untilTimer])
+        if ((long[])reply! is not [var lag, var pending, var oldest, var dead, var silence, var isPaused, var untilTimer, var external])
         {
             return null;
         }
@@ -63,10 +63,27 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
         var status = new ConsumerGroupStatus(Part.Stream, Name, knownLag, pending, Age(oldest), Consumers: 0, dead, Age(silence))
         {
             IsPaused = isPaused == 1,
+            IsExternal = external >= 0,
+            Consumers = Math.Max(0, external),
         };
         return new GroupReading(status, Age(untilTimer));
 
         static TimeSpan? Age(long milliseconds) => milliseconds < 0 ? null : TimeSpan.FromMilliseconds(milliseconds);
+    }
+
+    /// <summary>Returns true if the stream has an entry that the group has not read. It needs fewer commands than an exchange.</summary>
+    public async Task<bool> HasUnreadAsync(CancellationToken cancellationToken)
+    {
+        var groups = await ListAsync(Deployment, Part, cancellationToken).ConfigureAwait(false);
+        var lastRead = Array.Find(groups, group => group.Name == Name).LastDeliveredId ?? "0-0";
+
+        // The lag in that reply can be wrong after a failover.
+        var unread = await Deployment.RunAsync(
+            Part.Key,
+            database => database.StreamRangeAsync(Part.Key, $"({lastRead}", "+", count: 1, flags: CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken).ConfigureAwait(false);
+        return unread.Length > 0;
     }
 
     /// <returns>true if the group was created; false if it already exists.</returns>

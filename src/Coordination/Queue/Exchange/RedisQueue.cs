@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Coordination.Common;
+using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Queue;
@@ -19,6 +20,7 @@ internal sealed class RedisQueue(
     private static readonly TimeSpan s_startupWait = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_checkInterval = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan s_subscribePause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(500);
 
     private static readonly RedisScript s_archive = RedisScript.Load<RedisQueue>("archive-elsewhere", repeatable: true);
 
@@ -119,7 +121,7 @@ internal sealed class RedisQueue(
     /// <remarks>The calls are not awaited, so that a slow shard cannot delay the consumer. If one fails, its marks stay longer.</remarks>
     private void ArchiveMarksInOtherPartitions(StreamPart own, ExchangeRequest request, ExchangeReply reply)
     {
-        if (group.Options.CommitPartitions.Count == 0)
+        if (group.Options.CommitPartitions.Count == 0 && !group.Stream.Layout.UsesNameAsKey)
         {
             return;
         }
@@ -181,12 +183,39 @@ internal sealed class RedisQueue(
 
         // If a message is lost, the next heartbeat finds the work.
         var wakeUps = new StreamWakeUps(deployment, part, group.Name, group.Logger);
-        await Loop.KeepRunningAsync(
+        var listening = Loop.KeepRunningAsync(
             s_subscribePause,
             group.Clock,
             () => wakeUps.ListenAsync(wake, () => group.Failures.Clear(part, Subscribing), stopped),
             e => group.Failures.Report(part, Subscribing, e),
-            stopped).ConfigureAwait(false);
+            stopped);
+        await Task.WhenAll(listening, PollAsync(part, wake, stopped)).ConfigureAwait(false);
+    }
+
+    /// <summary>Looks for plain entries, which no message announces.</summary>
+    private Task PollAsync(StreamPart part, Action wake, CancellationToken stopped)
+    {
+        if (group.Stream.PlainEventName is null)
+        {
+            return Task.CompletedTask;
+        }
+
+        // The heartbeats use the same commands, and report their failures.
+        return Loop.EveryAsync(
+            s_pollInterval,
+            TimeProvider.System,
+            WakeIfUnreadAsync,
+            e => group.Logger.LogDebug(e, "Could not check {Stream} for plain entries.", part.Key),
+            stopped);
+
+        async Task WakeIfUnreadAsync()
+        {
+            await deployment.WaitUntilActiveAsync(stopped).ConfigureAwait(false);
+            if (await new RedisGroup(deployment, part, group.Name).HasUnreadAsync(stopped).ConfigureAwait(false))
+            {
+                wake();
+            }
+        }
     }
 
     private sealed record Partition(StreamPart Part, ExchangeScript Script)

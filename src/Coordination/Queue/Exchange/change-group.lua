@@ -6,6 +6,7 @@ local operation, argument = ARGV[2], ARGV[3]
 if operation == 'create' then
   if info then return 0 end
   redis.call('XGROUP', 'CREATE', stream, group, argument, 'MKSTREAM')
+  redis.call('HSET', state, 'managed', 1)
   clear_queue()
   wake_consumers(ARGV[4])
   return 1
@@ -21,6 +22,7 @@ end
 if operation == 'delete' and tonumber(argument) > tonumber(redis.call('HGET', state, 'generation') or 0) then
   if info then redis.call('XGROUP', 'DESTROY', stream, group) end
   clear_queue()
+  redis.call('HDEL', state, 'managed')
   redis.call('HSET', state, 'generation', argument)
 end
 wake_consumers(ARGV[4])

@@ -17,11 +17,18 @@ function dead_letter.format(group, entry, reason, stack_trace, time)
   }
 end
 
+-- Stores the id that was derived for an entry without one. A requeue gives the entry another id, and can change its fields.
+function dead_letter.set_event_id(fields, event_id)
+  local position = 1
+  while fields[position] and fields[position] ~= 'event_id' do position = position + 2 end
+  fields[position], fields[position + 1] = 'event_id', event_id
+end
+
 -- Returns nil if the fields are not those of a dead letter.
 function dead_letter.parse(fields)
   if fields[1] ~= 'dead_group' then return nil end
   local FAILURE_FIELDS = 7
   local event_fields = {}
   for i = 2 * FAILURE_FIELDS + 1, #fields do event_fields[#event_fields + 1] = fields[i] end
-  return { group = fields[2], entry_id = fields[4], event_fields = event_fields }
+  return { group = fields[2], event_fields = event_fields }
 end

@@ -5,7 +5,8 @@
 --   the number of dead letters;
 --   the ms for which events have waited without a call from any consumer, or -1 if none is waiting;
 --   1 if the group is paused;
---   the ms until the next timer is due, or -1 if there is none.
+--   the ms until the next timer is due, or -1 if there is none;
+--   the number of its consumers if the group belongs to another program, or -1.
 --@include queue-keys
 if not info then return {} end
 
@@ -44,6 +45,16 @@ local function count_unread(remembered)
   return nil, first
 end
 
+-- Returns the time of the last read by a consumer of another program, or 0.
+local function last_external_read()
+  local latest = 0
+  for _, consumer in ipairs(redis.call('XINFO', 'CONSUMERS', stream, group)) do
+    latest = math.max(latest, now - fields_of(consumer)['idle'])
+  end
+  return latest
+end
+
+local is_managed, is_paused, seen, remembered = unpack(redis.call('HMGET', state, 'managed', 'paused', 'seen', 'many-unread'))
 local next_timer = tonumber(redis.call('ZRANGE', schedule, 0, 0, 'WITHSCORES')[2])
 local until_timer = next_timer and math.max(0, next_timer - now) or -1
 local age, queued, waiting_since = -1, 0, next_timer or now
@@ -51,10 +62,9 @@ if info['pending'] > 0 then
   queued = redis.call('ZCARD', ready) + redis.call('ZCARD', blocked) + redis.call('ZCARD', unreadable)
   local oldest = time_of(redis.call('XPENDING', stream, group)[2], 'oldest-pending')
   age = math.max(0, now - oldest)
-  waiting_since = math.min(waiting_since, oldest)
+  if is_managed then waiting_since = math.min(waiting_since, oldest) end
 end
 
-local is_paused, seen, remembered = unpack(redis.call('HMGET', state, 'paused', 'seen', 'many-unread'))
 local lag = info['lag'] or -1
 -- After a failover, the lag that Redis reports can be too high by hundreds of thousands, and is never corrected. The reason is that a
 -- replica counts fewer reads than its primary (seen with Redis 7.0.15). If only a few small entries are waiting, count them instead.
@@ -67,6 +77,8 @@ end
 local overdue = until_timer == 0 and redis.call('ZCOUNT', schedule, '-inf', now) or 0
 if lag >= 0 then lag = lag + queued + overdue end
 
+if lag ~= 0 and not is_managed then seen = last_external_read() end
 local silence = lag == 0 and -1 or math.max(0, now - math.max(waiting_since, seen or 0))
 local pending = math.max(0, info['pending'] - queued)
-return { lag, pending, age, redis.call('XLEN', dead_letters), silence, is_paused and 1 or 0, until_timer }
+local external = is_managed and -1 or info['consumers']
+return { lag, pending, age, redis.call('XLEN', dead_letters), silence, is_managed and is_paused and 1 or 0, until_timer, external }

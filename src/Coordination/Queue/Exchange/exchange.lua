@@ -23,7 +23,7 @@ if not info then return false end
 --@include settle
 --@include tickets
 
-local generation, is_paused, held_until = unpack(redis.call('HMGET', state, 'generation', 'paused', 'held'))
+local generation, is_paused, held_until, is_managed = unpack(redis.call('HMGET', state, 'generation', 'paused', 'held', 'managed'))
 local call = {
   settings = settings,
   request = request,
@@ -87,6 +87,9 @@ end
 
 if ownership.is_overtaken() then return redis.error_reply('ERR A later call has overtaken this one.') end
 if redis.acl_check_cmd then check_permissions() end
+
+-- A group without this field belongs to another program.
+if not is_managed then redis.call('HSET', state, 'managed', 1) end
 
 -- Other groups need the timers too, so they fire even during a pause.
 local timer_due = due_work.fire_timers()

@@ -51,7 +51,7 @@ local function new_intake(call, budget, tickets, settler)
       elseif name == 'only_for_group' then only_for = value end
     end
 
-    local treatment = event_type and (settings.types[event_type] or 'unknown') or settings.withoutType
+    local treatment = settings.types[event_type or settings.defaultType] or 'unknown'
     if treatment == 'skipped' or (only_for and only_for ~= group) then return nil end
     -- Keep events of an unknown type in order. The type may require it, and the order cannot be restored later.
     return tenant or '', lane or (treatment == 'unordered' and '' or intake.SHARED_LANE)

@@ -83,6 +83,7 @@ local function new_settler(call, tickets, notes, held_until)
     local entry = redis.call('XRANGE', stream, id, id)[1]
     if not entry then return true end
     local stack_trace = has_room_for_stack_trace() and notes.cause_of(id, detail) or ''
+    if detail.eventId then dead_letter.set_event_id(entry[2], detail.eventId) end
     local fields = dead_letter.format(group, entry, detail.attempts.givenUp, stack_trace, call.now)
     local added = redis.pcall('XADD', dead_letters, '*', unpack(fields))
     if type(added) == 'string' then return true end

@@ -32,7 +32,7 @@ internal sealed class Delivery : UnitOfWork
         MayExceedMemory = group.Options.MayExceedMemory;
         Fence = new WriteFence(run.Fence, EventRun.FenceVersion);
         Token = run.Limit.Token;
-        Context = new EventContext(queued.Field(StreamFields.RawEventId) ?? $"{run.Part.Key}:{queued.Id}")
+        Context = new EventContext(queued.EventIdIn(run.Part))
         {
             DeliveryCount = Attempts.Counted,
             FairnessKey = group.Routes.HasFairnessKey ? queued.Field(StreamFields.RawFairnessKey) ?? "" : null,
@@ -74,7 +74,7 @@ internal sealed class Delivery : UnitOfWork
         => Attempts.Crashes >= (_group.Options.CrashesBeforeLastTry ?? Math.Min(_group.Options.MaxDeliveries, MaxCrashes));
 
     // Many handlers make no final commit, so the key is computed only on first use.
-    public Mark Mark => field ??= Mark.Of(FindCommitPartition(), _group.Stream.Name, _queued.EventName, Context);
+    public Mark Mark => field ??= Mark.Of(FindCommitPartition(), _group.Stream.Name, _group.Stream.EventNameOf(_queued.Fields), Context);
 
     /// <summary>Gets or sets a value indicating whether this attempt has found a mark, or has tried to write one.</summary>
     public bool MayHaveMark { get; set; }
@@ -86,9 +86,10 @@ internal sealed class Delivery : UnitOfWork
     {
         if (route is null)
         {
-            throw new StreamDecodeException($"unknown event type '{queued.EventName}'")
+            var name = group.Stream.EventNameOf(queued.Fields)!;
+            throw new StreamDecodeException($"unknown event type '{name}'")
             {
-                UnknownFormat = new EventFormat(queued.EventName!, EventType.VersionOf(queued.Fields)),
+                UnknownFormat = new EventFormat(name, EventType.VersionOf(group.Stream, queued.Fields)),
             };
         }
 
@@ -262,6 +263,7 @@ internal sealed class Delivery : UnitOfWork
             return declared.TagOf(this);
         }
 
-        return HashTag.Of(Context.Stream);
+        // No record is in the partition of a stream without a hash tag.
+        return _group.Stream.Layout.UsesNameAsKey ? HashTag.Default : HashTag.Of(Context.Stream);
     }
 }

@@ -19,8 +19,9 @@ internal sealed class EventRoutes(EventRoute[] routes, ConsumerGroupOptions opti
         var name = StreamFields.Find(fields, StreamFields.RawEventType);
         if (name.IsNull)
         {
-            // This library did not write the entry. The first route then reads it, or explains why it cannot.
-            return routes[0];
+            // Without a declaration, the first route reads the entry, or explains why it cannot.
+            var plain = routes[0].Type.Stream.PlainEventName;
+            return plain is null ? routes[0] : Array.Find(routes, route => route.Type.Name == plain);
         }
 
         var index = Array.IndexOf(_eventNames, name);

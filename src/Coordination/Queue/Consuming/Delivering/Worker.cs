@@ -85,7 +85,7 @@ internal sealed class Worker(GroupContext group, Action wake)
         }
 
         var route = group.Routes.Of(queued.Fields);
-        if (route is null && group.Routes.Skips(queued.EventName!))
+        if (route is null && group.Routes.Skips(group.Stream.EventNameOf(queued.Fields)!))
         {
             return new DeliveryDecision(EntryOutcome.Skipped);
         }

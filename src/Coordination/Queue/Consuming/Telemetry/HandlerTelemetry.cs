@@ -30,7 +30,7 @@ internal sealed class HandlerTelemetry(GroupContext group)
         }
 
         var activity = Start(part, ProducerOf(entry), [entry]);
-        activity?.SetTag("messaging.message.id", entry.Field(StreamFields.RawEventId));
+        activity?.SetTag("messaging.message.id", entry.EventIdIn(part));
         activity?.SetTag("redis.stream.entry_id", entry.Id);
         activity?.SetTag("redis.stream.delivery_count", entry.Attempts.Counted);
         return activity;

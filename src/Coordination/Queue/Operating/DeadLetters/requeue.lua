@@ -9,18 +9,11 @@ local entry = redis.call('XRANGE', KEYS[1], letter_id, letter_id)[1]
 local letter = entry and dead_letter.parse(entry[2])
 if not letter then return false end
 local fields, source = {}, ARGV[1] and ARGV or letter.event_fields
-local may_have_id = false
 for i = 1, #source, 2 do
-  may_have_id = may_have_id or source[i] == 'event_id' or source[i] == 'packed_fields'
   if source[i] ~= 'only_for_group' then
     fields[#fields + 1] = source[i]
     fields[#fields + 1] = source[i + 1]
   end
-end
--- If the event has no id, derive one from its original entry id, so that a handler cannot commit it a second time.
-if not may_have_id and letter.entry_id then
-  fields[#fields + 1] = 'event_id'
-  fields[#fields + 1] = KEYS[2] .. ':' .. letter.entry_id
 end
 local id = redis.call('XADD', KEYS[2], '*', 'only_for_group', letter.group, unpack(pack_fields(fields)))
 redis.call('XDEL', KEYS[1], letter_id)

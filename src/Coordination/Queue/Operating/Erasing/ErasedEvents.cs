@@ -33,8 +33,8 @@ internal sealed class ErasureSearch<TEvent>(EventType type, Func<TEvent, bool> p
     public bool Matches(NameValueEntry[] fields)
     {
         // Handlers also get the entries that another program has written without a type.
-        var name = StreamFields.Find(fields, StreamFields.RawEventType);
-        if (!name.IsNull && name != type.Name)
+        var name = type.Stream.EventNameOf(fields);
+        if (name is not null && name != type.Name)
         {
             return false;
         }
@@ -49,7 +49,7 @@ internal sealed class ErasureSearch<TEvent>(EventType type, Func<TEvent, bool> p
         }
         catch (StreamDecodeException)
         {
-            if (!name.IsNull)
+            if (name is not null)
             {
                 Found++;
             }

@@ -28,6 +28,10 @@ end
 local function copy_group(group)
   local name = group['name']
   redis.call('XGROUP', 'CREATE', copy, name, group['last-delivered-id'], 'ENTRIESREAD', group['entries-read'] or -1)
+  -- Without its consumers, the group of another program would seem to have no reader.
+  for number, consumer in ipairs(redis.call('XINFO', 'CONSUMERS', stream, name)) do
+    if number <= MAX_PENDING then redis.call('XGROUP', 'CREATECONSUMER', copy, name, fields_of(consumer)['name']) end
+  end
   for _, pending in ipairs(redis.call('XPENDING', stream, name, '-', '+', MAX_PENDING)) do
     local id, consumer, idle, deliveries = unpack(pending)
     redis.call('XCLAIM', copy, name, consumer, 0, id, 'IDLE', idle, 'RETRYCOUNT', deliveries, 'FORCE', 'JUSTID')

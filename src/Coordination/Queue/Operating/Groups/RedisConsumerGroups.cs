@@ -204,13 +204,15 @@ internal sealed class RedisConsumerGroups(
             return null;
         }
 
+        var isExternal = parts.TrueForAll(part => part.IsExternal);
         return parts[0] with
         {
             // If the lag of one partition is unknown, the total is unknown too. Sum would ignore this partition.
             Lag = parts.Exists(part => part.Lag is null) ? null : parts.Sum(part => part.Lag),
             Pending = parts.Sum(part => part.Pending),
             OldestPendingAge = parts.Max(part => part.OldestPendingAge),
-            Consumers = consumers,
+            Consumers = isExternal ? parts.Max(part => part.Consumers) : consumers,
+            IsExternal = isExternal,
             DeadLetters = parts.Sum(part => part.DeadLetters),
             SilentFor = parts.Max(part => part.SilentFor),
             IsPaused = parts.Exists(part => part.IsPaused),

@@ -1,0 +1,16 @@
+using Polyglot;
+
+// Answers the orders of samples/Polyglot.Node. Run: dotnet run --project samples/Polyglot.AppHost
+var builder = Host.CreateApplicationBuilder(args);
+
+#region declaration
+builder.AddRedisCoordination()
+    .ConfigureEvent<OrderPlaced>(options =>
+    {
+        options.AcceptsPlainEntries = true;
+        options.UseNameAsKey = true;
+    })
+    .AddHandler<OrderPlaced, Billing>("billing");
+#endregion
+
+builder.Build().Run();
