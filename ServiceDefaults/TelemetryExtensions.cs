@@ -13,6 +13,7 @@ internal static class TelemetryExtensions
     /// <summary>Adds traces, metrics and logs.</summary>
     public static void AddTelemetry(this IHostApplicationBuilder builder)
     {
+        builder.Services.AddSingleton<DistributedContextPropagator, PropagatorWithoutBaggage>();
         builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing
             .AddAspNetCoreInstrumentation(options => options.Filter = IsWorthATrace)
             .AddSource("System.Net.Http")

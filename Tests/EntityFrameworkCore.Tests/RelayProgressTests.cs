@@ -220,19 +220,20 @@ public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(T
     }
 
     [ProgramFact(RequiredProgram.PostgreSql)]
-    public async Task Event_in_a_database_that_the_relay_does_not_read_degrades_the_health()
+    public async Task Event_in_a_database_that_the_relay_does_not_read_fails_the_save()
     {
         var app = await StartAsync();
         await using var tenant = new Ledger(app.Get<DbContextOptions<Ledger>>());
         tenant.Database.SetConnectionString($"{postgres.ConnectionString};Database=north;Pooling=false");
         await tenant.Database.EnsureCreatedAsync();
 
+        await app.PublishAsync(1);
+        tenant.Add(new Note());
         tenant.Publish(new Said("unread"));
-        await tenant.SaveChangesAsync();
 
-        var health = await app.HealthAsync();
-        Assert.Equal(HealthStatus.Degraded, health.Status);
-        Assert.Contains("north.redis_outbox", health.Description, StringComparison.Ordinal);
+        var refusal = await Assert.ThrowsAsync<DbUpdateException>(() => tenant.SaveChangesAsync());
+        Assert.Contains("north.redis_outbox", refusal.InnerException!.Message, StringComparison.Ordinal);
+        Assert.Empty(await tenant.Notes.ToListAsync());
     }
 
     [ProgramFact(RequiredProgram.PostgreSql)]
@@ -248,9 +249,12 @@ public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(T
                 return ledger;
             }),
         });
+
+        // The first save checks the relay's context itself, and would throw.
+        await app.PublishAsync(1);
         prepare = ledger => ledger.Database.BeginTransaction();
 
-        await app.PublishAsync(1);
+        await app.PublishAsync(2);
 
         await Eventually.TrueAsync(() => app.Problems.Any(), "the relay reports the context");
         var health = await app.HealthAsync();

@@ -1,12 +1,10 @@
-using Microsoft.Extensions.Diagnostics.HealthChecks;
-
 namespace AspireRedis.EntityFrameworkCore.Tests;
 
 [Trait("Speed", "Fast")]
 public sealed class SqliteOutboxTests() : OutboxCases(TestDatabase.Sqlite())
 {
     [Fact]
-    public async Task Event_in_a_file_that_the_relay_does_not_read_degrades_the_health()
+    public async Task Event_in_a_file_that_the_relay_does_not_read_fails_the_save()
     {
         var app = await StartAsync();
         using var directory = new TemporaryDirectory();
@@ -14,12 +12,13 @@ public sealed class SqliteOutboxTests() : OutboxCases(TestDatabase.Sqlite())
         tenant.Database.SetConnectionString($"Data Source={Path.Combine(directory.Path, "north.db")};Pooling=false");
         await tenant.Database.EnsureCreatedAsync();
 
+        await app.PublishAsync(1);
+        tenant.Add(new Note());
         tenant.Publish(new Said("unread"));
-        await tenant.SaveChangesAsync();
 
-        var health = await app.HealthAsync();
-        Assert.Equal(HealthStatus.Degraded, health.Status);
-        Assert.Contains("north.db", health.Description, StringComparison.Ordinal);
+        var refusal = await Assert.ThrowsAsync<DbUpdateException>(() => tenant.SaveChangesAsync());
+        Assert.Contains("north.db", refusal.InnerException!.Message, StringComparison.Ordinal);
+        Assert.Empty(await tenant.Notes.ToListAsync());
     }
 }
 

@@ -76,6 +76,7 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
               </PropertyGroup>
               <ItemGroup>
                 <Compile Include="{Path.Combine(Repository.Root, "samples", "MovedApp", "*.cs")}" />
+                <Compile Include="{Path.Combine(Repository.Root, "samples", "MovedApp", "*", "*.cs")}" />
                 <PackageReference Include="AspireRedis.AspNetCore;AspireRedis.EntityFrameworkCore" />
                 <PackageReference Include="MediatR;Microsoft.EntityFrameworkCore.Sqlite" />
                 <PackageReference Include="Aspire.StackExchange.Redis" Condition="{name != "lowest"}" />
@@ -89,11 +90,13 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
         await using var app = ServiceProcess.StartDotNet(Path.Combine(project, "out", "App.dll"), new Dictionary<string, string?>
         {
             ["ConnectionStrings__redis"] = servers.ConnectionString,
-            ["ConnectionStrings__shop"] = $"Data Source={Path.Combine(project, "shop.db")}",
+            ["ConnectionStrings__orders"] = $"Data Source={Path.Combine(project, "orders.db")}",
+            ["ConnectionStrings__stock"] = $"Data Source={Path.Combine(project, "stock.db")}",
             ["ASPNETCORE_URLS"] = url,
         });
         using var http = new HttpClient { BaseAddress = new Uri(url) };
-        await Eventually.HoldsAsync(async () => Assert.Equal("100", await http.GetStringAsync("/stock")), "the service answers");
+        await Eventually.HoldsAsync(() => http.PostAsync("/sign-in?tenant=north&user=ann", content: null), "the service answers");
+        Assert.Equal("100", await http.GetStringAsync("/stock"));
         (await http.PostAsync("/orders?quantity=3", content: null)).EnsureSuccessStatusCode();
         await Eventually.HoldsAsync(async () => Assert.Equal("97", await http.GetStringAsync("/stock")), "the event is handled");
 

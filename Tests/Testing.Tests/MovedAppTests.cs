@@ -1,4 +1,8 @@
+using System.Net;
+using System.Net.Http.Json;
+using AspireRedis.Coordination;
 using AspireRedis.Harness;
+using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Mvc.Testing;
 using Microsoft.AspNetCore.TestHost;
 using Microsoft.Extensions.DependencyInjection;
@@ -8,29 +12,141 @@ using MovedApp;
 namespace AspireRedis.Testing.Tests;
 
 /// <summary>Tests the sample of docs/guides/move-an-application.md with SQLite, and without Redis.</summary>
-public sealed class MovedAppTests
+public sealed class MovedAppTests : IDisposable
 {
+    private readonly TemporaryDirectory _directory = new();
+    private readonly WebApplicationFactory<OrdersDb> _factory = new();
+    private WebApplicationFactory<OrdersDb> _app = null!;
+
+    private InMemoryRedis Redis => _app.Services.GetRequiredService<InMemoryRedis>();
+
     [Fact]
     public async Task Existing_handlers_take_effect_once_and_the_job_cancels_each_order_once()
     {
-        using var directory = new TemporaryDirectory();
-        await using var factory = new WebApplicationFactory<ShopDb>();
-        await using var app = factory.WithWebHostBuilder(host => host
-            .UseSetting("ConnectionStrings:shop", $"Data Source={Path.Combine(directory.Path, "shop.db")};Pooling=false")
-            .ConfigureTestServices(services => services
-                .UseInMemoryRedis()
-                .AddLogging(logging => logging.ClearProviders())
-                .AddSingleton<TimeProvider>(new TestClock())));
-        using var http = app.CreateClient();
-        var redis = app.Services.GetRequiredService<InMemoryRedis>();
-        redis.DeliverEventsTwice = true;
+        Start();
+        using var http = await SignInAsync("north", "ann");
+        Redis.DeliverEventsTwice = true;
 
         var responses = await Task.WhenAll(Enumerable.Range(0, 8).Select(_ => http.PostAsync("/orders?quantity=2", content: null)));
-        await redis.AdvanceAsync(TimeSpan.FromMinutes(20));
+        await Redis.AdvanceAsync(TimeSpan.FromMinutes(20));
 
         Assert.All(responses, response => response.EnsureSuccessStatusCode());
         Assert.Equal("84", await http.GetStringAsync("/stock"));
-        Assert.Equal(Enumerable.Range(1, 8), redis.Published<OrderCancelled>().Select(cancelled => cancelled.OrderId).Order());
-        Assert.Empty(redis.DeadLetters());
+        Assert.Equal(Enumerable.Range(1, 8), Redis.Published<OrderCancelled>().Select(cancelled => cancelled.OrderId).Order());
+        Assert.Empty(Redis.DeadLetters());
+    }
+
+    [Fact]
+    public async Task Tenant_and_user_pass_from_the_sign_in_through_events_a_timer_and_a_process()
+    {
+        Start();
+        using var north = await SignInAsync("north", "ann");
+        using var south = await SignInAsync("south", "bob");
+
+        await north.PostAsync("/orders?quantity=2", content: null);
+        await south.PostAsync("/orders?quantity=5", content: null);
+        await Redis.AdvanceAsync(TimeSpan.FromMinutes(20));
+
+        foreach (var (http, user, quantity) in new[] { (north, "ann", 2), (south, "bob", 5) })
+        {
+            var purchase = Assert.Single((await http.GetFromJsonAsync<Purchase[]>("/purchases"))!);
+            var audit = await http.GetFromJsonAsync<string[]>("/audit");
+            Assert.Equal((user, quantity), (purchase.CausedBy, purchase.Quantity));
+            Assert.Equal(100 - quantity, await http.GetFromJsonAsync<int>("/stock"));
+            Assert.Equal(["OrderCancelled by a job", $"OrderPlaced by {user}", $"StockTaken by {user}"], audit!.Order());
+        }
+    }
+
+    [Fact]
+    public async Task Event_and_process_without_a_tenant_fail()
+    {
+        Start();
+
+        await _app.Services.GetRequiredService<IRedisStore>().WriteAsync(tx =>
+        {
+            tx.Publish(new RestockDue(Guid.NewGuid(), 1));
+            tx.Start("7", new Restock(1));
+        });
+        await Redis.WaitUntilIdleAsync();
+
+        var process = await _app.Services.GetRequiredService<IProcesses>().GetAsync<Restock>("7");
+        Assert.Contains("has no tenant", Assert.Single(Redis.DeadLetters()).Reason);
+        Assert.Contains("has no tenant", process!.UndoReason);
+    }
+
+    [Fact]
+    public async Task Bus_of_another_module_raises_an_alarm()
+    {
+        Start(services => services.AddScoped<IEventBus<OrdersDb>, WrongBus<StockDb>>());
+        using var http = await SignInAsync("north", "ann");
+
+        (await http.PostAsync("/orders?quantity=2", content: null)).EnsureSuccessStatusCode();
+
+        var alarm = await Assert.ThrowsAsync<InvalidOperationException>(() => Redis.WaitUntilIdleAsync());
+        Assert.Matches("OrdersDb saved data, but StockDb .* bus of its own", alarm.Message);
+        Assert.Equal("Degraded", await http.GetStringAsync("/health"));
+    }
+
+    [Fact]
+    public async Task Request_that_reports_a_failure_raises_no_alarm()
+    {
+        Start(services => services.AddHttpContextAccessor().AddScoped<IEventBus<OrdersDb>>(provider =>
+        {
+            provider.GetRequiredService<IHttpContextAccessor>().HttpContext!.Response.StatusCode = StatusCodes.Status409Conflict;
+            return new WrongBus<StockDb>(provider.GetRequiredService<IEventBus<StockDb>>());
+        }));
+        using var http = await SignInAsync("north", "ann");
+
+        using var response = await http.PostAsync("/orders?quantity=2", content: null);
+
+        await Redis.WaitUntilIdleAsync();
+        Assert.Equal(HttpStatusCode.Conflict, response.StatusCode);
+        Assert.Equal("Healthy", await http.GetStringAsync("/health"));
+    }
+
+    [Fact]
+    public async Task Handler_with_the_bus_of_another_module_commits_nothing_and_names_both_contexts()
+    {
+        Start(services => services
+            .AddScoped<IEventBus<StockDb>, WrongBus<OrdersDb>>()
+            .Configure<ConsumerGroupOptions>("stock", group => group.MaxDeliveries = 1));
+        using var http = await SignInAsync("north", "ann");
+
+        await http.PostAsync("/orders?quantity=2", content: null);
+        await Redis.WaitUntilIdleAsync();
+
+        Assert.Matches("OrdersDb.*StockDb", Assert.Single(Redis.DeadLetters()).Reason);
+        Assert.Equal("100", await http.GetStringAsync("/stock"));
+    }
+
+    public void Dispose()
+    {
+        _app.Dispose();
+        _factory.Dispose();
+        _directory.Dispose();
+    }
+
+    private void Start(Action<IServiceCollection>? change = null)
+    {
+        _app = _factory.WithWebHostBuilder(host => host
+            .UseSetting("ConnectionStrings:orders", $"Data Source={Path.Combine(_directory.Path, "orders.db")};Pooling=false")
+            .UseSetting("ConnectionStrings:stock", $"Data Source={Path.Combine(_directory.Path, "stock.db")};Pooling=false")
+            .ConfigureTestServices(services =>
+            {
+                services.UseInMemoryRedis().AddLogging(logging => logging.ClearProviders()).AddSingleton<TimeProvider>(new TestClock());
+                change?.Invoke(services);
+            }));
+    }
+
+    private async Task<HttpClient> SignInAsync(string tenant, string user)
+    {
+        var http = _app.CreateClient();
+        (await http.PostAsync($"/sign-in?tenant={tenant}&user={user}", content: null)).EnsureSuccessStatusCode();
+        return http;
+    }
+
+    private sealed class WrongBus<TDb>(IEventBus<TDb> other) : IEventBus<OrdersDb>, IEventBus<StockDb>
+    {
+        public Task PublishAsync(IntegrationEvent message) => other.PublishAsync(message);
     }
 }

@@ -1,46 +1,63 @@
-using AspireRedis.Coordination;
-using MediatR;
-using Microsoft.EntityFrameworkCore;
+using System.Security.Claims;
 
 namespace MovedApp;
 
-/// <summary>A service that has moved from a message bus to Redis; see docs/guides/move-an-application.md.</summary>
+/// <summary>A service with two modules and tenants that has moved to Redis; see docs/guides/move-an-application.md.</summary>
 /// <remarks>Run: ConnectionStrings__redis=localhost:6379 dotnet run --project samples/MovedApp</remarks>
 internal static class Startup
 {
     public static async Task Main(string[] args)
     {
         var builder = WebApplication.CreateBuilder(args);
-        builder.Services.AddDbContext<ShopDb>(
-            options => options.UseSqlite(builder.Configuration.GetConnectionString("shop") ?? "Data Source=shop.db"));
-        builder.Services.AddMediatR(mediator => mediator
-            .RegisterServicesFromAssemblyContaining<PlaceOrder>()
-            .AddOpenBehavior(typeof(TransactionBehavior<,>)));
+        builder.Services.AddMediatR(mediator => mediator.RegisterServicesFromAssemblyContaining<PlaceOrder>());
+        builder.Services.AddAuthorization().AddAuthentication().AddCookie();
 
         #region setup
-        var redis = builder.AddRedisCoordination(configureSettings: settings => settings.StaysReadyWithoutRedis = true)
-            .AddOutboxAndInbox<ShopDb>("shop");
-        builder.Services.AddScoped<IEventBus, OutboxEventBus>();
+        var redis = builder.AddRedisCoordination(configureSettings: settings => settings.StaysReadyWithoutRedis = true);
         #endregion
 
-        #region subscribe
-        redis.AddSubscription<OrderPlaced, OrderPlacedHandler>("stock");
+        #region tenants
+        redis.AddHeaderSource<CallerHeaders>().AddMiddleware<CallerMiddleware>();
         #endregion
 
-        #region schedule
-        redis.AddRecurringJob<CancelUnpaidOrders>("cancel-unpaid-orders", "* * * * *");
-        #endregion
+        redis.AddOrders(builder.Configuration.GetConnectionString("orders") ?? "Data Source=orders.db");
+        redis.AddStock(builder.Configuration.GetConnectionString("stock") ?? "Data Source=stock.db");
 
         var app = builder.Build();
-        app.MapPost("/orders", (int quantity, ISender sender) => sender.Send(new PlaceOrder(quantity)));
-        app.MapGet("/stock", (ShopDb db) => db.Stock.Select(stock => stock.Available).SingleAsync());
+
+        #region sign-in
+        app.UseAuthentication();
+        app.UseAuthorization();
+        app.Use(async (context, next) =>
+        {
+            if (context.User.FindFirstValue("tenant") is { } tenant)
+            {
+                Caller.Current = new Caller(tenant, context.User.FindFirstValue(ClaimTypes.NameIdentifier));
+            }
+
+            await next(context);
+        });
+        #endregion
+
         app.MapHealthChecks("/health");
+        app.MapPost("/sign-in", SignIn);
+        var signedIn = app.MapGroup("").RequireAuthorization();
+        signedIn.MapOrders();
+        signedIn.MapStock();
 
         await using (var scope = app.Services.CreateAsyncScope())
         {
-            await scope.ServiceProvider.GetRequiredService<ShopDb>().Database.EnsureCreatedAsync();
+            await scope.ServiceProvider.GetRequiredService<OrdersDb>().Database.EnsureCreatedAsync();
+            await scope.ServiceProvider.GetRequiredService<StockDb>().Database.EnsureCreatedAsync();
         }
 
         await app.RunAsync();
+    }
+
+    // This stands for your identity provider. It checks no password, so do not copy it.
+    private static IResult SignIn(string tenant, string user)
+    {
+        var identity = new ClaimsIdentity([new("tenant", tenant), new(ClaimTypes.NameIdentifier, user)], "sample");
+        return Results.SignIn(new ClaimsPrincipal(identity));
     }
 }

@@ -1,6 +1,7 @@
 using AspireRedis.AspNetCore;
 using AspireRedis.AspNetCore.Idempotency;
 using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -88,6 +89,9 @@ public static class RedisClientBuilderExtensions
         {
             IdempotentRequest.AddTo(redis);
             builder.Services.AddSingleton(CreateHealthProbe);
+
+            // It must be the outermost filter, because other middleware may save at the end of a request.
+            builder.Services.Insert(0, ServiceDescriptor.Singleton<IStartupFilter, RequestObserver>());
         }
 
         BindOptions(builder.Services);

@@ -22,6 +22,9 @@ internal sealed class ConnectionEvents
     /// <summary>Gets or sets the id of the last transaction that a context has started on this connection.</summary>
     public Guid? LatestTransaction { get; set; }
 
+    /// <summary>Gets or sets the outcome of that transaction.</summary>
+    public TransactionOutcome? LatestOutcome { get; set; }
+
     /// <summary>Gets or sets the id of a transaction in which a context was disposed with unsaved events.</summary>
     public Guid? IncompleteTransaction { get; set; }
 
@@ -35,11 +38,18 @@ internal sealed class ConnectionEvents
     public static ConnectionEvents Of(DbContext database)
         => s_all.GetValue(database.Database.GetDbConnection(), _ => new ConnectionEvents());
 
+    /// <summary>Returns the outcome of a context's transaction; null if it has none, or if no context has started it.</summary>
+    public static TransactionOutcome? OpenTransactionOf(DbContext database)
+        => database.Database.IsRelational() && database.Database.CurrentTransaction is not null ? Of(database).LatestOutcome : null;
+
     public IEnumerable<PendingEvents> ContextsIn(DbTransaction transaction)
         => Contexts.Where(events => events.DbTransaction == transaction);
 
-    public void WakeRelays()
+    public void OnCommitted()
     {
+        LatestOutcome?.IsCommitted = true;
+        ObservedWork.Current?.NoteSavedData(LatestOutcome?.Writers ?? []);
+        LatestOutcome = null;
         foreach (var outbox in WrittenOutboxes)
         {
             outbox.WakeRelay();

@@ -49,10 +49,13 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     /// <remarks>It outlives the relay's lease. Otherwise, each new relay would repeat rows that cannot be deleted.</remarks>
     public List<RelayBatch> Batches { get; } = [];
 
-    /// <summary>Gets the tables in which contexts have saved events. The health check compares them with the relay's.</summary>
-    public ConcurrentDictionary<string, bool> WrittenTables { get; } = new();
+    public RelayedTable Table => field ??= new RelayedTable(this);
 
-    protected abstract Type ContextType { get; }
+    public LostEvents LostEvents => LazyInitializer.EnsureInitialized(ref field, () => new LostEvents(this));
+
+    public abstract Type ContextType { get; }
+
+    public string? TakeLoss() => LostEvents.Take();
 
     public void WakeRelay() => (HasRelay ? LocalWakeUps : RemoteWakeUps).Writer.TryWrite(true);
 
@@ -143,17 +146,6 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
         (database, token) => database.NewRows(name).Concat(database.DueRetries(name, Now)).AnyAsync(token),
         cancellationToken);
 
-    public static string TableOf(DbContext database)
-    {
-        var table = database.Set<OutboxEvent>().EntityType.GetSchemaQualifiedTableName();
-        var connection = database.Database.GetDbConnection();
-
-        // Every SQLite database has the name "main".
-        var isSqlite = database.Database.ProviderName == "Microsoft.EntityFrameworkCore.Sqlite";
-        var location = isSqlite ? connection.DataSource : connection.Database;
-        return $"{location}.{table}";
-    }
-
     private static Channel<bool> CreateSignal()
         => Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 }
@@ -163,7 +155,7 @@ internal sealed class Outbox<TContext>(string name, OutboxOptions options, strin
     : Outbox(name, options, connectionName, services)
     where TContext : DbContext
 {
-    protected override Type ContextType => typeof(TContext);
+    public override Type ContextType => typeof(TContext);
 }
 
 /// <summary>The channel message that announces a commit to the relay.</summary>

@@ -44,6 +44,7 @@ public static class OutboxBuilderExtensions
         redis.AddLeaderService<OutboxRelay<TContext>>($"outbox:{name}", lease => lease.Ttl = options.LeaseTtl);
         services.AddSingleton(provider => new Outbox<TContext>(name, options, redis.ConnectionName, provider));
         services.AddSingleton<IOutbox>(OutboxOf);
+        services.TryAddSingleton<IWorkObserver, ObservedWork.Observer>();
         services.AddSingleton<IInbox>(provider => new Inbox(OutboxOf(provider)));
         services.AddHostedService<OutboxMonitor<TContext>>();
         services.ConfigureDbContext<TContext>((provider, database) =>

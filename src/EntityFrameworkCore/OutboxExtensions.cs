@@ -117,6 +117,14 @@ public static class OutboxExtensions
     {
         var events = PendingEvents.Of(database);
         var isDeclared = isRepeatable || SqlCommit.Includes(database);
+        if (!isDeclared && SqlCommit.RunningContext is { } committing && committing != database)
+        {
+            throw Misuse.Create(
+                $"The event was added to a {database.GetType().Name}, but the final commit saves another context, a "
+                + $"{committing.GetType().Name}. Publish on the context that you pass to CommitAsync. "
+                + "Each context needs an event bus of its own.");
+        }
+
         if (UnitOfWork.Current is not null && !isDeclared)
         {
             throw Misuse.Create(

@@ -50,6 +50,12 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
     private bool _hasFailed;
     private bool _isSaveRolledBack;
 
+    // The request or attempt in which the last row was added; null if there was none.
+    private ObservedWork? _work;
+
+    // True if an interceptor has added the unsaved rows after their data was committed.
+    private bool _followsCommittedData;
+
     public Outbox Outbox { get; } = options.FindExtension<OutboxOptionsExtension>()!.Outbox;
 
     public DbContext Context => _database;
@@ -106,6 +112,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         Track(row);
         JoinConnection(hasTransaction: DbTransaction is not null);
         _addedIn = OpenTransaction;
+        NoteInWork(row);
         _startedAfterAdding = null;
         _hasFailed = false;
         _savingIn = null;
@@ -156,14 +163,24 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
             "Events need a transaction, but AutoTransactionBehavior prevents it. Begin a transaction first.");
         _isSaveRolledBack = false;
         GuardAmbientTransaction();
+        ExcuseUnsaved();
         _unsaved.Clear();
-        Outbox.WrittenTables.GetOrAdd(Outbox.TableOf(_database), true);
         ConnectionEvents.Of(_database).WrittenOutboxes.Add(Outbox);
         AmbientTransaction?.TransactionCompleted += (_, _) => Outbox.WakeRelay();
 
         var isSerializable = DbTransaction?.IsolationLevel == System.Data.IsolationLevel.Serializable
             || AmbientTransaction?.IsolationLevel == IsolationLevel.Serializable;
         return KeyLocks.CreateCommand(_database, save, _rows, isSerializable);
+    }
+
+    /// <inheritdoc cref="RelayedTable.CheckAsync"/>
+    public Task CheckTableAsync() => IsSaving ? Outbox.Table.CheckAsync(_database) : Task.CompletedTask;
+
+    /// <summary>Keeps the unsaved events from counting as lost, because they are being saved, or their work has failed.</summary>
+    public void ExcuseUnsaved()
+    {
+        _work?.Forget(_unsaved);
+        _followsCommittedData = false;
     }
 
     /// <summary>Notes that <c>SaveChanges</c> has failed or was cancelled.</summary>
@@ -175,6 +192,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
             PreventCommit(_savingIn);
         }
 
+        ExcuseUnsaved();
         _hasFailed = true;
         _savingIn = null;
     }
@@ -187,6 +205,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         // A failing SaveChanges returns to a savepoint of its own, and may be repeated.
         if (!IsSaving)
         {
+            ExcuseUnsaved();
             _addedIn = s_rolledBack;
             _partlySavedIn = null;
         }
@@ -199,6 +218,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
     public void DiscardChanges()
     {
         _database.ChangeTracker.Clear();
+        ExcuseUnsaved();
         _unsaved.Clear();
     }
 
@@ -223,6 +243,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         _rows.Clear();
         _connection?.Contexts.Remove(this);
         _connection = null;
+        _work = null;
         _guard = null;
         _partlySavedIn = null;
         _savingIn = null;
@@ -250,6 +271,17 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
 
         _rows.Add(row);
         _unsaved.Add(row);
+    }
+
+    private void NoteInWork(OutboxEvent row)
+    {
+        _work = ObservedWork.Current;
+
+        // An ambient transaction does not commit with an unsaved event.
+        if (AmbientTransaction is null)
+        {
+            _work?.NoteEvent(row, Outbox, ConnectionEvents.OpenTransactionOf(_database));
+        }
     }
 
     private void PrepareSaves()
@@ -314,6 +346,13 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         }
 
         _unsaved.ExceptWith(rows);
+        var isLossCertain = _followsCommittedData;
+        _followsCommittedData = false;
+        if (isLossCertain && _work is null)
+        {
+            Outbox.LostEvents.Report(rows, [_database.GetType()]);
+            return;
+        }
 
         // After a failed SaveChanges, the application has got the exception, and the data is discarded too.
         Outbox.Logger.Log(
@@ -344,6 +383,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
 
         // An interceptor of the application may have added an event after the save.
         _guard?.IsSaved = !HasUnsaved;
+        _followsCommittedData = HasUnsaved && OpenTransaction is null && e.EntitiesSavedCount > 0;
     }
 
     /// <summary>The transactions that a context's events belonged to at one moment.</summary>

@@ -13,7 +13,9 @@ internal sealed class SaveInterceptor : DbCommandInterceptor, ISaveChangesInterc
     public override InterceptionResult<DbDataReader> ReaderExecuting(
         DbCommand command, CommandEventData eventData, InterceptionResult<DbDataReader> result)
     {
-        using var locking = BeginSave(command, eventData);
+        var events = FindSaving(eventData);
+        using var locking = events?.BeginSave(command);
+        events?.CheckTableAsync().GetAwaiter().GetResult();
         locking?.ExecuteNonQuery();
         return result;
     }
@@ -24,7 +26,13 @@ internal sealed class SaveInterceptor : DbCommandInterceptor, ISaveChangesInterc
         InterceptionResult<DbDataReader> result,
         CancellationToken cancellationToken = default)
     {
-        using var locking = BeginSave(command, eventData);
+        if (FindSaving(eventData) is not { } events)
+        {
+            return result;
+        }
+
+        using var locking = events.BeginSave(command);
+        await events.CheckTableAsync().ConfigureAwait(false);
         if (locking is not null)
         {
             await locking.ExecuteNonQueryAsync(cancellationToken).ConfigureAwait(false);
@@ -46,8 +54,6 @@ internal sealed class SaveInterceptor : DbCommandInterceptor, ISaveChangesInterc
     public Task SaveChangesFailedAsync(DbContextErrorEventData eventData, CancellationToken cancellationToken)
         => SaveChangesCanceledAsync(eventData, cancellationToken);
 
-    private static DbCommand? BeginSave(DbCommand command, CommandEventData eventData)
-        => eventData.CommandSource == CommandSource.SaveChanges
-            ? PendingEvents.Find(eventData.Context)?.BeginSave(command)
-            : null;
+    private static PendingEvents? FindSaving(CommandEventData eventData)
+        => eventData.CommandSource == CommandSource.SaveChanges ? PendingEvents.Find(eventData.Context) : null;
 }

@@ -32,6 +32,9 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
     /// <summary>Gets a value indicating whether the calling code is inside a final commit.</summary>
     public static bool IsRunning => s_current.Value is { _stage: not Stage.Outside };
 
+    /// <summary>Gets the context of the final commit that the calling code is inside; null if there is none.</summary>
+    public static DbContext? RunningContext => IsRunning ? s_current.Value!.Context : null;
+
     /// <summary>Gets the id by which this call recognizes its own row.</summary>
     public Guid CommitId { get; } = Guid.NewGuid();
 

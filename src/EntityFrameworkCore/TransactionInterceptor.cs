@@ -13,7 +13,7 @@ internal sealed class TransactionInterceptor<TContext>
     where TContext : DbContext
 {
     public void Configure(IServiceProvider serviceProvider, DbContextOptionsBuilder optionsBuilder)
-        => optionsBuilder.AddInterceptors(this);
+        => optionsBuilder.AddInterceptors(this, SavedDataInterceptor.Instance);
 
     public InterceptionResult ConnectionOpening(DbConnection connection, ConnectionEventData eventData, InterceptionResult result)
     {
@@ -25,6 +25,7 @@ internal sealed class TransactionInterceptor<TContext>
     {
         var events = ConnectionEvents.Of(eventData.Context!);
         events.LatestTransaction = eventData.TransactionId;
+        events.LatestOutcome = new TransactionOutcome();
         events.WatchSaves(eventData.Context!);
 
         // Npgsql reuses the object, so a context that has joined the previous transaction would not notice its end.
@@ -55,7 +56,7 @@ internal sealed class TransactionInterceptor<TContext>
     }
 
     public void TransactionCommitted(DbTransaction transaction, TransactionEndEventData eventData)
-        => ConnectionEvents.Of(eventData.Context!).WakeRelays();
+        => ConnectionEvents.Of(eventData.Context!).OnCommitted();
 
     public void RolledBackToSavepoint(DbTransaction transaction, TransactionEventData eventData)
     {

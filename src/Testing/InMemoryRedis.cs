@@ -64,6 +64,7 @@ public sealed class InMemoryRedis
     /// <exception cref="TimeoutException">
     /// Work was still running after <see cref="IdleTimeout"/>. The message names it.
     /// </exception>
+    /// <exception cref="InvalidOperationException">The application has saved data in SQL, and discarded an unsaved event.</exception>
     public async Task WaitUntilIdleAsync(CancellationToken cancellationToken = default)
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
@@ -94,6 +95,7 @@ public sealed class InMemoryRedis
                 else if (!changed.IsCompleted || !Outboxes.Any())
                 {
                     // Otherwise, a relay may have started a handler during the queries.
+                    ThrowIfEventsWereLost();
                     return;
                 }
             }
@@ -233,6 +235,15 @@ public sealed class InMemoryRedis
     // With Redis, a timer does this. Here, that timer would slow down each test that advances the clock by days.
     private Task CheckMigrationsAsync(CancellationToken cancellationToken)
         => Task.WhenAll(State.RunningHosts.Select(host => host.Migrations.CheckAsync(cancellationToken)));
+
+    private void ThrowIfEventsWereLost()
+    {
+        var losses = Outboxes.Select(outbox => outbox.TakeLoss()).OfType<string>().ToList();
+        if (losses.Count > 0)
+        {
+            throw new InvalidOperationException(string.Join(' ', losses));
+        }
+    }
 
     /// <summary>Returns an outbox that has due events, and wakes its relay; null if there is none.</summary>
     private async Task<IOutbox?> WakeBusyOutboxAsync(CancellationToken cancellationToken)

@@ -19,6 +19,13 @@ internal sealed class Worker(IDbContextFactory<Ledger> ledgers, IConfiguration s
     {
         var builder = Host.CreateApplicationBuilder(args);
         builder.Logging.SetMinimumLevel(LogLevel.Warning).AddFilter("Microsoft.EntityFrameworkCore", LogLevel.None);
+        if (builder.Configuration.GetConnectionString("tenants") is { } tenants)
+        {
+            TenantService.Add(builder.Services, tenants);
+            builder.Build().Run();
+            return;
+        }
+
         builder.Services.AddPooledDbContextFactory<Ledger>(options => options.UseNpgsql(
             builder.Configuration.GetConnectionString("ledger"),
             npgsql => npgsql.EnableRetryOnFailure(3, TimeSpan.FromSeconds(1), null)));

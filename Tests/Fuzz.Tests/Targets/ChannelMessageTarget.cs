@@ -14,7 +14,7 @@ internal sealed partial class ChannelMessageTarget : IFuzzTarget
     {
         try
         {
-            var (message, id, _) = ChannelEnvelope.Read(s_topic, input);
+            var (message, id, _, _) = ChannelEnvelope.Read(s_topic, input);
             var written = ChannelEnvelope.Write(s_topic, message, id, null);
             FindingException.ThrowUnlessSame(message, ChannelEnvelope.Read(s_topic, written).Message);
         }

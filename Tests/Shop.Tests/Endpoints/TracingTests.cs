@@ -90,6 +90,7 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
         using var request = new HttpRequestMessage(HttpMethod.Post,
             $"{shop.Orders}/orders") { Content = JsonContent.Create(OrderRequest.For("traced")) };
         request.Headers.Add("traceparent", $"00-{trace}-{caller}-01");
+        request.Headers.Add("baggage", "visitor=forged");
         // Only an order that waits has a span for the lock.
         var held = await shop.InventoryInstance.Get<ILeaseProvider>()
             .AcquireAsync(shop.InventoryInstance.Get<ShopPartitions>().StockLockOf("traced"));
@@ -119,6 +120,7 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
         // A batch has a trace of its own, which links to the traces of its events.
         await Eventually.TrueAsync(() => shop.LinksTo(trace).Contains("process events:order-paid"), "the stock's batch links to the order");
         Assert.All(spans.Values, span => Assert.NotEqual(ActivityStatusCode.Error, span.Status));
+        Assert.All(spans.Values, span => Assert.Empty(span.Baggage));
         // Personal data does not belong in telemetry.
         Assert.All(spans.Values, span => Assert.DoesNotContain(span.TagObjects,
             tag => $"{tag.Value}".Contains("anna@example.org", StringComparison.Ordinal)));

@@ -17,6 +17,7 @@ internal sealed class DeploymentRoot
 {
     private readonly IServiceProvider _application;
     private readonly IServiceScopeFactory _scopes;
+    private readonly WorkPipeline _pipeline;
     private readonly JobEnvironment _jobEnvironment;
 
     // The consumers are created on first use, because they need the services of a host.
@@ -36,6 +37,8 @@ internal sealed class DeploymentRoot
     {
         _application = application;
         _scopes = application.GetRequiredService<IServiceScopeFactory>();
+        var middleware = application.GetKeyedServices<MiddlewareRegistration>(id.Name).Distinct();
+        _pipeline = new WorkPipeline([.. middleware], application.GetService<IWorkObserver>());
         _consumers = new(CreateConsumers);
 
         Id = id;
@@ -54,6 +57,7 @@ internal sealed class DeploymentRoot
         {
             // The processes need the store, so they are created after it.
             ProcessWriterOf = state => Processes!.WriterOf(state),
+            Headers = new OutgoingHeaders(() => [.. application.GetKeyedServices<IHeaderSource>(id.Name)]),
         };
         Processes = new ProcessClient(Store, application.GetKeyedServices<ProcessDefinition>(id.Name));
 
@@ -63,7 +67,7 @@ internal sealed class DeploymentRoot
         JobStore = new JobStore(Store, application.GetRequiredKeyedService<IJobClock>(id.Name), jobs, Logger<JobStore>());
         var alarms = new JobAlarms(Clock, Logger<JobAlarms>());
         _jobEnvironment = new JobEnvironment(
-            JobStore, alarms, backend.Region, leases, Store, backend.ConsumerGroups, _scopes, Clock, Logger<JobHandler>());
+            JobStore, alarms, backend.Region, leases, Store, backend.ConsumerGroups, _scopes, _pipeline, Clock, Logger<JobHandler>());
         JobService = new JobService(_jobEnvironment, backend.CreateQueue, application.GetService<IHostApplicationLifetime>());
         Jobs = new RecurringJobs(JobService, JobStore);
         Migrations = new RecordMigrations(
@@ -154,6 +158,7 @@ internal sealed class DeploymentRoot
         Logger<Consumer>(),
         OptionsOf,
         _scopes,
+        _pipeline,
         _application.GetService<IHostApplicationLifetime>());
 
     private ConsumerGroupOptions OptionsOf(string group)

@@ -232,6 +232,27 @@ public sealed class RedisCoordinationBuilder
         return this;
     }
 
+    /// <summary>Adds middleware around each event handler, job and step. The first one that you add is the outermost.</summary>
+    /// <typeparam name="TMiddleware">The middleware. It is a scoped service, unless you have registered it.</typeparam>
+    /// <remarks>Adding the same class again has no effect, so each module may do it. See docs/guides/middleware.md.</remarks>
+    public RedisCoordinationBuilder AddMiddleware<[DynamicallyAccessedMembers(Constructors)] TMiddleware>()
+        where TMiddleware : class, IWorkMiddleware
+    {
+        Services.TryAddScoped<TMiddleware>();
+        Services.AddKeyedSingleton(ConnectionName, new MiddlewareRegistration(typeof(TMiddleware)));
+        return this;
+    }
+
+    /// <summary>Adds a source of headers for each event, timer, start and signal, from transactions and from the SQL outbox.</summary>
+    /// <typeparam name="TSource">The source. It is a singleton, so it cannot use scoped services.</typeparam>
+    /// <inheritdoc cref="AddMiddleware" path="/remarks"/>
+    public RedisCoordinationBuilder AddHeaderSource<[DynamicallyAccessedMembers(Constructors)] TSource>()
+        where TSource : class, IHeaderSource
+    {
+        Services.TryAddEnumerable(ServiceDescriptor.KeyedSingleton<IHeaderSource, TSource>(ConnectionName));
+        return this;
+    }
+
     internal void ConfigureGroup(string group, Action<ConsumerGroupOptions> configure)
         => Services.Configure(Services.IdOf(ConnectionName).OptionsNameOf(group), configure);
 

@@ -30,7 +30,7 @@ internal static class ChannelEnvelope
     }
 
     /// <exception cref="StreamDecodeException">The payload is not a valid message for this channel.</exception>
-    public static (object Message, string Id, ActivityContext Publisher) Read(
+    public static (object Message, string Id, ActivityContext Publisher, string? Baggage) Read(
         ChannelType channel,
         ReadOnlyMemory<byte> payload)
     {
@@ -49,7 +49,7 @@ internal static class ChannelEnvelope
             var traceParent = ReadText(root, StreamFields.TraceParent);
             var traceState = ReadText(root, StreamFields.TraceState);
             ActivityContext.TryParse(traceParent, traceState, isRemote: true, out var context);
-            return (value, ReadText(root, StreamFields.EventId) ?? "", context);
+            return (value, ReadText(root, StreamFields.EventId) ?? "", context, ReadText(root, TraceBaggage.Field));
         }
         catch (Exception e) when (e is JsonException
             or KeyNotFoundException

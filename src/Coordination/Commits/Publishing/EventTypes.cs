@@ -105,7 +105,8 @@ internal sealed class EventTypes
                 throw new InvalidOperationException(
                     $"The handler of {handledBase.Name} would never get the event {declared}. To deliver it there, add "
                     + $"[JsonDerivedType(typeof({declared.Name}), \"{declared.Name}\")] to {handledBase.Name}. "
-                    + $"To keep it in a stream of its own, call ConfigureEvent<{declared.Name}>.");
+                    + $"To keep it in a stream of its own, call ConfigureEvent<{declared.Name}>. "
+                    + "For a handler of all events, add it once for each event type; see docs/guides/move-an-application.md.");
             }
 
             if (!_types.TryGetValue(declared, out var added))

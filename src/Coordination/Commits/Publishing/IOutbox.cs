@@ -9,4 +9,7 @@ internal interface IOutbox
     Task<bool> HasDueEventsAsync(CancellationToken cancellationToken);
 
     void WakeRelay();
+
+    /// <summary>Describes the last events that the application did not save with their data, once; null if there are none.</summary>
+    string? TakeLoss();
 }

@@ -58,13 +58,14 @@ internal static class StreamFields
     internal static readonly RedisValue RawOccurredAt = Raw(OccurredAt);
     internal static readonly RedisValue RawTraceParent = Raw(TraceParent);
     internal static readonly RedisValue RawTraceState = Raw(TraceState);
+    internal static readonly RedisValue RawBaggage = Raw(TraceBaggage.Field);
+    internal static readonly RedisValue RawHeaders = Raw(Headers);
     internal static readonly RedisValue RawOnlyFor = Raw(OnlyFor);
     internal static readonly RedisValue RawFairnessKey = Raw(FairnessKey);
     internal static readonly RedisValue RawOrderingHash = Raw(OrderingHash);
     internal static readonly RedisValue RawJson = Raw(Json);
     internal static readonly IReadOnlyDictionary<string, string> NoHeaders = ReadOnlyDictionary<string, string>.Empty;
     private static readonly RedisValue s_rawPacked = Raw(Packed);
-    private static readonly RedisValue s_rawHeaders = Raw(Headers);
 
     internal static void AddMetadata(
         List<RedisValue> fields,
@@ -86,14 +87,14 @@ internal static class StreamFields
     {
         if (headers is { Count: > 0 })
         {
-            fields.AddRange([s_rawHeaders, JsonSerializer.SerializeToUtf8Bytes(headers, HeadersJson.Default.Headers)]);
+            fields.AddRange([RawHeaders, JsonSerializer.SerializeToUtf8Bytes(headers, HeadersJson.Default.Headers)]);
         }
     }
 
     /// <exception cref="StreamDecodeException">The headers are not a JSON object of strings.</exception>
     internal static IReadOnlyDictionary<string, string> HeadersOf(NameValueEntry[] fields)
     {
-        var json = Find(fields, s_rawHeaders);
+        var json = Find(fields, RawHeaders);
         if (json.IsNull)
         {
             return NoHeaders;
@@ -111,7 +112,7 @@ internal static class StreamFields
 
     internal static bool IsMetadata(string name)
     {
-        return name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState
+        return name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState or TraceBaggage.Field
             or Headers or OnlyFor or Json or Packed or FairnessKey or OrderingHash;
     }
 

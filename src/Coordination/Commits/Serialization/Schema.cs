@@ -204,7 +204,7 @@ internal sealed class Schema
             {
                 throw CreateSchemaException(
                     $"{path}.{name}",
-                    "Give it a public setter, or a parameter in the only constructor or the one with [JsonConstructor]. "
+                    "Give it a public setter or init, or a parameter in the only constructor or the one with [JsonConstructor]. "
                     + "A backing field needs the name of its property. Add [JsonInclude] to a private setter or field, "
                     + "or [JsonIgnore] if it need not be stored.");
             }

@@ -28,6 +28,8 @@ internal sealed partial class RedisStore(
     /// <summary>Gets the function that returns the writer for the state type of a process.</summary>
     public required Func<RecordType, IProcessWriter> ProcessWriterOf { get; init; }
 
+    public OutgoingHeaders Headers { get; init; } = new(() => []);
+
     public TimeProvider Clock => clock;
 
     public TransactionQueue Queue { get; } = new(storage);

@@ -86,7 +86,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             ArgumentException.ThrowIfNullOrWhiteSpace(eventId);
         }
 
-        PublishEntry(EventTypeOf(message), message, headers, eventId);
+        PublishEntry(EventTypeOf(message), message, Store.Headers.Collect(headers), eventId);
     }
 
     public void Schedule<T>(
@@ -104,7 +104,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             delay = TimeSpan.Zero;
         }
 
-        Schedule(EventTypeOf(message), message, now + delay, delay, key, headers);
+        Schedule(EventTypeOf(message), message, now + delay, delay, key, Store.Headers.Collect(headers));
     }
 
     public void Schedule<T>(
@@ -113,7 +113,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         string? key = null,
         IReadOnlyDictionary<string, string>? headers = null)
         where T : class
-        => Schedule(EventTypeOf(message), message, dueAt, null, key, headers);
+        => Schedule(EventTypeOf(message), message, dueAt, null, key, Store.Headers.Collect(headers));
 
     public void CancelScheduled<T>(string key)
         where T : class

@@ -121,7 +121,7 @@ internal sealed class TransactionRecords(Transaction tx)
 
             // The fold must get the same event as in a later replay.
             var json = type.Serialize(fold.Apply(state, eventType.RoundTrip(message), tx.Store.Events));
-            var fields = tx.PublishEntry(eventType, message);
+            var fields = tx.PublishEntry(eventType, message, tx.Store.Headers.Collect());
             tx.Write(address, RecordHistory.Encode(fields));
             Write(new RecordWrite(type, id, json) { HistoryVersion = version });
             return version;

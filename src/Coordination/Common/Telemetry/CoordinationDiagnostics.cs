@@ -47,6 +47,7 @@ public static class CoordinationDiagnostics
         var current = Activity.Current;
         Activity.Current = null;
         var span = ActivitySource.StartActivity(name, kind, parent?.Context ?? default, tags);
+        TraceBaggage.Copy(parent, span);
         Activity.Current = current;
         return span;
     }
@@ -62,15 +63,21 @@ public static class CoordinationDiagnostics
         }
     }
 
-    /// <summary>Passes the W3C fields <c>traceparent</c> and <c>tracestate</c> of a span to <paramref name="add"/>.</summary>
+    /// <summary>Passes the W3C trace context and the baggage of a span to <paramref name="add"/>.</summary>
     internal static void InjectTraceContext(this Activity? span, Action<string, string> add)
-        => DistributedContextPropagator.Current.Inject(span, add, static (add, name, text) =>
+    {
+        DistributedContextPropagator.Current.Inject(span, add, static (add, name, text) =>
         {
             if (name is "traceparent" or "tracestate")
             {
                 ((Action<string, string>)add!)(name, text);
             }
         });
+        if (span is not null && TraceBaggage.Format(span) is { Length: > 0 } baggage)
+        {
+            add(TraceBaggage.Field, baggage);
+        }
+    }
 
     /// <summary>Records an exception on an activity, and marks the activity as failed.</summary>
     internal static void Fail(this Activity? activity, Exception exception)

@@ -58,9 +58,10 @@ internal sealed class ChannelDispatcher<T>(
         object message;
         string id;
         ActivityContext publisher;
+        string? baggage;
         try
         {
-            (message, id, publisher) = ChannelEnvelope.Read(channel, payload);
+            (message, id, publisher, baggage) = ChannelEnvelope.Read(channel, payload);
         }
         catch (Exception e)
         {
@@ -71,6 +72,7 @@ internal sealed class ChannelDispatcher<T>(
         }
 
         using var activity = StartActivity(id, publisher);
+        TraceBaggage.Restore(activity, baggage);
         try
         {
             await handler.HandleAsync((T)message, ending).ConfigureAwait(false);

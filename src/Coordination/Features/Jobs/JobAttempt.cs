@@ -87,8 +87,14 @@ internal sealed class JobAttempt(
         // Leave the caller's thread, so that the caller can report a job that blocks and ignores cancellation.
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         scope.GetRequiredService<ScopedLease>().Lease = lease;
-        var instance = (IRecurringJob)scope.GetRequiredKeyedService(job.Class, job.ServiceKey);
-        await instance.RunAsync(_context, delivery.Token).ConfigureAwait(false);
+        var work = new WorkContext { Kind = WorkKind.Job, Name = job.Name, Id = state.Argument, Type = job.Class };
+        await delivery.RunPipelineAsync(scope, work, CreateAndRunAsync).ConfigureAwait(false);
+
+        Task CreateAndRunAsync()
+        {
+            var instance = (IRecurringJob)scope.GetRequiredKeyedService(job.Class, job.ServiceKey);
+            return instance.RunAsync(_context, delivery.Token);
+        }
     }
 
     private AttemptResult Decide(Exception failure)

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Queue;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
@@ -12,5 +13,6 @@ internal sealed record JobEnvironment(
     RedisStore Records,
     IConsumerGroups Groups,
     IServiceScopeFactory Scopes,
+    WorkPipeline Pipeline,
     TimeProvider Clock,
     ILogger Logger);

@@ -27,7 +27,11 @@ internal sealed class JobHandler : EventRoute
         }
 
         var routes = new EventRoutes([this], options);
-        Group = new GroupContext(job.Stream, routes, options, environment.Records, environment.Clock, environment.Logger);
+        Group = new GroupContext(job.Stream, routes, options, environment.Records, environment.Clock, environment.Logger)
+        {
+            // The application's middleware must not stop the library's own jobs.
+            Pipeline = job.ServiceKey is null ? environment.Pipeline : WorkPipeline.Empty,
+        };
         Monitor = new JobMonitor(job, Group, environment);
     }
 

@@ -141,7 +141,8 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
         switch (Message.Command)
         {
             case ProcessCommand.Start:
-                Writer.Start(tx, process, Message, change => turn.Change(tx, process, change));
+                var start = Message with { Headers = turn.Delivery.Context.Headers };
+                Writer.Start(tx, process, start, change => turn.Change(tx, process, change));
                 break;
             case ProcessCommand.Signal:
                 await ReceiveAsync(tx, process).ConfigureAwait(false);
@@ -227,7 +228,7 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
     {
         if (turn.Process.Step is null)
         {
-            await turn.CommitAsync(BeginOrEndAsync, Token).ConfigureAwait(false);
+            await CommitBeginOrEndAsync(scope).ConfigureAwait(false);
             return null;
         }
 
@@ -371,6 +372,19 @@ internal sealed class ProcessDelivery<T>(ProcessTurn turn, IServiceScopeFactory 
         // The arrival of a signal is on Redis's clock, so the deadline must be too.
         var now = await Writer.Records.Storage.ReadTimeAsync(turn.StateKey, Token).ConfigureAwait(false);
         return now + timeout;
+    }
+
+    private Task CommitBeginOrEndAsync(IServiceProvider scope)
+    {
+        var isBeginning = turn.Process is { Plan.Count: 0, IsUndoing: false };
+        if (isBeginning || Writer.Definition.OnEnd is null)
+        {
+            return CommitAsync();
+        }
+
+        return turn.RunPipelineAsync(WorkKind.ProcessEnd, scope, CommitAsync);
+
+        Task CommitAsync() => turn.CommitAsync(BeginOrEndAsync, Token);
     }
 
     private async Task BeginOrEndAsync(Transaction tx, ProcessRecord process)

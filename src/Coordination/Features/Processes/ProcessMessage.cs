@@ -35,6 +35,10 @@ internal sealed record ProcessMessage(string ProcessId, ProcessCommand Command, 
 
     public ProcessPayload? Payload { get; init; }
 
+    /// <summary>Gets the headers of a start or a signal. Its entry stores them like those of any event.</summary>
+    [JsonIgnore]
+    public IReadOnlyDictionary<string, string>? Headers { get; init; }
+
     public static ProcessMessage Create(string id, ProcessCommand command) => new(id, command, ProcessRecord.NewTag());
 }
 

@@ -69,6 +69,9 @@ internal sealed class ProcessRecord
     /// <summary>Gets or sets the number of times that an <see cref="ProcessObstacle"/> has stopped the current step.</summary>
     public int Obstacles { get; set; }
 
+    /// <summary>Gets or sets the headers of the start; null if it had none.</summary>
+    public IReadOnlyDictionary<string, string>? Headers { get; set; }
+
     public int Failures { get; set; }
 
     public int MaxAttempts { get; set; }
@@ -171,6 +174,7 @@ internal sealed class ProcessRecord
             Attempt = Failures + 1,
             UndoReason = UndoReason,
             HasStepSucceeded = CurrentUndo is { HasSucceeded: true },
+            Headers = Headers ?? StreamFields.NoHeaders,
             Commit = commit,
         };
     }

@@ -28,7 +28,7 @@ internal sealed class ProcessStore(RedisStore store, ProcessLayout type)
 
     public string KeyOf(string id, string kind = "progress") => $"{Layout.Name}:{kind}:{TagOf(id)}:{id}";
 
-    public void Send(Transaction tx, ProcessMessage message) => tx.PublishEntry(_messages, message);
+    public void Send(Transaction tx, ProcessMessage message) => tx.PublishEntry(_messages, message, message.Headers);
 
     /// <summary>Sends a cancellation, and sets a flag. Earlier deliveries check the flag before each step.</summary>
     public void Cancel(Transaction tx, string id, string reason)

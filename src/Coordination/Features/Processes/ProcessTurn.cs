@@ -137,6 +137,42 @@ internal sealed class ProcessTurn(ProcessWriter writer, Delivery delivery, Inbox
         where T : class
         => await tx.GetAsync<T>(Id).ConfigureAwait(false) ?? throw ProcessObstacle.StateWasDeleted(Id);
 
+    /// <summary>Runs code of the application and its commit inside the middleware, with the headers of the process's start.</summary>
+    public Task RunPipelineAsync(WorkKind kind, IServiceProvider scope, Func<Task> workAsync)
+    {
+        var pipeline = delivery.Group.Pipeline;
+        if (pipeline.IsEmpty)
+        {
+            return workAsync();
+        }
+
+        var context = new WorkContext
+        {
+            Kind = kind,
+            Name = writer.Definition.Name,
+            Id = Id,
+            Type = writer.Definition.State,
+            Headers = Process.Headers ?? StreamFields.NoHeaders,
+            CancellationToken = delivery.Token,
+        };
+
+        // The time limit pauses during the commit of a step, but middleware must not run without one.
+        delivery.Run.Limit.ResumeTimer();
+        return pipeline.RunToCommitAsync(scope, context, WorkAsync, delivery.Group.Logger);
+
+        async Task WorkAsync()
+        {
+            try
+            {
+                await workAsync().ConfigureAwait(false);
+            }
+            finally
+            {
+                delivery.Run.Limit.ResumeTimer();
+            }
+        }
+    }
+
     /// <summary>Commits a change, unless the process has moved on from where this delivery has seen it.</summary>
     public Task CommitAsync(ProcessWrite writeAsync, CancellationToken cancellationToken)
     {

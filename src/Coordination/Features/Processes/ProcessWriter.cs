@@ -108,6 +108,7 @@ internal sealed class ProcessWriter : IProcessWriter
 
         var state = ReadState(id, start.Payload!);
         tx.Records.Write(new RecordWrite(State, id, State.Serialize(state), Timeout.InfiniteTimeSpan));
+        process.Headers = start.Headers is { Count: > 0 } ? start.Headers : null;
         apply(rules => rules.Start(start.Tag));
     }
 
@@ -152,7 +153,7 @@ internal sealed class ProcessWriter : IProcessWriter
     private ProcessMessage CreateMessage(string id, ProcessCommand command)
     {
         _ = State.TagOf(id);
-        return ProcessMessage.Create(id, command);
+        return ProcessMessage.Create(id, command) with { Headers = Records.Headers.Collect() };
     }
 
     private ProcessMessage CreateStart(string id, object state)

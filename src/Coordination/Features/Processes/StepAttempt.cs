@@ -13,12 +13,14 @@ internal sealed class StepAttempt<T>
     private readonly ProcessTurn _turn;
     private readonly CallDefinition _step;
     private readonly ILogger _logger;
-    private readonly object _instance;
+    private readonly IServiceProvider _scope;
     private readonly StoredValue _stored;
     private readonly T _state;
     private readonly byte[] _stateBefore;
     private readonly StepCommit _inbox;
     private readonly StepContext _context;
+    private Task<Next>? _call;
+    private bool _isCreating;
     private bool _hasReturned;
     private string _outcome = "error";
 
@@ -33,7 +35,7 @@ internal sealed class StepAttempt<T>
         _stateBefore = Writer.State.Schema.Serialize(_state);
         _inbox = new StepCommit(turn);
         _context = turn.Process.CreateContext(turn.Id, _inbox);
-        _instance = scope.GetRequiredService(step.Class);
+        _scope = scope;
     }
 
     private ProcessWriter Writer => _turn.Writer;
@@ -42,7 +44,7 @@ internal sealed class StepAttempt<T>
 
     private bool IsUndo => _context.UndoReason is not null;
 
-    /// <summary>Reads the state, and creates the step. If this throws, the step has not run.</summary>
+    /// <summary>Reads the state. If this throws, the step has not run.</summary>
     public static async Task<StepAttempt<T>> PrepareAsync(ProcessTurn turn, CallDefinition step, IServiceProvider scope, ILogger logger)
     {
         var stored = await turn.ReadStateAsync().ConfigureAwait(false);
@@ -56,10 +58,9 @@ internal sealed class StepAttempt<T>
         using var span = StartSpan();
         var started = Writer.Records.Clock.GetTimestamp();
         Delivery.Run.Limit.StartTimer(_step.Options.Timeout, $"The step has exceeded its Timeout of {_step.Options.Timeout}.");
-        var call = CallAsync();
         try
         {
-            await CommitOutcomeAsync(call).ConfigureAwait(false);
+            await CommitOutcomeAsync().ConfigureAwait(false);
         }
         catch (Exception e) when (FindObstacle(e) is { } obstacle)
         {
@@ -70,7 +71,7 @@ internal sealed class StepAttempt<T>
             ProcessMetrics.RecordAttempt(Writer.Definition.Name, _context, _outcome, Writer.Records.Clock.GetElapsedTime(started));
 
             // The next message of the process waits until the call ends, or until the consumer abandons it.
-            await ((Task)call).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await (_call ?? Task.CompletedTask).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             Delivery.Run.Limit.StopTimer();
         }
     }
@@ -84,7 +85,7 @@ internal sealed class StepAttempt<T>
         return CoordinationDiagnostics.ActivitySource.StartActivity(name)?.SetTag("redis.process.id", _turn.Id);
     }
 
-    private async Task<Next> CallAsync()
+    private async Task<Next> CallAsync(object instance)
     {
         // Leave the caller's thread, so that a step that blocks can still time out.
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
@@ -100,7 +101,7 @@ internal sealed class StepAttempt<T>
 
         try
         {
-            return await CallStepAsync().ConfigureAwait(false);
+            return await CallStepAsync(instance).ConfigureAwait(false);
         }
         catch (Exception e) when (_inbox.HasCommitted && !IsProgrammingError(e))
         {
@@ -114,14 +115,14 @@ internal sealed class StepAttempt<T>
         }
     }
 
-    private async Task<Next> CallStepAsync()
+    private async Task<Next> CallStepAsync(object instance)
     {
         var work = _inbox.Work;
         work.Enter();
         Next next;
         try
         {
-            next = await _step.CallAsync(_instance, _state, _context, Delivery.Token).ConfigureAwait(false);
+            next = await _step.CallAsync(instance, _state, _context, Delivery.Token).ConfigureAwait(false);
         }
         finally
         {
@@ -134,26 +135,38 @@ internal sealed class StepAttempt<T>
         return _inbox.HasCommitted ? _inbox.Decode() : next;
     }
 
-    private async Task CommitOutcomeAsync(Task<Next> call)
+    private async Task CallAndCommitAsync()
+    {
+        // Middleware may have outlasted the time limit.
+        Delivery.Token.ThrowIfCancellationRequested();
+        _isCreating = true;
+        var instance = _scope.GetRequiredService(_step.Class);
+        _isCreating = false;
+
+        _call = CallAsync(instance);
+        var next = await _call.WaitAsync(Delivery.Token).ConfigureAwait(false);
+        _hasReturned = true;
+        if (next.DecideAsync is null)
+        {
+            // The step has succeeded, so a slow commit must not count as its timeout. The commit has its own.
+            Delivery.Run.Limit.StopTimer();
+        }
+
+        // An earlier attempt may still commit in SQL. If it has done so, its result replaces this failure.
+        if (next.FailureReason is not null && _turn.MayHaveBegun)
+        {
+            await _inbox.CloseAsync().ConfigureAwait(false);
+            next = _inbox.HasCommitted ? _inbox.Decode() : next;
+        }
+
+        await CommitResultAsync(next, Delivery.Token).ConfigureAwait(false);
+    }
+
+    private async Task CommitOutcomeAsync()
     {
         try
         {
-            var next = await call.WaitAsync(Delivery.Token).ConfigureAwait(false);
-            _hasReturned = true;
-            if (next.DecideAsync is null)
-            {
-                // The step has succeeded, so a slow commit must not count as its timeout. The commit has its own.
-                Delivery.Run.Limit.StopTimer();
-            }
-
-            // An earlier attempt may still commit in SQL. If it has done so, its result replaces this failure.
-            if (next.FailureReason is not null && _turn.MayHaveBegun)
-            {
-                await _inbox.CloseAsync().ConfigureAwait(false);
-                next = _inbox.HasCommitted ? _inbox.Decode() : next;
-            }
-
-            await CommitResultAsync(next, Delivery.Token).ConfigureAwait(false);
+            await _turn.RunPipelineAsync(IsUndo ? WorkKind.Undo : WorkKind.Step, _scope, CallAndCommitAsync).ConfigureAwait(false);
         }
         catch (Exception e) when (FindObstacle(e) is null)
         {
@@ -209,8 +222,8 @@ internal sealed class StepAttempt<T>
         var isPermanent = decision.Cause is PermanentFailureException;
         if (_step.MustAnswer || _turn.Process.AwaitsAnswer)
         {
-            // After the step has returned, an exception comes from its commit, and does not mean that its work has failed.
-            return !isPermanent || _hasReturned;
+            // An exception of the commit, or of middleware before the call, does not mean that the step's work has failed.
+            return !isPermanent || _call is not { IsFaulted: true };
         }
 
         return !isPermanent && _step.OnFailure is null && _turn.Undo.HasPassedPivot;
@@ -221,6 +234,12 @@ internal sealed class StepAttempt<T>
 
     private ProcessObstacle? FindObstacle(Exception failure)
     {
+        if (_isCreating)
+        {
+            // The step has not run, so trying again is harmless. Another instance or a new release may succeed.
+            return new ProcessObstacle(failure, _turn.MayHaveBegun, IsRetried: true);
+        }
+
         if (IsProgrammingError(failure))
         {
             // Each retry would repeat the step's effects, and then meet the same error.

@@ -26,6 +26,9 @@ public sealed class StepContext
     /// <summary>Gets a value indicating whether the step that is being undone had succeeded and stored its state.</summary>
     public bool HasStepSucceeded { get; init; }
 
+    /// <summary>Gets the headers that each <see cref="IHeaderSource"/> has added to the start of the process.</summary>
+    public IReadOnlyDictionary<string, string> Headers { get; init; } = StreamFields.NoHeaders;
+
     internal List<Func<IRedisTransaction, Task>> Changes { get; } = [];
 
     internal StepCommit? Commit { private get; init; }

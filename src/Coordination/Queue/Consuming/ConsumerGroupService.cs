@@ -28,6 +28,7 @@ internal sealed class ConsumerGroupService : ConsumerService
         ILogger logger,
         Func<string, ConsumerGroupOptions> optionsOf,
         IServiceScopeFactory scopes,
+        WorkPipeline pipeline,
         IHostApplicationLifetime? host)
         : base(host)
     {
@@ -49,6 +50,7 @@ internal sealed class ConsumerGroupService : ConsumerService
                 var context = new GroupContext(stream.Key, new EventRoutes(routes, options), options, marks, clock, logger)
                 {
                     SharesTenants = fairStreams.Count > 1,
+                    Pipeline = pipeline,
                 };
                 _groups.Add(new Consumer(context, createQueue(context)));
             }

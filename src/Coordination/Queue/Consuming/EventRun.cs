@@ -327,7 +327,15 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
     private bool IsStopped(QueuedEvent queued) => _stoppedLanes?.Contains(queued.Lane) == true;
 
     private bool MayJoinBatch(EventRoute route)
-        => _next < events.Length && group.Routes.BatchRouteOf(events[_next]) == route && !IsStopped(events[_next]);
+    {
+        if (_next == events.Length || group.Routes.BatchRouteOf(events[_next]) != route || IsStopped(events[_next]))
+        {
+            return false;
+        }
+
+        // Middleware may choose the tenant of the whole batch from the headers.
+        return !group.Pipeline.HasMiddleware || events[_next].HasHeadersOf(events[_next - 1]);
+    }
 
     private void ReturnNext()
     {

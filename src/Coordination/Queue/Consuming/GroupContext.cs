@@ -19,6 +19,8 @@ internal sealed record GroupContext(
     /// <summary>Gets a value indicating whether the group also serves its tenants in another stream.</summary>
     public bool SharesTenants { get; init; }
 
+    public WorkPipeline Pipeline { get; init; } = WorkPipeline.Empty;
+
     public CommitPartitions CommitPartitions { get; } = new(Store, Stream.Name, Options);
 
     public GroupFailures Failures { get; } = new(Options.Group, Clock, Logger);

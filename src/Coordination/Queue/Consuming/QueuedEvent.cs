@@ -14,5 +14,7 @@ internal sealed record QueuedEvent(string Id, NameValueEntry[] Fields, string La
 
     public string EventIdIn(StreamPart part) => StreamFields.DeriveEventId(part.Key, Id, Fields) ?? Field(StreamFields.RawEventId)!;
 
+    public bool HasHeadersOf(QueuedEvent other) => Field(StreamFields.RawHeaders) == other.Field(StreamFields.RawHeaders);
+
     public string? Field(RedisValue name) => StreamFields.Find(Fields, name);
 }

@@ -20,6 +20,7 @@ internal sealed class AttemptLimit(TimeProvider clock)
     private TimeSpan? _timeout;
     private string? _timeoutMessage;
     private long? _cancelledAt;
+    private bool _isStopped;
 
     public CancellationToken Token => _cancellation.Token;
 
@@ -36,9 +37,10 @@ internal sealed class AttemptLimit(TimeProvider clock)
         RestartTimer();
     }
 
-    public void RestartTimer()
+    private void RestartTimer()
     {
         StopTimer();
+        _isStopped = false;
         if (_timeout is { } dueTime)
         {
             var timer = new CancellationTokenSource(dueTime, clock);
@@ -47,7 +49,20 @@ internal sealed class AttemptLimit(TimeProvider clock)
         }
     }
 
-    public void StopTimer() => _timer?.Dispose();
+    public void StopTimer()
+    {
+        _timer?.Dispose();
+        _isStopped = true;
+    }
+
+    /// <summary>Starts the time limit again if it was stopped.</summary>
+    public void ResumeTimer()
+    {
+        if (_isStopped)
+        {
+            RestartTimer();
+        }
+    }
 
     public void Interrupt()
     {

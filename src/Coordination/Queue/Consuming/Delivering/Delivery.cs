@@ -166,6 +166,16 @@ internal sealed class Delivery : UnitOfWork
             () => _group.Store.RunFinalAsync(this, tx => ApplyOnceAsync(tx, function), options, cancellationToken));
     }
 
+    /// <summary>Runs a handler or a job inside the middleware, which also sees a failed commit whose exception was caught.</summary>
+    public Task RunPipelineAsync(IServiceProvider scope, WorkContext context, Func<Task> workAsync)
+    {
+        return _group.Pipeline.RunAsync(scope, context with { CancellationToken = Token }, async () =>
+        {
+            await workAsync().ConfigureAwait(false);
+            CommitFailure?.Throw();
+        });
+    }
+
     /// <summary>Returns true if an earlier delivery has finished the event, so that only the acknowledgement is missing.</summary>
     /// <remarks>Call it before giving up too, because the last delivery may have committed although it failed.</remarks>
     public async Task<bool> TryResumeAsync()
@@ -202,7 +212,7 @@ internal sealed class Delivery : UnitOfWork
             return true;
         }
 
-        Run.Limit.RestartTimer();
+        Run.Limit.ResumeTimer();
         return false;
     }
 

@@ -29,7 +29,27 @@ internal abstract class HandlerRoute<T, THandler>(EventType type, IServiceScopeF
     protected Task<DeliveryDecision> CallAsync(Delivery delivery, Func<THandler, Task> callAsync)
     {
         delivery.Run.CurrentHandler = delivery;
-        return delivery.CallAsync(scopes, scope => callAsync(scope.GetRequiredService<THandler>()));
+        if (delivery.Group.Pipeline.IsEmpty)
+        {
+            return delivery.CallAsync(scopes, CreateAndCallAsync);
+        }
+
+        return delivery.CallAsync(scopes, scope => delivery.RunPipelineAsync(scope, Describe(delivery), () => CreateAndCallAsync(scope)));
+
+        Task CreateAndCallAsync(IServiceProvider scope) => callAsync(scope.GetRequiredService<THandler>());
+    }
+
+    private WorkContext Describe(Delivery delivery)
+    {
+        var context = new WorkContext
+        {
+            Kind = delivery.IsGivingUp ? WorkKind.GiveUp : WorkKind.Event,
+            Name = delivery.Group.Name,
+            Id = delivery.Context.EventId,
+            Type = typeof(T),
+            Headers = delivery.Context.Headers,
+        };
+        return IsBatched && !delivery.IsGivingUp ? context with { Kind = WorkKind.Batch, Id = null } : context;
     }
 }
 

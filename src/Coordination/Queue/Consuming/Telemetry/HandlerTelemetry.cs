@@ -30,6 +30,7 @@ internal sealed class HandlerTelemetry(GroupContext group)
         }
 
         var activity = Start(part, ProducerOf(entry), [entry]);
+        TraceBaggage.Restore(activity, entry.Field(StreamFields.RawBaggage));
         activity?.SetTag("messaging.message.id", entry.EventIdIn(part));
         activity?.SetTag("redis.stream.entry_id", entry.Id);
         activity?.SetTag("redis.stream.delivery_count", entry.Attempts.Counted);

@@ -4,15 +4,17 @@ using Microsoft.EntityFrameworkCore;
 namespace MovedApp;
 
 #region job
-internal sealed class CancelUnpaidOrders(ShopDb db) : IRecurringJob
+internal sealed class CancelUnpaidOrders(OrdersDb db) : IRecurringJob
 {
     public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
         => context.CommitAsync(db, async () =>
         {
             var now = context.Occurrence.UtcDateTime;
-            var unpaid = db.Orders.Where(order => !order.IsCancelled && order.PayBy < now);
+            var unpaid = db.Orders.IgnoreQueryFilters().Where(order => !order.IsCancelled && order.PayBy < now);
             foreach (var order in await unpaid.ToListAsync(cancellationToken))
             {
+                // The job serves all tenants. Each event gets the tenant of its order.
+                Caller.Current = new Caller(order.Tenant, User: null);
                 order.IsCancelled = true;
                 db.Publish(new OrderCancelled(order.Id));
             }

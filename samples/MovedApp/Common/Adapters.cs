@@ -1,9 +1,13 @@
 using AspireRedis.Coordination;
+using Microsoft.EntityFrameworkCore;
 
 namespace MovedApp;
 
 #region bus
-internal sealed class OutboxEventBus(ShopDb db) : IEventBus
+internal interface IEventBus<TDb> : IEventBus;
+
+internal sealed class OutboxEventBus<TDb>(TDb db) : IEventBus<TDb>
+    where TDb : DbContext
 {
     public Task PublishAsync(IntegrationEvent message)
     {
@@ -14,7 +18,8 @@ internal sealed class OutboxEventBus(ShopDb db) : IEventBus
 #endregion
 
 #region wrapper
-internal sealed class InboxHandler<TEvent, THandler>(ShopDb db, THandler handler) : IEventHandler<TEvent>
+internal sealed class InboxHandler<TDb, TEvent, THandler>(TDb db, THandler handler) : IEventHandler<TEvent>
+    where TDb : DbContext
     where TEvent : class
     where THandler : IIntegrationEventHandler<TEvent>
 {
@@ -22,14 +27,15 @@ internal sealed class InboxHandler<TEvent, THandler>(ShopDb db, THandler handler
         => context.CommitAsync(db, () => handler.Handle(message), cancellationToken);
 }
 
-internal static class SubscriptionExtensions
+internal static class Subscriptions
 {
-    public static RedisCoordinationBuilder AddSubscription<TEvent, THandler>(this RedisCoordinationBuilder redis, string group)
+    public static void AddSubscription<TDb, TEvent, THandler>(this RedisCoordinationBuilder redis, string group)
+        where TDb : DbContext
         where TEvent : class
         where THandler : class, IIntegrationEventHandler<TEvent>
     {
         redis.Services.AddScoped<THandler>();
-        return redis.AddHandler<TEvent, InboxHandler<TEvent, THandler>>(group);
+        redis.AddHandler<TEvent, InboxHandler<TDb, TEvent, THandler>>(group);
     }
 }
 #endregion

@@ -3,25 +3,24 @@ using Microsoft.EntityFrameworkCore;
 
 namespace MovedApp;
 
-internal sealed class ShopDb(DbContextOptions<ShopDb> options) : DbContext(options)
+internal sealed class OrdersDb(DbContextOptions<OrdersDb> options) : TenantDb(options)
 {
     public DbSet<Order> Orders => Set<Order>();
 
-    public DbSet<Stock> Stock => Set<Stock>();
+    public DbSet<AuditEntry> Audit => Set<AuditEntry>();
 
     protected override void OnModelCreating(ModelBuilder modelBuilder)
     {
-        modelBuilder.Entity<Stock>().HasData(new Stock { Id = 1, Available = 100 });
+        FilterByTenant<Order>(modelBuilder);
+        FilterByTenant<AuditEntry>(modelBuilder);
         #region tables
         modelBuilder.AddOutboxAndInbox();
         #endregion
     }
 }
 
-internal sealed class Order
+internal sealed class Order : TenantRow
 {
-    public int Id { get; init; }
-
     public int Quantity { get; init; }
 
     public DateTime PayBy { get; init; }
@@ -29,9 +28,7 @@ internal sealed class Order
     public bool IsCancelled { get; set; }
 }
 
-internal sealed class Stock
+internal sealed class AuditEntry : TenantRow
 {
-    public int Id { get; init; }
-
-    public int Available { get; set; }
+    public required string Text { get; init; }
 }

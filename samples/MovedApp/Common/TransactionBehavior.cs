@@ -1,9 +1,10 @@
 using MediatR;
+using Microsoft.EntityFrameworkCore;
 
 namespace MovedApp;
 
 #region behavior
-internal sealed class TransactionBehavior<TRequest, TResponse>(ShopDb db) : IPipelineBehavior<TRequest, TResponse>
+internal abstract class TransactionBehavior<TRequest, TResponse>(DbContext db) : IPipelineBehavior<TRequest, TResponse>
     where TRequest : notnull
 {
     public async Task<TResponse> Handle(TRequest request, RequestHandlerDelegate<TResponse> next, CancellationToken cancellationToken)

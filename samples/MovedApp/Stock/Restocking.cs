@@ -1,0 +1,36 @@
+using AspireRedis.Coordination;
+
+namespace MovedApp;
+
+internal sealed record RestockDue(Guid Id, int Quantity);
+
+internal sealed record Restock(int Quantity);
+
+#region restocking
+internal sealed class Restocking(StockDb db) : IIntegrationEventHandler<StockTaken>, IIntegrationEventHandler<RestockDue>
+{
+    public Task Handle(StockTaken message)
+    {
+        db.Schedule(new RestockDue(message.Id, message.Quantity), TimeSpan.FromMinutes(10));
+        return db.SaveChangesAsync();
+    }
+
+    public Task Handle(RestockDue message)
+    {
+        db.Start($"{message.Id}", new Restock(message.Quantity));
+        return db.SaveChangesAsync();
+    }
+}
+
+internal sealed class Buy(StockDb db) : IStep<Restock>
+{
+    public Task<Next<Restock>> RunAsync(Restock state, StepContext context, CancellationToken cancellationToken)
+        => context.CommitAsync(db, async () =>
+        {
+            var caller = Caller.Required;
+            db.Purchases.Add(new Purchase { Tenant = caller.Tenant, CausedBy = caller.User, Quantity = state.Quantity });
+            await db.SaveChangesAsync(cancellationToken);
+            return Next.Continue(state);
+        }, cancellationToken);
+}
+#endregion
