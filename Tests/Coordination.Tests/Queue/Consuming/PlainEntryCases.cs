@@ -44,6 +44,11 @@ public abstract class PlainEntryCases : TestHosts
     [InlineData($"{Valid} orderId 2", "repeats the field 'order_id'")]
     [InlineData($"{Valid} delivery_day 9", "field 'delivery_day'")]
     [InlineData($"{Valid} occurred_at soon", "field 'occurred_at'")]
+    [InlineData($"{Valid} occurred_at 2027-01-02T10:00:00", "Z or an offset")]
+    [InlineData($"{Valid} delivery_day Monday,Tuesday", "field 'delivery_day'")]
+    [InlineData($"{Valid} delay 300", "field 'delay'")]
+    [InlineData($"{Valid} weight 1e400", "field 'weight'")]
+    [InlineData($"{Valid} event_type Order", "'event_type' must be 'order'")]
     public async Task Invalid_entry_becomes_a_dead_letter_that_names_its_field(string fields, string reason)
     {
         await DeployAsync();
@@ -52,6 +57,18 @@ public abstract class PlainEntryCases : TestHosts
 
         Assert.Contains(reason, (await DeadLetterAsync()).Reason);
         Assert.Empty(_calls);
+    }
+
+    [Fact]
+    public async Task Times_and_enums_bind_in_their_documented_formats()
+    {
+        await DeployAsync();
+
+        await AppendAsync($"{Valid} delivery_day Monday occurred_at 1970-01-01T00:00:00Z delay 00:05:00 weight 1e3");
+
+        await UntilCommittedAsync(1);
+        var expected = new Order(1024, 159.99m, DayOfWeek.Monday, DateTimeOffset.UnixEpoch, TimeSpan.FromMinutes(5), 1000);
+        Assert.Equal(expected, Assert.Single(_calls).Order);
     }
 
     [Fact]
@@ -205,7 +222,13 @@ public abstract class PlainEntryCases : TestHosts
         return Assert.Single((await DeadLetters.ListAsync(Name)).Items);
     }
 
-    private sealed record Order(long OrderId, decimal TotalCost, DayOfWeek? DeliveryDay = null, DateTimeOffset? OccurredAt = null);
+    private sealed record Order(
+        long OrderId,
+        decimal TotalCost,
+        DayOfWeek? DeliveryDay = null,
+        DateTimeOffset? OccurredAt = null,
+        TimeSpan? Delay = null,
+        double? Weight = null);
 
     private sealed class OrderHandler(TestHosts hosts) : IEventHandler<Order>
     {
@@ -259,6 +282,22 @@ public sealed class RedisPlainEntryTests(RedisFixture redis) : PlainEntryCases, 
         }
 
         Assert.InRange(group.Woken.Count, 2, int.MaxValue);
+    }
+
+    [Fact]
+    public async Task Binary_event_ids_are_equal_only_if_their_bytes_are()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = new TestTopic<Audited>(Name, options => options.AcceptsPlainEntries = true);
+        await using var group = new RunningGroup<Audited>(client, topic, new() { Group = "g" });
+
+        foreach (var id in new byte[] { 0x80, 0x81, 0x81 })
+        {
+            await client.Database.StreamAddAsync(topic.Key, [new("note", "plain"), new("event_id", new[] { id })]);
+        }
+
+        await group.AcknowledgedAsync(3);
+        Assert.Equal(["0x80", "0x81", "0x81"], group.Received.Select(call => call.EventId).Order());
     }
 
     [Fact]

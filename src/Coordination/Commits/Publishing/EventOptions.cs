@@ -26,7 +26,7 @@ public class EventOptions
     /// </summary>
     /// <remarks>
     /// Fields bind to properties regardless of case and underscores, and all metadata is optional. Each instance of a group checks
-    /// each partition twice a second. This service's <see cref="RetentionPeriod"/> applies as if it were a publisher.
+    /// each partition twice a second. This service also deletes the entries after the <see cref="RetentionPeriod"/>.
     /// </remarks>
     public bool AcceptsPlainEntries { get; set; }
 

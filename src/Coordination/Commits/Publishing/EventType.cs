@@ -141,17 +141,32 @@ internal sealed class EventType
 
     public bool CanRead(EventFormat format) => EncodingOf(format.Version)?.Knows(format.Subtype) == true;
 
+    private static void ThrowUnlessDeclaredAsPlain(EventStream stream, NameValueEntry[] fields)
+    {
+        if (stream.PlainEventName is null)
+        {
+            throw new StreamDecodeException(
+                $"the entry has no field '{StreamFields.SchemaVersion}'. If another program writes such entries, "
+                + $"set {nameof(EventOptions.AcceptsPlainEntries)} for their event type with ConfigureEvent");
+        }
+
+        if (stream.EventNameOf(fields) != stream.PlainEventName)
+        {
+            throw new StreamDecodeException(
+                $"the field '{StreamFields.EventType}' must be '{stream.PlainEventName}' in an entry without '{StreamFields.SchemaVersion}'");
+        }
+    }
+
     /// <exception cref="StreamDecodeException">The entry has no valid schema version.</exception>
     public static int VersionOf(EventStream stream, NameValueEntry[] fields)
     {
         var version = StreamFields.Find(fields, StreamFields.RawSchemaVersion);
         if (version.IsNull)
         {
+            ThrowUnlessDeclaredAsPlain(stream, fields);
+
             // The current version would give the same entry another meaning after an upgrade.
-            var isDeclared = stream.PlainEventName is { } name && stream.EventNameOf(fields) == name;
-            return isDeclared ? 1 : throw new StreamDecodeException(
-                $"the entry has no field '{StreamFields.SchemaVersion}'. If another program writes such entries, "
-                + $"set {nameof(EventOptions.AcceptsPlainEntries)} for their event type with ConfigureEvent");
+            return 1;
         }
 
         if (!version.TryParse(out int number) || number < 1)

@@ -13,7 +13,7 @@ internal sealed class PlainBinding(string eventType, JsonTypeInfo json)
         .Where(property => !property.IsExtensionData)
         .ToLookup(property => WithoutUnderscores(property.Name), StringComparer.OrdinalIgnoreCase);
 
-    /// <summary>Returns the field of each property that the entry has, by the property's JSON name.</summary>
+    /// <summary>Maps the JSON names of the properties to the matching fields of an entry.</summary>
     /// <exception cref="StreamDecodeException">A required field is missing, or the serializer would accept a wrong value.</exception>
     public Dictionary<string, NameValueEntry> Bind(NameValueEntry[] fields)
     {
@@ -75,6 +75,37 @@ internal sealed class PlainBinding(string eventType, JsonTypeInfo json)
         if (isPlainEnum && long.TryParse(text, CultureInfo.InvariantCulture, out var number))
         {
             return Enum.IsDefined(type, Enum.ToObject(type, number)) ? null : $"{type.Name} has no such value";
+        }
+
+        if (isPlainEnum && text.Contains(',', StringComparison.Ordinal))
+        {
+            return "it must be one name";
+        }
+
+        // A converter of the application may expect another format.
+        var hasConverter = property.CustomConverter is not null || property.Options.Converters.Any(other => other.CanConvert(type));
+        return hasConverter ? null : FindAmbiguity(type, text);
+    }
+
+    /// <summary>Finds a text that the serializer would read as a local time, as days, or as infinity.</summary>
+    private static string? FindAmbiguity(Type type, string text)
+    {
+        var invariant = CultureInfo.InvariantCulture;
+        if (type == typeof(DateTimeOffset) && DateTime.TryParse(text, invariant, out var time) && time.Kind == DateTimeKind.Unspecified)
+        {
+            return "it must end with Z or an offset";
+        }
+
+        if (type == typeof(TimeSpan) && text.Count(letter => letter == ':') != 2)
+        {
+            return "it must have the format [d.]hh:mm:ss";
+        }
+
+        var isFloatingPoint = type == typeof(double) || type == typeof(float);
+        var limit = type == typeof(float) ? float.MaxValue : double.MaxValue;
+        if (isFloatingPoint && double.TryParse(text, invariant, out var number) && Math.Abs(number) > limit)
+        {
+            return "it is too large";
         }
 
         return null;

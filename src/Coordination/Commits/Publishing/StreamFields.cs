@@ -5,6 +5,7 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using System.Text.Unicode;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -123,16 +124,18 @@ internal static class StreamFields
         return Array.TrueForAll(names, name => !Find(fields, name).IsNull);
     }
 
-    /// <summary>Returns an event id for an entry that has none; null if it has one.</summary>
-    /// <remarks>After a failover, Redis can give the id of a lost entry to a new one, so the result depends on the fields too.</remarks>
+    /// <summary>Creates an event id for an entry. Returns null if the entry's own id is usable.</summary>
     internal static string? DeriveEventId(string streamKey, string entryId, NameValueEntry[] fields)
     {
         // An empty id would make all such events duplicates of the first.
-        if (!Find(fields, RawEventId).IsNullOrEmpty)
+        ReadOnlyMemory<byte> own = Find(fields, RawEventId);
+        if (!own.IsEmpty)
         {
-            return null;
+            // Decoding a binary id would replace its invalid bytes, so that different ids become equal.
+            return Utf8.IsValid(own.Span) ? null : $"0x{Convert.ToHexStringLower(own.Span)}";
         }
 
+        // After a failover, a new entry can get the entry id of a lost one. The hash of the fields tells them apart.
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         foreach (var text in fields.SelectMany(field => new[] { field.Name, field.Value }).Prepend(streamKey))
         {

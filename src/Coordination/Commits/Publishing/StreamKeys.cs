@@ -69,6 +69,6 @@ internal static class StreamKeys
             .Replace("{", "%7B", StringComparison.Ordinal);
     }
 
-    /// <summary>Returns the beginning of the keys that must be in the same slot as a stream, even if that has no hash tag.</summary>
+    /// <summary>Returns a prefix for keys in the same slot as a stream, even if the stream has no hash tag.</summary>
     private static string StemOf(string stream) => HashTag.IndexIn(stream) >= 0 ? stream : $"{stream}:{HashTag.Of(stream)}";
 }

@@ -45,11 +45,11 @@ internal sealed class LeaseInspector(RedisDeployment deployment, WaiterCounter? 
         TimeSpan? remaining = ttlMilliseconds < 0 ? null : TimeSpan.FromMilliseconds(ttlMilliseconds);
         if (!LeaseWaiters.IsOwnerId(value))
         {
-            // The value is another client's secret, or not a lease at all.
+            // Never show the key's value: it may be another client's secret token, or unrelated data.
             return new LeaseStatus(resource, ExternalHolder, null, remaining, waiting, lastToken);
         }
 
-        // During a hand-off, the value has no fencing token.
+        // During a hand-off, the lease's key contains no fencing token.
         var colon = value.LastIndexOf(':');
         var token = colon > 0 ? ParseToken(value.AsSpan(colon + 1)) : null;
         var holder = token is null ? value : value[..colon];

@@ -13,7 +13,7 @@ namespace AspireRedis.Coordination;
 /// The age of the oldest unfinished event that the group has read, by the server's clock; null if there is none.
 /// </param>
 /// <param name="Consumers">
-/// The number of running instances. One that has crashed counts for up to 20 s more. For the group of another program, this is the
+/// The number of running instances. It includes a crashed one for up to 20 s. For the group of another program, this is the
 /// number of consumer names that Redis knows.
 /// </param>
 /// <param name="DeadLetters">The number of dead letters of the stream, for all groups.</param>

@@ -6,7 +6,7 @@
 --   the ms for which events have waited without a call from any consumer, or -1 if none is waiting;
 --   1 if the group is paused;
 --   the ms until the next timer is due, or -1 if there is none;
---   the number of its consumers if the group belongs to another program, or -1.
+--   the number of consumers if the group belongs to another program, or -1.
 --@include queue-keys
 if not info then return {} end
 
