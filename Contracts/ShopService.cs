@@ -16,8 +16,7 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
         .Jobs("reminders")
         .Publishes("events:reservation-overdue")
         .Handles("sales", "events:items-sold")
-        .Channels("product-changed")
-        .RateLimits());
+        .Channels("product-changed"));
 
     /// <summary>Gets the service that owns the orders and serves the pages for customers and operators.</summary>
     public static ShopService Orders { get; } = new("Orders.Api", new RedisAccessRules("orders")
@@ -29,7 +28,7 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
         .Handles("timeouts", "events:reservation-overdue", "events:payments")
         .Publishes("events:order-paid", "events:order-ended", "events:items-sold", "email_stream")
         .Channels("order-changed")
-        .RateLimits()
+        .RateLimits("orders")
         .IdempotencyKeys("orders"));
 
     /// <summary>Gets the service that sends the emails.</summary>

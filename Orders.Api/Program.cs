@@ -18,6 +18,7 @@ builder.Services.AddOptions<OrderOptions>()
     .ValidateDataAnnotations()
     .ValidateOnStart();
 builder.Services.AddServiceClient(InventoryClient.Service);
+builder.Services.AddServiceClient(InventoryClient.Service, ShopPage.Client);
 builder.Services.AddSingleton<InventoryClient>();
 builder.Services.AddSingleton<OrderStore>();
 builder.Services.AddSingleton<OrderLimiter>();
@@ -68,12 +69,8 @@ app.MapOrderPlacement(partitions);
 app.MapOrders();
 var isOpen = app.Environment.IsDevelopment() && SystemView.IsPublic(app);
 var sale = FlashSale.Map(app);
-if (isOpen)
-{
-    sale.AllowAnonymous();
-}
 // This service's Redis user may use all streams, so one page covers the whole shop.
-app.MapOperatorPage("/operations", page =>
+var operations = app.MapOperatorPage("/operations", page =>
 {
     if (!isOpen)
     {
@@ -84,6 +81,11 @@ app.MapOperatorPage("/operations", page =>
     page.Records.UnionWith(["order", "recipient"]);
     page.HiddenFields.UnionWith(["userId", "email"]);
 });
+if (isOpen)
+{
+    sale.AllowAnonymous();
+    operations.AllowAnonymous();
+}
 SystemView.Map(app);
 app.RunService();
 

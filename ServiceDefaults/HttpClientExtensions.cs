@@ -19,10 +19,16 @@ public static class HttpClientExtensions
     /// requests.
     /// </summary>
     /// <param name="services">The services.</param>
-    /// <param name="service">The name of the other service in service discovery. The client has the same name.</param>
-    public static void AddServiceClient(this IServiceCollection services, string service)
-        => services.AddHttpClient(service, client => client.BaseAddress = new Uri($"https+http://{service}"))
-            .AddHttpMessageHandler(provider => new ServiceKeyHandler(provider.GetRequiredService<IOptionsMonitor<AccessOptions>>()));
+    /// <param name="service">The name of the other service in service discovery.</param>
+    /// <param name="name">The name of the client; null for that of the service. Clients share no connections or circuit breakers.</param>
+    public static void AddServiceClient(this IServiceCollection services, string service, string? name = null)
+    {
+        var http = services.AddHttpClient(name ?? service, client => client.BaseAddress = new Uri($"https+http://{service}"));
+        // After service discovery, each instance has its own circuit breaker. An instance that hangs therefore does not block requests
+        // to the other ones.
+        http.AddResilienceHandler("instance", ConfigureInstance).SelectPipelineByAuthority();
+        http.AddHttpMessageHandler(provider => new ServiceKeyHandler(provider.GetRequiredService<IOptionsMonitor<AccessOptions>>()));
+    }
 
     internal static void AddHttpClientDefaults(this IHostApplicationBuilder builder)
     {
@@ -67,19 +73,22 @@ public static class HttpClientExtensions
                 request.AddTimeout(RequestTimeout).AddRetry(retry).AddRetry(nextInstance);
             });
             http.AddServiceDiscovery();
-            // After service discovery, each instance has its own circuit breaker. An instance that hangs therefore does not block requests
-            // to the other ones.
-            http.AddResilienceHandler("instance", static instance => instance.AddCircuitBreaker(new HttpCircuitBreakerStrategyOptions
-            {
-                // An instance that responds is available, so only timeouts count. If status 503 counted, a single contended product could
-                // block the requests for all products.
-                ShouldHandle = static args => ValueTask.FromResult(args.Outcome.Exception is TimeoutRejectedException),
-                FailureRatio = 0.9,
-                MinimumThroughput = 3,
-                // Shorter than the timeout, so that responses from before the instance started to hang do not count.
-                SamplingDuration = TimeSpan.FromSeconds(5),
-            }).AddTimeout(s_attemptTimeout)).SelectPipelineByAuthority();
         });
+    }
+
+    private static void ConfigureInstance(ResiliencePipelineBuilder<HttpResponseMessage> instance)
+    {
+        instance.AddCircuitBreaker(new HttpCircuitBreakerStrategyOptions
+        {
+            // An instance that responds is available, so only timeouts count. If status 503 counted, a single contended product could
+            // block the requests for all products.
+            ShouldHandle = static args => ValueTask.FromResult(args.Outcome.Exception is TimeoutRejectedException),
+            FailureRatio = 0.9,
+            MinimumThroughput = 3,
+            // Shorter than the timeout, so that responses from before the instance started to hang do not count.
+            SamplingDuration = TimeSpan.FromSeconds(5),
+        });
+        instance.AddTimeout(s_attemptTimeout);
     }
 
     // Longer than a request may wait for a new Redis primary, because an instance that waits for Redis is not faulty.

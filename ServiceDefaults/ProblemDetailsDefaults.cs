@@ -18,6 +18,7 @@ internal static class ProblemDetailsDefaults
 
     internal static void AddProblemDetailsDefaults(this IHostApplicationBuilder builder)
     {
+        builder.Services.AddSingleton<FailureLog>();
         builder.Services.AddProblemDetails(options => options.CustomizeProblemDetails = Customize);
         // Without this, the response to a request with invalid parameters would be status 400 without an explanation.
         builder.Services.Configure<RouteHandlerOptions>(options => options.ThrowOnBadRequest = true);
@@ -36,8 +37,7 @@ internal static class ProblemDetailsDefaults
         app.UseExceptionHandler(new ExceptionHandlerOptions
         {
             StatusCodeSelector = StatusOf,
-            // Only status 500 indicates a bug, which needs a stack trace in the log.
-            SuppressDiagnosticsCallback = context => context.HttpContext.Response.StatusCode != StatusCodes.Status500InternalServerError,
+            SuppressDiagnosticsCallback = ReplaceDiagnostics,
         });
         app.UseStatusCodePages();
         app.Use(RequireUtf8);
@@ -65,6 +65,18 @@ internal static class ProblemDetailsDefaults
         TimeoutException => "The request took too long. The outcome is unknown. Try again.",
         _ => null,
     };
+
+    // Only status 500 indicates a bug, which needs a stack trace in the log.
+    private static bool ReplaceDiagnostics(ExceptionHandlerSuppressDiagnosticsContext context)
+    {
+        var http = context.HttpContext;
+        if (http.Response.StatusCode == StatusCodes.Status500InternalServerError)
+        {
+            Activity.Current?.SetTag("error.type", context.Exception.GetType().FullName);
+            http.RequestServices.GetRequiredService<FailureLog>().LogBug(http.Request, context.Exception);
+        }
+        return true;
+    }
 
     // Without this, ASP.NET Core would return status 500 for a request with a quoted or unknown charset.
     private static Task RequireUtf8(HttpContext context, RequestDelegate next)
@@ -159,12 +171,7 @@ internal static class ProblemDetailsDefaults
 
         if (exception is not (null or RegionNotActiveException))
         {
-            var loggers = http.RequestServices.GetRequiredService<ILoggerFactory>();
-            loggers.CreateLogger(typeof(ProblemDetailsDefaults)).LogWarning(
-                "{Method} {Path} was answered with 503: {Reason}",
-                http.Request.Method,
-                http.Request.Path,
-                exception.Message);
+            http.RequestServices.GetRequiredService<FailureLog>().LogOutage(http.Request, exception);
         }
     }
 

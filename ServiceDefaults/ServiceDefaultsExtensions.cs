@@ -5,6 +5,7 @@ using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
 using Microsoft.AspNetCore.Http.Timeouts;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using OpenTelemetry;
 
@@ -21,6 +22,7 @@ public static class ServiceDefaultsExtensions
     {
         // Unlike environment variables, files can change while the service runs, for example to replace a password.
         builder.Configuration.AddKeyPerFile("/run/secrets", optional: true, reloadOnChange: true);
+        builder.Services.TryAddSingleton(TimeProvider.System);
         builder.AddTelemetry();
         builder.AddHttpClientDefaults();
         builder.AddAccessControl();
@@ -31,6 +33,8 @@ public static class ServiceDefaultsExtensions
         builder.Services.AddSingleton<Draining>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<Draining>());
         builder.Services.AddHealthChecks();
+        // Anyone can request /health, so FailureLog logs the failed checks instead.
+        builder.Logging.AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None);
     }
 
     /// <summary>
@@ -38,7 +42,7 @@ public static class ServiceDefaultsExtensions
     /// </summary>
     public static void UseServiceDefaults(this WebApplication app)
     {
-        app.UseAuditLog();
+        app.UseMiddleware<AuditLog>();
         app.UseProblemDetailsDefaults();
         app.Use(AcceptHead);
         app.UseRouting();
@@ -90,6 +94,8 @@ public static class ServiceDefaultsExtensions
                     endpoint => endpoint.Use(next => connection => LimitConnectionsAsync(shares, connection, next)));
             }
             options.Limits.RequestHeadersTimeout = TimeSpan.FromSeconds(10);
+            // The largest body must arrive within 16 s.
+            options.Limits.MinRequestBodyDataRate = new MinDataRate(bytesPerSecond: 4096, gracePeriod: TimeSpan.FromSeconds(5));
             // HttpClient closes idle connections after 60 s. If the server closed them first, a request could be lost.
             options.Limits.KeepAliveTimeout = TimeSpan.FromSeconds(90);
         });
@@ -131,16 +137,21 @@ public static class ServiceDefaultsExtensions
     /// <summary>Returns whether the request is a health probe. Orchestrators send these every few seconds.</summary>
     internal static bool IsProbe(HttpContext context) => context.Request.Path == "/health" || context.Request.Path == "/alive";
 
-    /// <summary>Writes the overall status and, for operators, the result of each check.</summary>
-    private static Task WriteReportAsync(HttpContext context, HealthReport report) => context.Response.WriteAsJsonAsync(new
+    /// <summary>Writes the overall status and, for operators and the metrics key, the result of each check.</summary>
+    private static Task WriteReportAsync(HttpContext context, HealthReport report)
     {
-        Status = $"{report.Status}",
-        Checks = !context.User.Has(Permissions.Operator) ? null : report.Entries.ToDictionary(entry => entry.Key, entry => new
+        context.RequestServices.GetRequiredService<FailureLog>().LogFailedChecks(report);
+        var maySeeChecks = context.User.Has(Permissions.Metrics) || context.User.Has(Permissions.Operator);
+        return context.Response.WriteAsJsonAsync(new
         {
-            Status = $"{entry.Value.Status}", entry.Value.Description,
-            Data = entry.Value.Data.ToDictionary(item => item.Key, item => $"{item.Value}"),
-        }),
-    });
+            Status = $"{report.Status}",
+            Checks = !maySeeChecks ? null : report.Entries.ToDictionary(entry => entry.Key, entry => new
+            {
+                Status = $"{entry.Value.Status}", entry.Value.Description,
+                Data = entry.Value.Data.ToDictionary(item => item.Key, item => $"{item.Value}"),
+            }),
+        });
+    }
 
     /// <summary>Handles HEAD as GET, because <c>MapGet</c> does not accept it. Kestrel omits the body.</summary>
     private static Task AcceptHead(HttpContext context, RequestDelegate next)

@@ -20,12 +20,12 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-dotnet@v4
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
         with:
           global-json-file: global.json
       # The container tests do not download their images. They use the runner's engine, whose address is in DOCKER_HOST.
-      - run: docker pull redis:8.0 && docker pull redis:8.10
+      - run: docker pull redis:8.8 && docker pull redis:8.10
       - run: ${{ github.event_name == 'schedule' && './test --long' || '.ci/run' }}
         env:
           DOCKER_HOST: unix:///var/run/docker.sock
@@ -35,8 +35,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-dotnet@v4
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
         with:
           global-json-file: global.json
       # The runner has Docker and can pull the official images. Only root can read the secrets of a deployment.
@@ -53,8 +53,8 @@ jobs:
         suite: [availability, backlog, cluster, fairness, glue, locks, migration, orders, orders-peer, outbox, processes, regions,
           schedules, streams, transactions]
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-dotnet@v4
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
         with:
           global-json-file: global.json
       # The runner already has Node.js, for the comparisons with npm packages.

@@ -55,12 +55,8 @@ internal static class ShopRedisExtensions
         sentinel.WithTopology(options => options with { Persistence = persistence }).WithTlsOfShop();
         if (builder.Configuration.HasRegions())
         {
-            // One replica in each region is enough for local use, because every process runs twice. Regions have their own passwords.
+            // One replica in each region is enough for local use, because every process runs twice.
             builder.AddStandbyServers(sentinel.WithReplicas(1));
-        }
-        else
-        {
-            sentinel.WithPassword();
         }
         sentinel.WithShopUsers();
         return builder.Configuration.KeepsData() ? sentinel.WithDataVolume() : sentinel;
@@ -72,7 +68,6 @@ internal static class ShopRedisExtensions
         var persistence = cluster.ApplicationBuilder.Configuration.ReadPersistence();
         cluster.WithCluster(options => options with { Persistence = persistence })
             .WithTlsOfShop()
-            .WithPassword()
             .WithShopUsers();
         return cluster.ApplicationBuilder.Configuration.KeepsData() ? cluster.WithDataVolume() : cluster;
     }

@@ -35,8 +35,7 @@ internal static class ShopRegionsExtensions
             throw new InvalidOperationException($"{LatencyKey} is {latency}; it must be between 0 and 10 s.");
         }
         var witnesses = builder.AddRedlockNodes("witnesses", 3)
-            .WithTlsOfShop()
-            .WithPassword();
+            .WithTlsOfShop();
         sentinel.WithStandbyRegion(StandbyRegion, witnesses, ActiveRegion).WithLink(latency);
     }
 

@@ -51,8 +51,15 @@ internal static class SingleRedisUsers
 
         public ParameterResource Password => password;
 
-        // In a connection string, the last password counts.
+        // The resource's own connection string contains the administrator's password.
         public ReferenceExpression ConnectionStringExpression
-            => ReferenceExpression.Create($"{redis.ConnectionStringExpression},user={service.User},password={password}");
+        {
+            get
+            {
+                var address = redis.PrimaryEndpoint.Property(EndpointProperty.HostAndPort);
+                var tls = redis.PrimaryEndpoint.GetTlsValue(ReferenceExpression.Create($",ssl=true"), ReferenceExpression.Empty);
+                return ReferenceExpression.Create($"{address}{tls},user={service.User},password={password}");
+            }
+        }
     }
 }

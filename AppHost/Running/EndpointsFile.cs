@@ -38,6 +38,7 @@ internal sealed class EndpointsFile(
         _values["REDIS_ENDPOINTMAP"] = await FindEndpointMapAsync(stoppingToken);
         _values["DASHBOARD_URL"] = _builder.HasDashboard() ? FindDashboardUrl() : null;
         _values["OPERATOR_KEY"] = await keys.Operator.Resource.GetValueAsync(stoppingToken);
+        _values["METRICS_KEY"] = await keys.Metrics.Resource.GetValueAsync(stoppingToken);
         _values["MAIL_DIR"] = Path.Combine(directory, "mail");
 
         var message = StartMessage.Create(_values);

@@ -5,7 +5,7 @@ namespace AspireRedis.AppHost;
 /// <summary>Adds the links, keys and settings of the shop's projects.</summary>
 internal static class ShopProjectExtensions
 {
-    /// <summary>Links the API reference, and passes the key with which the APIs call each other.</summary>
+    /// <summary>Links the API reference, and passes the service key and the hash of the operator key.</summary>
     public static IResourceBuilder<DotnetProjectResource> WithApi(this IResourceBuilder<DotnetProjectResource> api, ShopKeys keys)
     {
         api.WithUrlForEndpoint("http", (EndpointReference _) => new ResourceUrlAnnotation
@@ -16,6 +16,7 @@ internal static class ShopProjectExtensions
         });
         // With Aspire's default, always_on, Inventory.Api would also trace the requests for the live data of the page.
         api.WithEnvironment("OTEL_TRACES_SAMPLER", "parentbased_always_on");
+        api.WithKeyHash("Authentication__OperatorKeyHashes", keys.Operator);
         return api.WithEnvironment("Authentication__ServiceKey", keys.Service);
     }
 
@@ -27,11 +28,9 @@ internal static class ShopProjectExtensions
             DisplayOrder = 2,
         });
 
-    /// <summary>Adds a health check and the hash of the operator key to each project.</summary>
+    /// <summary>Adds a health check and the hash of the metrics key to each project.</summary>
     public static void AddProjectDefaults(this IDistributedApplicationBuilder builder, ShopKeys keys)
     {
-        // A published application never gets the key itself.
-        object? publishedHash = builder.ExecutionContext.IsPublishMode ? builder.AddParameter("operator-key-hash").Resource : null;
         foreach (var resource in builder.Resources.OfType<DotnetProjectResource>().ToList())
         {
             var project = builder.CreateResourceBuilder(resource);
@@ -44,11 +43,7 @@ internal static class ShopProjectExtensions
                 url.Url = "/health";
                 url.DisplayText = "Health";
             });
-            project.WithEnvironment(async context =>
-            {
-                var hash = publishedHash ?? await keys.HashOperatorKeyAsync(context.CancellationToken);
-                context.EnvironmentVariables["Authentication__OperatorKeyHashes"] = hash;
-            });
+            project.WithKeyHash("Authentication__MetricsKeyHashes", keys.Metrics);
             if (!builder.HasDashboard())
             {
                 // Otherwise, the exporter's retries would delay the shutdown.

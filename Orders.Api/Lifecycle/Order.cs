@@ -128,7 +128,7 @@ internal sealed record Order(
         return new OrderChange(this, new OrderEnded(OrderId, [sku]));
     }
 
-    public OrderView ToView() => new(OrderId, Status, UserId!, Total, Lines, PlacedAt);
+    public OrderView ToView() => new(OrderId, Status, UserId, Total, Lines, PlacedAt);
 
     private OrderChange WhileOpen(OrderTrigger trigger, DateTimeOffset now)
     {
@@ -173,14 +173,14 @@ internal sealed record Order(
 /// <summary>An order as it is returned to the customer.</summary>
 /// <param name="OrderId">The order ID.</param>
 /// <param name="Status">The status.</param>
-/// <param name="UserId">The customer's ID.</param>
+/// <param name="UserId">The customer's ID; null unless the caller is that customer or an operator.</param>
 /// <param name="Total">The order total.</param>
 /// <param name="Lines">The ordered products.</param>
 /// <param name="PlacedAt">The time at which the order was placed.</param>
 public sealed record OrderView(
     string OrderId,
     OrderStatus Status,
-    string UserId,
+    string? UserId,
     decimal Total,
     IReadOnlyList<OrderedLine> Lines,
     DateTimeOffset PlacedAt);

@@ -1,5 +1,4 @@
 using System.ComponentModel.DataAnnotations;
-using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.ServiceDefaults;
@@ -33,6 +32,7 @@ internal static class OrderPlacement
             .WithTags("Orders")
             .WithSummary("Places an order.")
             .WithDescription("After a 503 or 504, repeat the request with the same Idempotency-Key. A key creates only one order. "
+                + "A guest needs a random key with at least 32 characters. "
                 + "After 24 hours, a repetition gets that order with status 200. "
                 + "If an expectedPrice is outdated, the response is 409 with the current prices. "
                 + "With the header 'Durability: region', the response waits until the standby region has the order.");
@@ -138,23 +138,11 @@ internal static class OrderPlacement
         return new PlacedOrder(order.OrderId, order.Status, order.Total, durability);
     }
 
-    /// <summary>Gives each customer separate idempotency keys. A guest can send any userId, so guests have other keys.</summary>
+    /// <summary>Gives each customer separate idempotency keys. Guests share theirs, so the library requires random keys.</summary>
     private static async ValueTask<string?> IdentifyAsync(HttpContext http)
     {
-        if (http.User.CustomerId() is { } customer)
-        {
-            return $"customer {customer}";
-        }
-        try
-        {
-            var json = http.Request.Body;
-            var body = await JsonSerializer.DeserializeAsync<PlaceOrderRequest>(json, JsonSerializerOptions.Web);
-            return $"guest {body?.UserId}";
-        }
-        catch (JsonException)
-        {
-            // The endpoint reports the invalid JSON to the client.
-            return null;
-        }
+        // A customer whose token has expired must get status 401 from the endpoint, even with a short key.
+        var authentication = await http.AuthenticateAsync();
+        return authentication.Failure is null ? http.User.CustomerId() : Guid.NewGuid().ToString();
     }
 }

@@ -1,4 +1,5 @@
 using System.ComponentModel.DataAnnotations;
+using System.Security.Claims;
 using AspireRedis.Contracts;
 using AspireRedis.ServiceDefaults;
 using Microsoft.AspNetCore.Http.HttpResults;
@@ -16,10 +17,12 @@ internal static class OrderEndpoints
         var orders = routes.MapGroup("").WithTags("Orders");
         orders.MapGet("/orders", ListAsync)
             .RequireAuthorization(Policies.Owners)
+            .HasPersonalData()
             .WithSummary("Lists a customer's orders, newest first.")
             .WithDescription("Use 'next' from the previous page as the cursor. The last page has no 'next'.");
         orders.MapGet("/orders/{orderId}", GetAsync)
             .AllowAnonymous()
+            .HasPersonalData()
             .WithSummary("Returns an order.");
         orders.MapGet("/orders/{orderId}/stream", StreamAsync)
             .AllowAnonymous()
@@ -50,14 +53,16 @@ internal static class OrderEndpoints
     }
 
     private static async Task<Results<Ok<OrderView>, ProblemHttpResult>> GetAsync(
-        string orderId, OrderStore orders, CancellationToken cancellationToken)
+        string orderId, OrderStore orders, ClaimsPrincipal user, CancellationToken cancellationToken)
     {
         var order = await orders.FindAsync(orderId, cancellationToken);
         if (order is null)
         {
             return Unknown(orderId);
         }
-        return TypedResults.Ok(order.ToView());
+        // Viewers of the page for operators know the IDs of orders, but must not learn their customers.
+        var view = order.ToView();
+        return TypedResults.Ok(user.IsOperatorOr(order.UserId) ? view : view with { UserId = null });
     }
 
     private static async Task<IResult> StreamAsync(

@@ -1,4 +1,6 @@
+using AspireRedis.Coordination;
 using AspireRedis.Orders.Placing;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.FileProviders;
 using Yarp.ReverseProxy.Forwarder;
 using Yarp.ReverseProxy.Transforms.Builder;
@@ -8,6 +10,9 @@ namespace AspireRedis.Orders.Viewing;
 /// <summary>Serves the shop's web page: the embedded files from <c>wwwroot</c>, and the products, which come from Inventory.Api.</summary>
 internal static class ShopPage
 {
+    /// <summary>The HTTP client for visitors' requests, whose timeouts must not open the circuit breakers of reservations.</summary>
+    public const string Client = "browsing";
+
     // Allows only scripts and styles from our own files.
     private const string ContentSecurityPolicy =
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
@@ -49,12 +54,14 @@ internal static class ShopPage
 
     private static void MapProducts(WebApplication app)
     {
-        // Uses the same HTTP handler as InventoryClient. It avoids instances that hang. It also sends the service key, so that
-        // Inventory.Api trusts the visitor's address, which the transformer forwards.
+        // The handler avoids instances that hang. It also sends the service key, so that Inventory.Api trusts the visitor's
+        // address. The transformer forwards that address, but none of the visitor's headers.
         var handlers = app.Services.GetRequiredService<IHttpMessageHandlerFactory>();
-        var handler = handlers.CreateHandler(InventoryClient.Service);
+        var handler = handlers.CreateHandler(Client);
         var client = new HttpMessageInvoker(handler, disposeHandler: false);
-        var transformer = app.Services.GetRequiredService<ITransformBuilder>().Create(_ => { });
+        var transformer = app.Services.GetRequiredService<ITransformBuilder>().Create(context => context.CopyRequestHeaders = false);
+        var forwarder = app.Services.GetRequiredService<IHttpForwarder>();
+        var failures = new ThrottledLogger(app.Logger, "failures of forwarded requests", app.Services.GetRequiredService<TimeProvider>());
 
         Forward(HttpMethods.Get, "/products").AllowAnonymous();
         Forward(HttpMethods.Get, "/products/{sku}").AllowAnonymous();
@@ -65,11 +72,24 @@ internal static class ShopPage
             stocktake.AllowAnonymous();
         }
 
-        IEndpointConventionBuilder Forward(string method, string route)
+        IEndpointConventionBuilder Forward(string method, string route) => app.MapMethods(route, [method], ForwardAsync);
+
+        async Task ForwardAsync(HttpContext context)
         {
+            // A body that never ends would look like a timeout of Inventory.Api.
+            if (context.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody)
+            {
+                var problem = TypedResults.Problem("This request must not have a body.", statusCode: StatusCodes.Status400BadRequest);
+                await problem.ExecuteAsync(context);
+                return;
+            }
             const string Destination = $"https+http://{InventoryClient.Service}";
-            return app.MapForwarder(route, Destination, ForwarderRequestConfig.Empty, transformer, client)
-                .WithMetadata(new HttpMethodMetadata([method]));
+            var error = await forwarder.SendAsync(context, Destination, client, ForwarderRequestConfig.Empty, transformer);
+            if (error != ForwarderError.None && !context.RequestAborted.IsCancellationRequested)
+            {
+                var reason = context.GetForwarderErrorFeature()?.Exception?.Message;
+                failures.LogWarning("A request to Inventory.Api has failed ({Error}): {Reason}", error, reason);
+            }
         }
     }
 }

@@ -17,6 +17,14 @@ public static class AccessControlExtensions
     public static string? CustomerId(this ClaimsPrincipal user)
         => user.Has(Permissions.Operator) || user.Has(Permissions.Service) ? null : user.FindFirstValue(Customer);
 
+    /// <summary>Returns whether the caller is an operator, or is signed in as this customer.</summary>
+    public static bool IsOperatorOr(this ClaimsPrincipal user, string? customer)
+        => user.Has(Permissions.Operator) || (customer is not null && user.CustomerId() == customer);
+
+    /// <summary>Adds each request of an operator to the audit log, even if it only reads.</summary>
+    public static RouteHandlerBuilder HasPersonalData(this RouteHandlerBuilder endpoint)
+        => endpoint.WithMetadata(new AuditLog.PersonalData());
+
     /// <summary>Returns an id for the signed-in customer or, for any other caller, for the network address. It reveals neither.</summary>
     public static string CallerId(this HttpContext context)
     {
@@ -31,6 +39,7 @@ public static class AccessControlExtensions
     {
         var services = builder.Services;
         services.AddSingleton<IAuthorizationMiddlewareResultHandler, EndpointAuthorization>();
+        services.AddSingleton<AuditLog>();
         services.AddOptions<AccessOptions>()
             .BindConfiguration("Authentication")
             .ValidateDataAnnotations()
@@ -46,6 +55,8 @@ public static class AccessControlExtensions
             options.TokenValidationParameters.ValidateAudience = true;
             options.TokenValidationParameters.ValidateIssuer = true;
         });
+        // Authentication adds data protection, which warns in a read-only container. The shop has no cookies, and never uses it.
+        builder.Logging.AddFilter("Microsoft.AspNetCore.DataProtection", LogLevel.Error);
         var operators = RequireAny(Permissions.Operator);
         services.AddAuthorizationBuilder()
             .AddPolicy(Policies.Operators, operators)
@@ -63,22 +74,6 @@ public static class AccessControlExtensions
         app.UseAuthentication();
         app.Use(ActForVisitor);
         app.UseAuthorization();
-    }
-
-    /// <summary>Logs the changes of operators. Add it before the exception handler: a failed request can change data.</summary>
-    internal static void UseAuditLog(this WebApplication app)
-    {
-        var audit = app.Services.GetRequiredService<ILoggerFactory>().CreateLogger("AspireRedis.Audit");
-        app.Use(async (context, next) =>
-        {
-            await next(context);
-            if (context.User.Has(Permissions.Operator) && !context.Request.IsRead())
-            {
-                audit.LogInformation("{Operator} from {Address}: {Method} {Path} was answered with {Status}.",
-                    context.User.Identity?.Name ?? "Operator", context.Connection.RemoteIpAddress, context.Request.Method,
-                    context.Request.Path.ToUriComponent(), context.Response.StatusCode);
-            }
-        });
     }
 
     private static Task AcceptApiKey(MessageReceivedContext context)
@@ -101,14 +96,7 @@ public static class AccessControlExtensions
     }
 
     private static bool IsOperatorOrOwner(AuthorizationHandlerContext context)
-    {
-        if (context.User.Has(Permissions.Operator))
-        {
-            return true;
-        }
-        var customer = context.User.CustomerId();
-        return customer is not null && context.Resource is HttpContext http && http.Request.Query["userId"] == customer;
-    }
+        => context.Resource is HttpContext http && context.User.IsOperatorOr(http.Request.Query["userId"]);
 
     private static Task RefuseChangesFromOtherSites(HttpContext context, RequestDelegate next)
     {

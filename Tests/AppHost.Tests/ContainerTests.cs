@@ -125,7 +125,9 @@ public sealed class ContainerTests
         static (DistributedApplication App, RedisSentinelResource Redis) Build()
         {
             var builder = OwnModel.Create("container");
-            var redis = builder.AddRedisSentinel("kept").WithDataVolume().Resource;
+            // Without user secrets, each run generates another password.
+            var password = builder.AddParameter("password", Guid.NewGuid().ToString("N"), secret: true);
+            var redis = builder.AddRedisSentinel("kept").WithPassword(password).WithDataVolume().Resource;
             return (builder.Build(), redis);
         }
     }

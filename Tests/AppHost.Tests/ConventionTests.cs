@@ -16,7 +16,9 @@ public sealed class ConventionTests
 
         Assert.Equal("cache-1", Assert.Single(redis.Nodes).Name);
         Assert.Equal(RedisPersistence.AofAlways, redis.Options.Persistence);
-        Assert.Equal("{cache-1.bindings.tcp.host}:{cache-1.bindings.tcp.port}", redis.ConnectionStringExpression.ValueExpression);
+        Assert.Equal(
+            "{cache-1.bindings.tcp.host}:{cache-1.bindings.tcp.port},password={cache-password.value}",
+            redis.ConnectionStringExpression.ValueExpression);
     }
 
     [Fact]
@@ -28,7 +30,7 @@ public sealed class ConventionTests
             AssemblyName = "AppHost",
             Args = ["--operation", "publish", "--publisher", "manifest", "--output-path", directory.Path],
         });
-        var redis = builder.AddRedisSentinel("redis").WithPassword().WithTls().WithUser("api", "+get").WithDataVolume();
+        var redis = builder.AddRedisSentinel("redis").WithTls().WithUser("api", "+get").WithDataVolume();
         var cluster = builder.AddRedisCluster("cluster").WithDataVolume();
         var locks = builder.AddRedlockNodes("locks");
         var single = builder.AddRedisServer("single");

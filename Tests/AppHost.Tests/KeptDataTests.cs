@@ -10,6 +10,24 @@ namespace AspireRedis.AppHost.Tests;
 public sealed class KeptDataTests
 {
     [Fact]
+    public async Task Kept_nodes_accept_the_new_password_of_the_next_run()
+    {
+        using var directory = new TemporaryDirectory();
+        var first = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1, Password = "first" });
+        await using (var earlier = await LocalRedis.StartAsync(first, directory.Path))
+        {
+            await earlier[first.Primary].ExecuteAsync(default, "SET", "kept", "value");
+            await earlier[first.Replicas[0]].ExecuteAsync(default, "CONFIG", "REWRITE");
+        }
+        var options = first.Options with { Password = "second" };
+        var second = new RedisTopology(options, (name, _) => first.Nodes.Single(node => node.Name == name).Address);
+
+        await using var later = await LocalRedis.StartAsync(second, directory.Path);
+
+        Assert.Equal("value", await later[second.Replicas[0]].ExecuteAsync(default, "GET", "kept"));
+    }
+
+    [Fact]
     public async Task Startup_fails_with_repair_instructions_when_the_primary_has_lost_its_data()
     {
         using var directory = new TemporaryDirectory();

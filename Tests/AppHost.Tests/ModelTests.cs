@@ -106,12 +106,48 @@ public sealed class ModelTests
     }
 
     [Fact]
-    public void Adding_a_Redis_user_requires_a_deployment_password_and_ACL_rules()
+    public async Task Service_of_the_single_topology_does_not_get_the_password_of_the_administrator()
+    {
+        await using var app = await BuildAsync("--Redis:Topology=single");
+
+        var reference = (ConnectionStringReference)(await SettingsAsync(app, "orders-api"))["ConnectionStrings__redis"];
+
+        var passwords = reference.Resource.ConnectionStringExpression.ValueExpression.Split(",password=").Skip(1);
+        Assert.Equal(["{redis-orders-password.value}"], passwords);
+    }
+
+    [Fact]
+    public async Task Worker_accepts_only_the_metrics_key()
+    {
+        await using var app = await BuildAsync("--Redis:Mode=executable");
+
+        var names = (await SettingsAsync(app, "notifications-worker")).Keys;
+
+        Assert.Equal(["Authentication__MetricsKeyHashes"], names.Where(name => name.StartsWith("Authentication", StringComparison.Ordinal)));
+    }
+
+    [Fact]
+    public void Each_topology_generates_a_password()
+    {
+        var builder = OwnModel.Create("executable");
+        RedisDeploymentResource[] deployments =
+        [
+            builder.AddRedisServer("server").Resource,
+            builder.AddRedisSentinel("sentinel").Resource,
+            builder.AddRedisCluster("cluster").Resource,
+            builder.AddRedlockNodes("locks").Resource,
+        ];
+
+        Assert.All(deployments, redis => Assert.EndsWith(
+            $",password={{{redis.Name}-password.value}}", redis.ConnectionStringExpression.ValueExpression, StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public void Adding_a_Redis_user_requires_a_new_name_and_ACL_rules()
     {
         var builder = OwnModel.Create("executable");
         var redis = builder.AddRedisSentinel("data");
-        Assert.Throws<InvalidOperationException>(() => redis.WithUser("api", "+get"));
-        redis.WithPassword().WithUser("api", "+get");
+        redis.WithUser("api", "+get");
         Assert.Throws<ArgumentException>(() => redis.WithUser("api", "+set"));
         Assert.Throws<ArgumentException>(() => redis.WithUser("default", "+get"));
         Assert.Throws<ArgumentException>(() => redis.WithUser("other", "+get >password"));
@@ -264,7 +300,7 @@ public sealed class ModelTests
         await built.RunAsync();
         using var manifest = JsonDocument.Parse(await File.ReadAllTextAsync(Directory.EnumerateFiles(directory.Path, "*.json").Single()));
         var resources = manifest.RootElement.GetProperty("resources");
-        Assert.Equal(["inventory-api", "notifications-worker", "operator-key-hash", "orders-api", "redis-inventory", "redis-notifications",
+        Assert.Equal(["inventory-api", "metrics-key-hash", "notifications-worker", "operator-key-hash", "orders-api", "redis-inventory", "redis-notifications",
             "redis-orders", "service-key"], resources.EnumerateObject().Select(p => p.Name).Order());
         foreach (var (service, user) in new[]
         {

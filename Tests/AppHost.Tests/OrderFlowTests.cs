@@ -50,7 +50,7 @@ public sealed class OrderFlowTests(StartedAppHost host)
         await Eventually.TrueAsync(() => File.Exists(path), "the endpoints file is written", StartedAppHost.Bound);
         var endpoints = (await File.ReadAllLinesAsync(path)).Select(l => l.Split('=', 2)).ToDictionary(p => p[0], p => p[1]);
 
-        Assert.Equal(["CLUSTER_NODES", "DASHBOARD_URL", "INVENTORY_URL", "MAIL_DIR", "NOTIFICATIONS_URL", "OPERATOR_KEY",
+        Assert.Equal(["CLUSTER_NODES", "DASHBOARD_URL", "INVENTORY_URL", "MAIL_DIR", "METRICS_KEY", "NOTIFICATIONS_URL", "OPERATOR_KEY",
             "ORDERS_URL", "PAGE_URL", "REDIS_CA_FILE", "REDIS_ENDPOINTMAP", "REDIS_PASSWORD", "REDIS_SERVICE", "REDIS_USER", "SENTINELS"],
             endpoints.Keys.Order());
         Assert.True(OperatingSystem.IsWindows() || File.GetUnixFileMode(path) == (UnixFileMode.UserRead | UnixFileMode.UserWrite));

@@ -19,7 +19,7 @@ public sealed class RedlockNodesTests
     {
         using var bound = new CancellationTokenSource(TimeSpan.FromMinutes(3));
         var builder = OwnModel.Create(mode);
-        builder.AddRedlockNodes("locks", 5).WithPassword();
+        builder.AddRedlockNodes("locks", 5);
         await using var app = builder.Build();
         await app.StartAsync(bound.Token);
         await app.ResourceNotifications.WaitForResourceHealthyAsync("locks", WaitBehavior.WaitOnResourceUnavailable, bound.Token);

@@ -61,7 +61,7 @@ public sealed class RegionsModelTests
         Assert.Throws<ArgumentOutOfRangeException>(() => redis.WithStandbyRegion("eu", witnesses).WithLink(TimeSpan.FromSeconds(-1)));
         Assert.Throws<InvalidOperationException>(() => redis.WithStandbyRegion("asia", witnesses));
         Assert.Throws<InvalidOperationException>(
-            () => builder.AddRedisSentinel("other").WithPassword().WithStandbyRegion("eu", witnesses));
+            () => builder.AddRedisSentinel("other").WithPassword(builder.AddParameter("chosen", "s3cret")).WithStandbyRegion("eu", witnesses));
         Assert.Throws<InvalidOperationException>(
             () => builder.AddRedisSentinel("alone").WithSentinels(0).WithStandbyRegion("eu", witnesses));
         Assert.Equal(1, Assert.Single(builder.Resources.OfType<RedisRegionsResource>()).Standby.Options.Replicas);

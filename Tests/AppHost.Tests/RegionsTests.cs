@@ -99,7 +99,7 @@ public sealed class RegionsTests
             {
                 Content = StartedAppHost.Order(user, "chair"),
             };
-            request.Headers.Add("Idempotency-Key", user);
+            request.Headers.Add("Idempotency-Key", IdempotencyKey.Of(user));
             using var response = await http.SendAsync(request, bound.Token);
             if (response.StatusCode == HttpStatusCode.ServiceUnavailable)
             {

@@ -42,6 +42,10 @@ public sealed class TemplateTests(PackedPackages packages)
                         await app.ResourceNotifications.WaitForResourceAsync(
                             row, e => $"{e.Snapshot.HealthStatus}" == "Healthy" && e.Snapshot.Urls.Length == 1, timeout.Token);
                     }
+                    Assert.Contains("password=", await app.GetConnectionStringAsync("redis"));
+                    Assert.DoesNotMatch("error|timeline|undoReason", await http.GetStringAsync($"/rentals/{expected}"));
+                    http.DefaultRequestHeaders.Host = "evil.example";
+                    Assert.Equal(HttpStatusCode.BadRequest, (await http.GetAsync("/health")).StatusCode);
                     await app.StopAsync(timeout.Token);
                 }
             }

@@ -56,7 +56,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await tab.Page.Keyboard.PressAsync("Enter");
         await Expect(tab.Page.GetByRole(AriaRole.Dialog)).ToHaveCountAsync(0);
         await tab.Button("Delete all dead").ClickAsync();
-        Assert.Empty(host.Audit);
+        Assert.Empty(host.Actions);
         await tab.Page.GetByRole(AriaRole.Dialog).GetByRole(AriaRole.Button, new() { Name = "Delete" }).ClickAsync();
 
         await tab.ShowsAsync("Deleted 2 dead letters.");
@@ -220,7 +220,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
 
         await tab.Button("Delete").Last.ClickAsync();
         await tab.ShowsAsync("Delete this dead letter?");
-        Assert.Empty(host.Audit);
+        Assert.Empty(host.Actions);
         await tab.Button("Delete").Last.ClickAsync();
 
         await tab.ShowsAsync("The dead letter was deleted.");

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
 using static AspireRedis.Pages.Tests.Support.PageHost;
 
@@ -33,6 +34,82 @@ public sealed class PageAccessTests
         http.DefaultRequestHeaders.Host = "evil.example";
 
         Assert.Equal((403, 403, 403), await StatusesAsync(http));
+    }
+
+    [Theory]
+    [InlineData("X-Forwarded-For", "203.0.113.9")]
+    [InlineData("X-Forwarded-For", "127.0.0.1")]
+    [InlineData("Forwarded", "for=203.0.113.9")]
+    [InlineData("X-Original-For", "127.0.0.1:1234")]
+    public async Task Forwarded_request_is_not_local(string header, string value)
+    {
+        await using var host = await StartAsync(environment: "Development", map: app => app.MapOperatorPage());
+        using var http = host.ClientOf(null);
+        http.DefaultRequestHeaders.Add(header, value);
+
+        Assert.Equal((403, 403, 403), await StatusesAsync(http));
+    }
+
+    [Theory]
+    [InlineData("Development", null, null, 401, 401)]
+    [InlineData("Development", null, "vic", 403, 403)]
+    [InlineData("Development", null, "ann", 200, 200)]
+    [InlineData("Production", null, null, 401, 401)]
+    [InlineData("Production", null, "ann", 200, 403)]
+    [InlineData("Production", "viewers", "vic", 403, 403)]
+    [InlineData("Production", "viewers", "ann", 200, 200)]
+    public async Task RequireAuthorization_applies_in_each_environment(
+        string environment, string? action, string? user, int viewing, int acting)
+    {
+        await using var host = await StartAsync(
+            environment: environment,
+            map: app => app.MapOperatorPage(configure: page => page.ActionPolicy = action).RequireAuthorization("operators"));
+        using var http = host.ClientOf(user);
+
+        Assert.Equal((viewing, viewing, acting), await StatusesAsync(http));
+    }
+
+    [Theory]
+    [InlineData(false, 401)]
+    [InlineData(true, 403)]
+    public async Task Default_policy_of_a_route_group_applies_even_with_AllowAnonymous(bool allowsAnonymous, int status)
+    {
+        await using var host = await StartAsync(map: app =>
+        {
+            var group = app.MapGroup("").RequireAuthorization();
+            (allowsAnonymous ? group.AllowAnonymous() : group).MapOperatorPage();
+        });
+        using var nobody = host.ClientOf(null);
+        using var user = host.ClientOf("eve");
+
+        Assert.Equal((status, status, status), await StatusesAsync(nobody));
+        Assert.Equal((200, 200, 403), await StatusesAsync(user));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Stranger_neither_floods_the_audit_log_nor_hides_a_viewer(bool bypassesMiddleware)
+    {
+        await using var host = await StartAsync(map: app =>
+        {
+            var group = app.MapGroup("");
+            (bypassesMiddleware ? group.AllowAnonymous() : group).MapOperatorPage(configure: Protect);
+        });
+        using var nobody = host.ClientOf(null);
+        using var viewer = host.ClientOf("vic");
+
+        for (var i = 0; i < 20; i++)
+        {
+            await StatusesAsync(nobody);
+            await host.QueryAsync("records?id=7");
+        }
+        await StatusesAsync(viewer);
+
+        const string Refusal = "vic from 127.0.0.1 was refused /operations/api/dead-letters/delete-all with status 403.";
+        await Eventually.TrueAsync(() => host.Audit.Contains(Refusal), "the viewer's action is logged");
+        Assert.Equal(10, host.Audit.Count(line => line.StartsWith("A user without a name", StringComparison.Ordinal)));
+        Assert.Equal(20, host.Audit.Count(line => line == "vic from 127.0.0.1 read /operations/api/records with id=7."));
     }
 
     [Theory]

@@ -52,18 +52,22 @@ x-settings: &settings
 services:
   # Creates the passwords before everything else starts.
   secrets:
-    image: docker.io/library/redis:${REDIS_VERSION:-8.0}
+    image: docker.io/library/redis:${REDIS_VERSION:-8.8}
     command: [sh, /shop/secrets]
     logging: *logging
     network_mode: none
     environment:
       REDIS: redis:6379
       REDIS_CONNECTION: ${REDIS_CONNECTION:-}
-    volumes: [./redis:/shop:ro, ./secrets:/secrets, ./mail:/mail]
+      LOGIN_orders: ${REDIS_LOGIN_ORDERS:-}
+      LOGIN_inventory: ${REDIS_LOGIN_INVENTORY:-}
+      LOGIN_notifications: ${REDIS_LOGIN_NOTIFICATIONS:-}
+      PROXY_USER: 1655
+    volumes: [./redis:/shop:ro, ./secrets:/secrets, ./mail:/mail, caddy:/proxy]
 
   # `./shop` loads each backup into this container before it relies on the backup.
   verifier:
-    image: docker.io/library/redis:${REDIS_VERSION:-8.0}
+    image: docker.io/library/redis:${REDIS_VERSION:-8.8}
     profiles: [tools]
     network_mode: none
     mem_limit: ${REDIS_MEMORY:-1g}
@@ -73,7 +77,7 @@ services:
 
   redis:
     extends: {file: redis/scale.yaml, service: "redis${REDIS_CONNECTION:+-elsewhere}"}
-    image: docker.io/library/redis:${REDIS_VERSION:-8.0}
+    image: docker.io/library/redis:${REDIS_VERSION:-8.8}
     command: [sh, /shop/node, server]
     restart: unless-stopped
     logging: *logging
@@ -126,8 +130,19 @@ services:
     restart: unless-stopped
     logging: *logging
     mem_limit: 256m
+    user: "1655:1655"
+    read_only: true
+    tmpfs: /tmp
+    cap_drop: [ALL]
+    # The program in the official image does not start without this capability.
+    cap_add: [NET_BIND_SERVICE]
+    security_opt: [no-new-privileges]
+    depends_on:
+      secrets: {condition: service_completed_successfully}
     ports: ["${HTTP_PORT:-80}:80", "${HTTPS_PORT:-443}:443"]
     environment:
+      GOMEMLIMIT: 200MiB
+      XDG_CONFIG_HOME: /tmp
       DOMAIN: ${DOMAIN}
       INVENTORY: inventory-1:8080 inventory-2:8080
       ORDERS: orders-1:8080 orders-2:8080

@@ -18,12 +18,13 @@ services:
   secrets:
     environment:
       REDIS: ${HOST_1}:26379,${HOST_2}:26379,${HOST_3}:26379,serviceName=shop
+      PROXY_USER: 0
 
   redis: {<<: *host, environment: *hosts}
 
   sentinel:
     extends: {file: redis/scale.yaml, service: "redis${REDIS_CONNECTION:+-elsewhere}"}
-    image: docker.io/library/redis:${REDIS_VERSION:-8.0}
+    image: docker.io/library/redis:${REDIS_VERSION:-8.8}
     command: [sh, /shop/node, sentinel]
     restart: unless-stopped
     logging: {driver: json-file, options: {max-size: 10m, max-file: "5"}}
@@ -55,6 +56,8 @@ services:
   proxy:
     <<: *host
     ports: !reset []
+    # In the host's network, only root may listen on the ports 80 and 443. It has no other capability.
+    user: "0:0"
     environment:
       METRICS_ADDRESS: ${HOST}
       INVENTORY: ${HOST_1}:8081 ${HOST_2}:8081 ${HOST_3}:8081

@@ -23,6 +23,7 @@ spec:
             secretName: shop
             items:
               - {key: orders-redis, path: ConnectionStrings__redis}
+              - {key: metrics-key-hash, path: Authentication__MetricsKeyHashes}
               - {key: operator-key-hash, path: Authentication__OperatorKeyHashes}
               - {key: service-key, path: Authentication__ServiceKey}
 ---
@@ -64,6 +65,7 @@ spec:
             secretName: shop
             items:
               - {key: inventory-redis, path: ConnectionStrings__redis}
+              - {key: metrics-key-hash, path: Authentication__MetricsKeyHashes}
               - {key: operator-key-hash, path: Authentication__OperatorKeyHashes}
               - {key: service-key, path: Authentication__ServiceKey}
 ---
@@ -105,7 +107,6 @@ spec:
             secretName: shop
             items:
               - {key: notifications-redis, path: ConnectionStrings__redis}
-              - {key: operator-key-hash, path: Authentication__OperatorKeyHashes}
-              - {key: service-key, path: Authentication__ServiceKey}
+              - {key: metrics-key-hash, path: Authentication__MetricsKeyHashes}
               - {key: smtp-user, path: Mail__Smtp__UserName}
               - {key: smtp-password, path: Mail__Smtp__Password}

@@ -2,8 +2,7 @@ var builder = DistributedApplication.CreateBuilder(args);
 
 var redis = builder.AddRedisSentinel("redis")
     .WithReplicas(2)
-    .WithSentinels(3)
-    .WithPassword();
+    .WithSentinels(3);
 
 builder.AddDotnetProject("tickets", "../Tickets/Tickets.csproj")
     .WithReference(redis)

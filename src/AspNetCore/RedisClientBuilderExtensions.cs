@@ -1,5 +1,6 @@
 using AspireRedis.AspNetCore;
 using AspireRedis.AspNetCore.Idempotency;
+using AspireRedis.AspNetCore.Operations;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.Configuration;
@@ -88,6 +89,8 @@ public static class RedisClientBuilderExtensions
         if (names.Count == 0)
         {
             IdempotentRequest.AddTo(redis);
+            var pageCheck = new PageStartCheck();
+            redis.Services.AddSingleton(pageCheck).AddSingleton<IStartupFilter>(pageCheck);
             builder.Services.AddSingleton(CreateHealthProbe);
 
             // It must be the outermost filter, because other middleware may save at the end of a request.

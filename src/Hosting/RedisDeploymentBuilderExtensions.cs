@@ -28,25 +28,20 @@ public static class RedisDeploymentBuilderExtensions
     }
 
     /// <summary>
-    /// Protects all nodes with a password. By default, there is none, because the nodes accept connections only from this machine.
+    /// Sets the password of all nodes. By default, they get a generated password from the parameter <c>NAME-password</c>.
     /// </summary>
     /// <param name="builder">The resource builder for the deployment.</param>
-    /// <param name="password">
-    /// The parameter with the password, which cannot contain white space or commas. Null, the default, generates a password in the
-    /// parameter <c>NAME-password</c>.
-    /// </param>
+    /// <param name="password">The parameter with the password, which cannot contain white space or commas.</param>
     /// <returns>The same builder.</returns>
     public static IResourceBuilder<T> WithPassword<T>(
         this IResourceBuilder<T> builder,
-        IResourceBuilder<ParameterResource>? password = null)
+        IResourceBuilder<ParameterResource> password)
         where T : RedisDeploymentResource
     {
         ArgumentNullException.ThrowIfNull(builder);
-        builder.Resource.PasswordParameter = password?.Resource
-            ?? ParameterResourceBuilderExtensions.CreateDefaultPasswordParameter(
-                builder.ApplicationBuilder,
-                $"{builder.Resource.Name}-password",
-                special: false);
+        ArgumentNullException.ThrowIfNull(password);
+        builder.Resource.PasswordParameter = password.Resource;
+        builder.Resource.HasGivenPassword = true;
         return builder;
     }
 
@@ -54,25 +49,15 @@ public static class RedisDeploymentBuilderExtensions
     /// Adds a Redis user with limited permissions to all nodes, including those in a second region. To make a service connect as this user,
     /// call <see cref="AsUser"/>. The user's password is derived from the deployment's password.
     /// </summary>
-    /// <param name="builder">
-    /// The resource builder for the deployment, which must have a password (<see cref="WithPassword"/>) or belong to a region.
-    /// </param>
+    /// <param name="builder">The resource builder for the deployment.</param>
     /// <param name="name">The user name, which can contain letters, digits, <c>-</c> and <c>_</c>.</param>
     /// <param name="rules">The permissions in the format of <c>ACL SETUSER</c>, such as <c>~order:* +get +set</c>.</param>
     /// <returns>The same builder.</returns>
-    /// <exception cref="InvalidOperationException">The deployment has no password.</exception>
     /// <exception cref="ArgumentException">The name or the rules are invalid, or the user already exists.</exception>
     public static IResourceBuilder<T> WithUser<T>(this IResourceBuilder<T> builder, string name, string rules)
         where T : RedisDeploymentResource
     {
         ArgumentNullException.ThrowIfNull(builder);
-        if (builder.Resource.UserSecret is null)
-        {
-            throw new InvalidOperationException(
-                $"{builder.Resource.Name} has no password. "
-                + "Call WithPassword first, because the passwords of users are derived from it.");
-        }
-
         RedisDeploymentResource[] deployments = builder.Resource is RedisSentinelResource { Regions: { } regions }
             ? [regions.Active, regions.Standby]
             : [builder.Resource];

@@ -19,6 +19,10 @@ internal static class RedisDeployments
         DeploymentHealth health)
         where T : RedisDeploymentResource
     {
+        resource.PasswordParameter = ParameterResourceBuilderExtensions.CreateDefaultPasswordParameter(
+            builder,
+            $"{resource.Name}-password",
+            special: false);
         if (builder.ExecutionContext.IsPublishMode)
         {
             // The connection string takes the resource's place in the model. The resource only passes references on to it.

@@ -29,7 +29,7 @@ public static class RedisRegionsBuilderExtensions
     /// <param name="activeRegion">The name of the region that is initially active. Default <c>home</c>.</param>
     /// <returns>The resource builder for the regions.</returns>
     /// <exception cref="InvalidOperationException">
-    /// The deployment has a password, has no Sentinels, uses <see cref="RedisPersistence.AofNoFsync"/>, or already has a standby.
+    /// The deployment has a chosen password, has no Sentinels, uses <see cref="RedisPersistence.AofNoFsync"/>, or already has a standby.
     /// </exception>
     /// <exception cref="ArgumentException">Both regions have the same name.</exception>
     public static IResourceBuilder<RedisRegionsResource> WithStandbyRegion(
@@ -55,7 +55,7 @@ public static class RedisRegionsBuilderExtensions
                 $"{active.Name} is already in a region. A deployment can have only one standby.");
         }
 
-        if (active.PasswordParameter is not null)
+        if (active.HasGivenPassword)
         {
             throw new InvalidOperationException(
                 $"{active.Name} has a password. Remove WithPassword, because each Redis user of a region has its own.");
@@ -76,6 +76,7 @@ public static class RedisRegionsBuilderExtensions
             .WithTopology(_ => active.Options with { ServiceName = $"{active.Options.ServiceName}-{region}" });
         standby.Resource.TlsEnabled = active.TlsEnabled;
         standby.Resource.GivenTls = active.GivenTls;
+        standby.Resource.Users = active.Users;
         RedisDeployments.Arrange(standby);
 
         // The standby replicates from this primary, so the primary must start first.
@@ -190,6 +191,7 @@ public static class RedisRegionsBuilderExtensions
         foreach (var deployment in new[] { regions.Active, regions.Standby })
         {
             deployment.Regions = regions;
+            deployment.PasswordParameter = null;
             deployment.Secret = ParameterResourceBuilderExtensions.CreateDefaultPasswordParameter(
                 application,
                 $"{deployment.Name}-secret",

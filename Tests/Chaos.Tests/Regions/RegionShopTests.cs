@@ -214,7 +214,7 @@ public sealed class RegionShopTests : IDisposable
                 userId = user, email = $"{user}@example.org", lines = new[] { new { sku = "chair", quantity = 1 } },
             }),
         };
-        request.Headers.Add("Idempotency-Key", user);
+        request.Headers.Add("Idempotency-Key", IdempotencyKey.Of(user));
         if (durability is not null)
         {
             request.Headers.Add("Durability", durability);

@@ -6,6 +6,7 @@ using System.Net.Sockets;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using AspireRedis.Chaos.Checking;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Chaos.Load;
 
@@ -158,7 +159,7 @@ internal sealed class Customers(
         {
             Content = JsonContent.Create(new { userId, email, lines = lines.Select(l => new { sku = l.Sku, quantity = l.Quantity }) }),
         };
-        request.Headers.Add("Idempotency-Key", userId);
+        request.Headers.Add("Idempotency-Key", IdempotencyKey.Of(userId));
         if (forRegion)
         {
             request.Headers.Add("Durability", "region");

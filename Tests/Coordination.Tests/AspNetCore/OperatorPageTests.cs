@@ -117,7 +117,7 @@ public sealed class OperatorPageTests
 
         var checks = instances[1].GetProperty("failedChecks").EnumerateArray().Select(check => $"{check}").ToList();
         Assert.Contains("""{"name":"gateway","description":"The gateway is slow.","isUnhealthy":false}""", checks);
-        Assert.Contains("""{"name":"disk","description":"The disk is missing.","isUnhealthy":true}""", checks);
+        Assert.Contains("""{"name":"disk","description":"IOException: [hidden]","isUnhealthy":true}""", checks);
     }
 
     [Theory]

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Security.Claims;
 using System.Threading.RateLimiting;
 using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
@@ -94,6 +95,40 @@ public sealed class RateLimitMiddlewareTests(RedisFixture redis) : IClassFixture
         app.MapGet("/", () => "hello").RequireRateLimiting("hello");
         var e = await Assert.ThrowsAsync<InvalidOperationException>(() => app.StartAsync());
         Assert.Contains(named, e.Message, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("sub")]
+    [InlineData(ClaimTypes.NameIdentifier)]
+    public async Task Two_users_with_one_display_name_have_separate_limits(string claim)
+    {
+        var builder = WebApplication.CreateBuilder();
+        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        builder.Configuration["urls"] = "http://127.0.0.1:0";
+        builder.Configuration["RateLimits:one:TokenLimit"] = "1";
+        builder.Configuration["RateLimits:one:TokensPerPeriod"] = "1";
+        builder.Configuration["RateLimits:one:ReplenishmentPeriod"] = "01:00:00";
+        builder.Configuration["RateLimits:one:DecisionTimeout"] = "00:00:05";
+        builder.AddRedisCoordination();
+        builder.AddRedisRateLimits();
+        await using var app = builder.Build();
+        app.Use((context, next) =>
+        {
+            context.User = new(new ClaimsIdentity([new(claim, $"{claim}{context.Request.Path}"), new(ClaimTypes.Name, "Ann")], "test"));
+            return next(context);
+        });
+        app.UseRateLimiter();
+        app.MapGet("/{user}", (string user) => user).RequireRateLimiting("one");
+        await app.StartAsync();
+        using var http = new HttpClient { BaseAddress = new Uri(app.Urls.Single()) };
+
+        using var first = await http.GetAsync("/7");
+        using var second = await http.GetAsync("/7");
+        using var other = await http.GetAsync("/8");
+
+        Assert.Equal(
+            [HttpStatusCode.OK, HttpStatusCode.TooManyRequests, HttpStatusCode.OK],
+            [first.StatusCode, second.StatusCode, other.StatusCode]);
     }
 
     private async Task<WebApplication> StartAsync(Action<RateLimiterOptions, IRateLimiters> configure)

@@ -23,7 +23,7 @@ public sealed class AclTests
         ["leases"] = new RedisAccessRules("leases").Locks("job:"),
         ["inspector"] = new RedisAccessRules("inspector").InspectsLocks("job:"),
         ["jobs"] = new RedisAccessRules("jobs").Jobs("report", "import"),
-        ["limits"] = new RedisAccessRules("limits").RateLimits(),
+        ["limits"] = new RedisAccessRules("limits").RateLimits("bucket", "fixed", "sliding", "concurrency").GroupLimits("x"),
         ["redlock"] = new RedisAccessRules("redlock").Redlocks("job:"),
         ["records"] = new RedisAccessRules("records").Records("account"),
         ["histories"] = new RedisAccessRules("histories").Histories("wallet").Publishes("events:wallet").ListsKeys(),
@@ -116,6 +116,8 @@ public sealed class AclTests
             new FixedWindowLimit { Policy = "fixed", PermitLimit = 2, Window = TimeSpan.FromMilliseconds(200), QueueLimit = 2 },
             new SlidingWindowLimit { Policy = "sliding", PermitLimit = 2, Window = TimeSpan.FromMilliseconds(200), QueueLimit = 2 },
             new ConcurrencyLimit { Policy = "concurrency", PermitLimit = 2, QueueLimit = 2 },
+            new ConcurrencyLimit { Policy = "group-concurrency", PermitLimit = 2, QueueLimit = 2 },
+            new TokenBucketLimit { Policy = "group-rate", TokenLimit = 2, TokensPerPeriod = 10, QueueLimit = 2 },
         })
         {
             await using var one = first.Limiters.Create(limit with { DecisionTimeout = TimeSpan.FromSeconds(5) }, "x");

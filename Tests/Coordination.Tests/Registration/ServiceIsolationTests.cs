@@ -109,7 +109,7 @@ public sealed class ServiceIsolationTests
     [Theory]
     [InlineData("recurring-job-state:{default}:report-tenant:north")]
     [InlineData("recurring-job-state:partitions")]
-    [InlineData("recurring-job-state:catalog:{default}")]
+    [InlineData("recurring-job-state:catalog:{default}:changes")]
     public async Task Service_with_a_job_cannot_change_the_keys_that_other_jobs_need(string key)
     {
         await using var servers = await OwnServers.StartAsync();

@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using System.Threading.RateLimiting;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Builder;
@@ -46,7 +48,9 @@ internal static class RateLimitSnippets
             options.AddPolicy("per-key", context =>
             {
                 var apiKey = context.Request.Headers["X-Api-Key"].ToString();
-                return RateLimitPartition.Get(apiKey, key => limiters.Create(perKey, partition: key));
+                // The partition appears in the name of a Redis key, so it must not be a secret.
+                var hash = Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(apiKey)));
+                return RateLimitPartition.Get(hash, key => limiters.Create(perKey, partition: key));
             });
         });
 

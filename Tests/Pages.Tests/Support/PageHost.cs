@@ -51,6 +51,8 @@ internal sealed class PageHost : IAsyncDisposable
 
     public IEnumerable<string> Audit => Get<LogLines>().Of("AspireRedis.Audit");
 
+    public IEnumerable<string> Actions => Audit.Where(line => line.Contains(" requested ", StringComparison.Ordinal));
+
     /// <summary>Starts the service, with a Redis server of its own unless there is a connection string.</summary>
     public static async Task<PageHost> StartAsync(
         string? connectionString = null, string mails = Mails, string environment = "Production", Action<WebApplication>? map = null,
@@ -112,9 +114,9 @@ internal sealed class PageHost : IAsyncDisposable
         DefaultRequestHeaders = { Authorization = user is null ? null : new("Bearer", user) },
     };
 
-    public async Task<JsonElement> QueryAsync(string query)
+    public async Task<JsonElement> QueryAsync(string query, string user = "vic")
     {
-        using var http = ClientOf("vic");
+        using var http = ClientOf(user);
         return await http.GetFromJsonAsync<JsonElement>(query);
     }
 
@@ -126,13 +128,13 @@ internal sealed class PageHost : IAsyncDisposable
         return await response.Content.ReadFromJsonAsync<JsonElement>();
     }
 
-    /// <summary>Returns the items of all pages.</summary>
+    /// <summary>Returns the items of all pages, as an operator sees them.</summary>
     public async Task<List<JsonElement>> ListAsync(string query)
     {
         List<JsonElement> items = [];
         for (var cursor = ""; cursor is not null;)
         {
-            var page = await QueryAsync(query + cursor);
+            var page = await QueryAsync(query + cursor, "ann");
             items.AddRange(page.GetProperty("items").EnumerateArray());
             cursor = page.Text("next") is { } next ? $"&cursor={Uri.EscapeDataString(next)}" : null;
         }

@@ -38,7 +38,7 @@ public sealed class DeployedTourTests(Chromium chromium) : IClassFixture<Chromiu
         await Expect(page.Locator("[data-step=mailed]")).ToHaveAttributeAsync("data-state", "done");
         await visitor.VisitOperationsAsync(url, await shop.RunAsync("cat secrets/operator-key"));
 
-        var log = await shop.RunAsync("docker compose logs orders-api inventory-api notifications-worker");
+        var log = await shop.RunAsync("docker compose logs orders-1 orders-2 inventory-1 inventory-2 notifications");
         var warnings = log.Split('\n').Where(line => line.Contains("warn:", StringComparison.Ordinal) || line.Contains("fail:", StringComparison.Ordinal));
         var refusals = RunningShop.FindRefusals(await shop.RunAsync("cli --json acl log 128"));
         List<string> problems = [.. visitor.Problems, .. warnings, .. refusals];

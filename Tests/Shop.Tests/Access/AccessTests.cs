@@ -89,6 +89,21 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
             Assert.Single(shop.Audit, l => l.Contains(mark, StringComparison.Ordinal)));
     }
 
+    [Theory]
+    [InlineData("/orders?userId=4711", 200)]
+    [InlineData("/orders/4711", 404)]
+    public async Task Audit_log_records_each_read_of_personal_data_by_an_operator(string path, int status)
+    {
+        var token = shop.Issuer.Issue("olga", "shop.operator");
+        for (var i = 0; i < 15; i++)
+        {
+            using var response = await SendAsync("Orders.Api", "GET", path, token);
+        }
+
+        var entry = $"olga from 127.0.0.1: GET {path} was answered with {status}.";
+        await Eventually.TrueAsync(() => shop.Audit.Count(line => line == entry) == 15, "each read is logged");
+    }
+
     [Fact]
     public async Task Audit_log_records_a_change_whose_outcome_is_unknown()
     {

@@ -41,7 +41,8 @@ public sealed class RedisUserTests(RedisUserTests.Servers servers) : IClassFixtu
     [InlineData("GET recipient:{orders:0}:1", "orders", "notifications")]
     [InlineData("ZRANGE index:order:{orders:0}:of-customer/88 0 -1", "orders")]
     [InlineData("GET idempotency:orders:{default}:secret", "orders")]
-    [InlineData("SET ratelimit:orders:{88} 1", "inventory", "orders")]
+    [InlineData("SET ratelimit:orders:{88} 1", "orders")]
+    [InlineData("SET ratelimit:other:{88} 1")]
     // Products and their leases.
     [InlineData("SET product:{products:3}:a x", "inventory")]
     [InlineData("GET product:{products:0}:a", "inventory")]

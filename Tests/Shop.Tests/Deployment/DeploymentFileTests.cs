@@ -45,6 +45,31 @@ public sealed partial class DeploymentFileTests
     }
 
     [Fact]
+    public async Task Update_pulls_the_images_before_it_replaces_Redis_and_the_proxy()
+    {
+        await using var shop = new ComposeShop();
+        await shop.InstallAsync("");
+
+        var calls = await shop.RunAsync("""
+            docker() { if [[ $2 = ps ]]; then printf 'proxy\nredis\n'; else echo "$2 ${*: -1}"; fi; }
+            export -f docker
+            ./shop update
+            """);
+
+        Assert.Equal("pull proxy\nup proxy\nup redis", calls);
+    }
+
+    [Fact]
+    public async Task Worker_in_Kubernetes_gets_neither_the_service_key_nor_the_operator_key()
+    {
+        var manifests = await File.ReadAllTextAsync(Path.Combine(ComposeShop.Source, "..", "kubernetes", "shop.yaml"));
+
+        var worker = manifests.Split("\n---").Single(part => part.Contains("image: notifications-worker", StringComparison.Ordinal));
+
+        Assert.DoesNotMatch("ServiceKey|OperatorKey", worker);
+    }
+
+    [Fact]
     public async Task Each_alert_links_to_a_runbook()
     {
         var rules = await File.ReadAllTextAsync(Path.Combine(ComposeShop.Source, "prometheus", "alerts.yaml"));

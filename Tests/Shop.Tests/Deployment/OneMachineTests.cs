@@ -43,7 +43,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
     public async Task Update_loses_no_order_and_restarts_Redis_only_if_it_has_changed()
     {
         const string RunId = "cli info server | grep run_id";
-        await _shop.StartAsync();
+        await _shop.StartAsync("REDIS_VERSION=8.0");
         var runId = await _shop.RunAsync(RunId);
 
         await UpdateAsync("The services", "SERVICE_MEMORY=600m");
@@ -201,11 +201,19 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
 
         await _shop.RunAsync($$"""
             own() { docker exec $NAME-own redis-cli -e -a secret "$@"; }
-            docker run -d --name $NAME-own --network $NAME-1_redis redis:8.0 \
+            docker run -d --name $NAME-own --network $NAME-1_redis redis:8.8 \
                 sh -c 'address=$(hostname -i); exec redis-server --requirepass secret --appendonly yes {{options}}'
             eventually own ping
             {{setup}}
             echo "REDIS_CONNECTION='$NAME-own:6379,password=secret'" >>.env
+            refuses ./shop passwords
+            echo "REDIS_CONNECTION=$NAME-own:6379" >>.env
+            refuses ./shop passwords
+            for user in orders inventory notifications; do
+                read -ra rules < <(sed -n "s/^$user //p" redis/servers.acl)
+                own acl setuser $user on ">of-$user" "${rules[@]}"
+                echo "REDIS_LOGIN_${user^^}='user=$user,password=of-$user'" >>.env
+            done
             refuses ./shop update
             {{Readme("--force-recreate")}}
             """);

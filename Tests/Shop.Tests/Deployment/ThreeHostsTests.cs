@@ -95,7 +95,7 @@ public sealed class ThreeHostsTests(ITestOutputHelper output) : IAsyncLifetime
     [ComposeFact]
     public async Task Failover_works_after_an_update_of_Redis_and_a_reboot()
     {
-        await _shop.StartHostsAsync();
+        await _shop.StartHostsAsync("8.0");
 
         var load = await _shop.OrderDuringAsync(_shop.RunAsync("""
             last=$(./shop primary | cut -d . -f 4)

@@ -10,8 +10,10 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.TestHost;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Shop.Tests.Endpoints;
@@ -66,11 +68,60 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
         => Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/no-policy", ShopKeys.HashOf(ShopKeys.Operator)));
 
     [Fact]
-    public async Task Metrics_key_can_read_only_the_metrics()
+    public async Task Metrics_key_can_read_the_metrics_but_no_data()
     {
         Assert.Equal(HttpStatusCode.OK, await GetAsync("/metrics", s_metricsKey));
         Assert.Equal(HttpStatusCode.Forbidden, await GetAsync("/no-policy", s_metricsKey));
         Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/metrics", null));
+    }
+
+    [Fact]
+    public async Task Metrics_key_can_read_the_details_of_the_health()
+    {
+        using var client = _app.GetTestClient();
+        Assert.Matches("\"checks\":null", await client.GetStringAsync("/health"));
+
+        client.DefaultRequestHeaders.Authorization = new("Bearer", s_metricsKey);
+
+        Assert.Matches("\"checks\":{", await client.GetStringAsync("/health"));
+    }
+
+    [Theory]
+    [InlineData("/closed", "refusals of anonymous callers")]
+    [InlineData("/outage", "responses with status 503")]
+    [InlineData("/bug", "responses with status 500")]
+    [InlineData("/health", "failed health checks")]
+    public async Task Stranger_causes_ten_log_entries_a_minute_and_a_count_of_the_rest(string path, string subject)
+    {
+        var clock = new FakeTimeProvider();
+        var log = new LogLines();
+        await using var app = Build(
+            routes =>
+            {
+                routes.MapGet("/closed", () => "");
+                routes.MapGet("/outage", _ => throw new IOException()).AllowAnonymous();
+                routes.MapGet("/bug", _ => throw new FormatException()).AllowAnonymous();
+            },
+            services => services
+                .AddSingleton<TimeProvider>(clock)
+                .AddLogging(logging => logging.AddProvider(log).AddFilter("Microsoft.AspNetCore", LogLevel.Warning))
+                .AddHealthChecks().AddCheck("slow", () => HealthCheckResult.Degraded()));
+        await app.StartAsync();
+        using var client = app.GetTestClient();
+
+        for (var minute = 0; minute < 2; minute++)
+        {
+            log.Lines.Clear();
+            for (var i = 0; i < 50; i++)
+            {
+                using var response = await client.GetAsync(path);
+            }
+            Assert.Equal(10, log.Lines.Count);
+
+            clock.Advance(TimeSpan.FromMinutes(1));
+            await Eventually.TrueAsync(() => log.Lines.Count == 11, "the minute has ended");
+            Assert.Equal($"Omitted 40 more {subject} in the last minute.", log.Lines.Last().Text);
+        }
     }
 
     [Fact]

@@ -1,5 +1,6 @@
 using System.Net;
 using AspireRedis.Contracts;
+using AspireRedis.Harness;
 using StackExchange.Redis;
 using Xunit.Abstractions;
 
@@ -104,7 +105,7 @@ public sealed class RandomSequenceTests(ITestOutputHelper output)
         {
             var request = new OrderRequest($"{random.Next(3)}", "anna@example.org",
                 [.. Enumerable.Range(0, random.Next(1, 3)).Select(_ => NewLine()).DistinctBy(line => line.Sku)]);
-            using var response = await shop.PostOrderAsync(request, $"{_step}");
+            using var response = await shop.PostOrderAsync(request, IdempotencyKey.Of(_step));
             var answer = await OrderAnswer.ReadAsync(response);
             Log($"order {string.Join(", ", request.Lines)}: {answer?.OrderId}");
             if (answer is null)
@@ -112,7 +113,7 @@ public sealed class RandomSequenceTests(ITestOutputHelper output)
                 await response.AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.OutOfStock);
                 return;
             }
-            _orders.Add(new(answer.OrderId, request, $"{_step}"));
+            _orders.Add(new(answer.OrderId, request, IdempotencyKey.Of(_step)));
         }
 
         private async Task RepeatOrderAsync()

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
 using AspireRedis.Contracts;
+using AspireRedis.Harness;
 using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Shop.Tests.Orders;
@@ -142,16 +143,14 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Idempotency_keys_of_different_customers_do_not_collide()
+    public async Task Guest_needs_an_idempotency_key_that_a_stranger_cannot_guess()
     {
-        var sku = await _shop.NewProductAsync(stock: 5);
-        var key = Guid.NewGuid().ToString();
+        var sku = await _shop.NewProductAsync(stock: 1);
 
-        var one = await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: "1"), key);
-        var other = await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: "2"), key);
+        using var response = await _shop.PostOrderAsync(OrderRequest.For(sku), "1");
 
-        Assert.NotEqual(one.OrderId, other.OrderId);
-        Assert.Equal(3, await _shop.StockAsync(sku));
+        await response.AssertProblemAsync(HttpStatusCode.BadRequest, InvalidKey);
+        Assert.Equal(1, await _shop.StockAsync(sku));
     }
 
     [Theory]
@@ -172,7 +171,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     public async Task Idempotency_key_of_maximum_length_is_accepted()
     {
         var sku = await _shop.NewProductAsync(stock: 2);
-        var key = new string('k', 255);
+        var key = IdempotencyKey.Of(sku).PadRight(255, 'k');
         var first = await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: sku), key);
         Assert.Equal(first.OrderId, (await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: sku), key)).OrderId);
     }

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Http.Json;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Shop.Tests.Orders;
 
@@ -131,14 +132,18 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
         var sku = await _shop.NewProductAsync(stock: 5);
         var order = OrderRequest.For(sku, userId: sku);
         customer.DefaultRequestHeaders.Authorization = new("Bearer", issuer.Issue(sku));
-        var placed = await _shop.PlaceOrderAsync(order, "cart-1", customer);
+        var placed = await _shop.PlaceOrderAsync(order, IdempotencyKey.Of(sku), customer);
+        var withShortKey = await _shop.PlaceOrderAsync(order, "cart-1", customer);
+        customer.DefaultRequestHeaders.Authorization = new("Bearer", issuer.Issue("other"));
+        var ofOther = await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: "other"), "cart-1", customer);
 
         customer.DefaultRequestHeaders.Authorization = new("Bearer", issuer.Issue(sku, expiresInMinutes: -60));
         using var expired = await _shop.PostOrderAsync(order, "cart-1", customer);
-        var ofGuest = await _shop.PlaceOrderAsync(order, "cart-1");
+        var ofGuest = await _shop.PlaceOrderAsync(order, IdempotencyKey.Of(sku));
 
         await expired.AssertProblemAsync(HttpStatusCode.Unauthorized);
         Assert.NotEqual(placed.OrderId, ofGuest.OrderId);
+        Assert.NotEqual(withShortKey.OrderId, ofOther.OrderId);
     }
 
     [Fact]

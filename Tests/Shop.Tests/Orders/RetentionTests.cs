@@ -113,7 +113,11 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
     {
         var sku = await _shop.NewProductAsync(stock: 3);
         var request = OrderRequest.For(sku, email: "erase@example.org");
-        string[] orderIds = [await PlaceAsync(request, isPaid: true, key: "1"), await PlaceAsync(request, isPaid: false, key: "2")];
+        string[] orderIds =
+        [
+            await PlaceAsync(request, isPaid: true, key: IdempotencyKey.Of(1)),
+            await PlaceAsync(request, isPaid: false, key: IdempotencyKey.Of(2)),
+        ];
         await PlaceAsync(OrderRequest.For(sku, email: "keep@example.org"), isPaid: true);
         await _shop.WaitUntilSettledAsync();
 

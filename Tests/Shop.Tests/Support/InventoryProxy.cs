@@ -6,6 +6,7 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Shop.Tests.Support;
 
 /// <summary>A proxy for Inventory.Api that lets a test act between a reservation and the placing of its order.</summary>
+/// <remarks>It never answers a request for the list of products.</remarks>
 internal sealed class InventoryProxy : IAsyncDisposable
 {
     private readonly WebApplication _app;
@@ -16,6 +17,7 @@ internal sealed class InventoryProxy : IAsyncDisposable
         _app = app;
         _inventory = ShopKeys.NewClient(new Uri(inventoryUrl));
         app.MapPut("/reservations/{orderId}", PassOnAsync);
+        app.MapGet("/products", context => Task.Delay(Timeout.Infinite, context.RequestAborted));
     }
 
     /// <summary>Gets or sets a function that runs after Inventory.Api has responded and before the caller receives the response.</summary>

@@ -149,7 +149,7 @@ public sealed class ClusterShopTests(ClusterShopFixture fixture) : PartitionedSh
         {
             for (var number = 0; !_stopping.IsCancellationRequested; number++)
             {
-                var (order, key) = (OrderRequest.For(sku), $"{sku} {customer} {number}");
+                var (order, key) = (OrderRequest.For(sku), IdempotencyKey.Of($"{sku} {customer} {number}"));
                 var isPlaced = false;
                 // Stops when the load stops. Otherwise, an order that is always rejected would block the test instead of failing it.
                 while (!isPlaced && !_stopping.IsCancellationRequested)

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
@@ -25,7 +26,7 @@ public abstract class PartitionedShopCases(ShopSystem shop)
         var declined = await _shop.NewProductAsync(stock: 2, price: 20_000);
         var placed = await Task.WhenAll(Enumerable.Range(0, Count).Select(i => _shop.PlaceOrderAsync(
             new OrderRequest($"user-{i % 5}", $"user-{i % 5}@example.org", [new(first, 1), new(second, 1)]),
-            i % 2 == 0 ? $"key {i} of {first}" : null)));
+            i % 2 == 0 ? IdempotencyKey.Of($"{i} of {first}") : null)));
         var rejected = await _shop.PlaceOrderAsync(OrderRequest.For(declined));
 
         await _shop.AssertConfirmedAndMailedOnceAsync(placed.Select(order => order.OrderId));
@@ -109,19 +110,18 @@ public abstract class PartitionedShopCases(ShopSystem shop)
     {
         var locked = await NewProductInAsync(0, stock: 1);
         var other = await NewProductInAsync(otherPartition, stock: 1);
-        var log = ((HostedService)_shop.InventoryInstance.Running).Log;
-        var earlierRefusals = CountRefusals();
+        var requests = _shop.InventoryInstance.Get<DiagnosticListener>();
+        var refusals = new RefusalObserver();
+        using var subscription = requests.Subscribe(refusals);
         var lease = await _shop.InventoryInstance.Get<ILeaseProvider>().AcquireAsync(_shop.Partitions.StockLockOf(locked));
 
         var order = _shop.PlaceOrderAsync(new OrderRequest("88", "anna@example.org", [new(locked, 1), new(other, 1)]));
 
         // If Inventory.Api did not respond in time, the circuit breaker in Orders.Api would refuse the orders for all products.
-        await Eventually.TrueAsync(() => CountRefusals() > earlierRefusals, "Inventory.Api responds with status 503");
+        await Eventually.TrueAsync(() => refusals.HasSeenOne, "Inventory.Api responds with status 503");
         await lease.DisposeAsync();
         await order;
         Assert.Equal(0, await _shop.StockAsync(locked));
-
-        int CountRefusals() => log.Of("AspireRedis.ServiceDefaults.ProblemDetailsDefaults").Count();
     }
 
     [Fact]

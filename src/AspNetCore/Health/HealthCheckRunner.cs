@@ -35,7 +35,9 @@ internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<He
         }
         catch (Exception e)
         {
-            var description = token.IsCancellationRequested ? "The check did not finish within 5 s." : e.Message;
+            var description = token.IsCancellationRequested
+                ? "The check did not finish within 5 s."
+                : $"{e.GetType().Name}: {e.Message}";
             result = new HealthCheckResult(check.FailureStatus, description);
         }
 

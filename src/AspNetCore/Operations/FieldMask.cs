@@ -8,7 +8,7 @@ namespace AspireRedis.AspNetCore.Operations;
 /// <summary>
 /// Removes the values of <see cref="OperatorPageOptions.HiddenFields"/> from events, and searches what remains.
 /// </summary>
-internal sealed class FieldMask(ISet<string> names)
+internal sealed class FieldMask(ISet<string> names, ErrorMask errors)
 {
     public const string Hidden = "[hidden]";
 
@@ -56,12 +56,24 @@ internal sealed class FieldMask(ISet<string> names)
         }
 
         // Exceptions often quote the value that has caused them.
-        return stored with
+        return errors.Apply(stored with
         {
             Fields = fields,
             Error = RedactError(stored.Error, stored.IsPartial, secrets),
             StackTrace = RedactError(stored.StackTrace, stored.IsPartial, secrets),
-        };
+        });
+    }
+
+    /// <summary>Returns a text without the hidden values of a record.</summary>
+    public string? Redact(string? text, StoredEvent record)
+    {
+        var secrets = new Secrets();
+        foreach (var (name, value) in record.Fields)
+        {
+            RedactField(name, value, secrets);
+        }
+
+        return RedactError(text, record.IsPartial, secrets);
     }
 
     /// <summary>Returns whether an operator may replace or remove a field with this value.</summary>

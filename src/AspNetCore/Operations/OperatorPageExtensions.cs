@@ -17,19 +17,19 @@ public static class OperatorPageExtensions
 {
     /// <summary>Maps the page for operators, and its JSON endpoints below <c>api/</c>.</summary>
     /// <remarks>
-    /// The page covers the streams, jobs and health checks of all services on the deployment. It logs each action with
-    /// its user in the category <c>AspireRedis.Audit</c>. Without a policy, it works only in the environment
-    /// Development, and only for requests to <c>localhost</c> from the same machine.
+    /// The page covers the streams, jobs and health checks of all services on the deployment. It logs actions, reads of
+    /// data and refusals in the category <c>AspireRedis.Audit</c>. <c>RequireAuthorization</c> applies in addition to the
+    /// page's policies. Without either, the application starts only in the environment Development, and the page accepts
+    /// only direct requests to <c>localhost</c> from the same machine.
     /// </remarks>
     /// <param name="routes">The application or a route group.</param>
     /// <param name="path">The path of the page.</param>
     /// <param name="configure">Sets the policies and other options; null for none.</param>
     /// <returns>
-    /// A builder for conventions that apply to all endpoints of the page, such as <c>RequireHost</c>.
+    /// A builder for conventions that apply to all endpoints of the page, such as <c>RequireAuthorization</c>.
     /// </returns>
     /// <exception cref="InvalidOperationException">
-    /// No authorization policy is set outside development, or <c>AddRedisCoordination</c> was not called for the
-    /// configured connection name.
+    /// <c>AddRedisCoordination</c> was not called for the configured connection name.
     /// </exception>
     public static IEndpointConventionBuilder MapOperatorPage(
         this IEndpointRouteBuilder routes,
@@ -43,7 +43,9 @@ public static class OperatorPageExtensions
         var page = routes.MapGroup(path).ExcludeFromDescription();
         var loggers = services.GetRequiredService<ILoggerFactory>();
         var permissionLog = new PermissionLog(loggers.CreateLogger<PermissionLog>());
-        MapEndpoints(new PageRoutes(page, options, loggers.CreateLogger("AspireRedis.Audit"), permissionLog));
+        var clock = services.GetService<TimeProvider>() ?? TimeProvider.System;
+        var audit = new PageAudit(loggers.CreateLogger("AspireRedis.Audit"), clock);
+        MapEndpoints(new PageRoutes(page, options, audit, permissionLog));
         return page;
     }
 
@@ -53,15 +55,15 @@ public static class OperatorPageExtensions
         var options = new OperatorPageOptions
         {
             TraceUrl = configuration.GetValue<Uri>("Operations:TraceUrl"),
+            IsDevelopment = services.GetRequiredService<IHostEnvironment>().IsDevelopment(),
         };
         configure?.Invoke(options);
         options.ViewPolicy ??= options.ActionPolicy;
 
-        if (options.ViewPolicy is null && !services.GetRequiredService<IHostEnvironment>().IsDevelopment())
+        if (options.NeedsApplicationPolicy)
         {
-            throw new InvalidOperationException(
-                "The page for operators shows and changes events. "
-                + "Outside development, set its ViewPolicy or ActionPolicy.");
+            var check = services.GetService<PageStartCheck>() ?? throw PageStartCheck.CreateException();
+            check.IsNeeded = true;
         }
 
         var registrations = services.GetRequiredService<IServiceProviderIsKeyedService>();

@@ -11,7 +11,7 @@ public sealed class OperatorPageOptions
 
     /// <summary>
     /// Gets or sets the authorization policy for actions, such as requeuing an event. If only <see cref="ViewPolicy"/>
-    /// is set, the page is read-only. Default: null.
+    /// is set, the page is read-only. Outside development, it is always read-only without this policy. Default: null.
     /// </summary>
     public string? ActionPolicy { get; set; }
 
@@ -25,7 +25,7 @@ public sealed class OperatorPageOptions
     /// <summary>
     /// Gets the names of the properties and headers whose values the page does not show, search or edit. They apply at
     /// any depth of the events and records of all services, ignoring case. The ids of events and timers are always
-    /// visible. Default: none.
+    /// visible. If the set is not empty, users who may not act see only the types of exceptions. Default: none.
     /// </summary>
     public ISet<string> HiddenFields { get; } = new HashSet<string>(StringComparer.OrdinalIgnoreCase);
 
@@ -40,6 +40,11 @@ public sealed class OperatorPageOptions
     /// setting <c>Operations:TraceUrl</c>, which <c>WithOperatorPage</c> provides in an AppHost.
     /// </summary>
     internal Uri? TraceUrl { get; init; }
+
+    internal bool IsDevelopment { get; init; }
+
+    /// <summary>Gets a value indicating whether the application must call <c>RequireAuthorization</c>.</summary>
+    internal bool NeedsApplicationPolicy => ViewPolicy is null && !IsDevelopment;
 
     /// <summary>
     /// Gets or sets the connection name of the deployment to show. If null (the default), the page shows the first

@@ -27,7 +27,7 @@ internal static class OtherFindings
         {
             return await findAsync().ConfigureAwait(false);
         }
-        catch (Exception e) when (PageProblem.IsAboutRedis(e) || e is InvalidDataException)
+        catch (Exception e) when (PageProblem.IsOfOnePart(e))
         {
             return Finding.Severe($"The {part} cannot be read: {scope.Explain(e, $"the {part}")}", view);
         }

@@ -1,5 +1,4 @@
 using System.Net;
-using System.Security.Claims;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Http;
@@ -12,25 +11,32 @@ internal sealed class PageAccess(OperatorPageOptions options, HttpContext contex
 {
     private const string CrossSiteError = "Pages from other sites may not make changes here.";
 
-    public string? UserName => context.User.Identity?.Name
-        ?? context.User.FindFirstValue(ClaimTypes.NameIdentifier)
-        ?? context.User.FindFirstValue("sub");
+    // The middleware for forwarded headers replaces X-Forwarded-For with X-Original-For.
+    private static readonly string[] s_proxyHeaderPrefixes = ["Forwarded", "X-Forwarded-", "X-Original-", "X-Real-IP", "Via"];
 
-    public Task<bool> MayActAsync() => IsAuthorizedAsync(options.ActionPolicy);
+    public async Task<bool> MayActAsync()
+    {
+        if (options.ActionPolicy is not null)
+        {
+            return await IsAuthorizedAsync(options.ActionPolicy).ConfigureAwait(false);
+        }
+
+        return options.ViewPolicy is null && options.IsDevelopment && IsLocal();
+    }
 
     public async Task EnsureMayViewAsync()
     {
-        if (await IsAuthorizedAsync(options.ViewPolicy).ConfigureAwait(false))
+        var application = context.GetEndpoint()!.Metadata.GetRequiredMetadata<ApplicationPolicy>();
+        if (options.ViewPolicy is null && !application.Exists && !IsLocal())
         {
-            return;
+            throw PageProblem.Forbidden("Without an authorization policy, this page is available only at localhost, without a proxy.");
         }
 
-        if (options.ViewPolicy is null)
+        var meetsViewPolicy = options.ViewPolicy is null || await IsAuthorizedAsync(options.ViewPolicy).ConfigureAwait(false);
+        if (!meetsViewPolicy || !await application.AllowsAsync(context).ConfigureAwait(false))
         {
-            throw PageProblem.Forbidden("Without an authorization policy, this page is available only at localhost.");
+            throw PageProblem.Forbidden("You may not view this page.");
         }
-
-        throw PageProblem.Forbidden("You may not view this page.");
     }
 
     public async Task EnsureMayActAsync()
@@ -76,9 +82,18 @@ internal sealed class PageAccess(OperatorPageOptions options, HttpContext contex
         }
     }
 
+    private static bool IsFromProxy(string header)
+        => s_proxyHeaderPrefixes.Any(prefix => header.StartsWith(prefix, StringComparison.OrdinalIgnoreCase));
+
     /// <summary>Returns whether a request comes from this machine and is addressed to it.</summary>
     private bool IsLocal()
     {
+        // A proxy or a tunnel on this machine connects from a local address on behalf of anyone.
+        if (context.Request.Headers.Keys.Any(IsFromProxy))
+        {
+            return false;
+        }
+
         var remoteAddress = context.Connection.RemoteIpAddress;
         if (remoteAddress is not null && !IPAddress.IsLoopback(remoteAddress))
         {
@@ -99,18 +114,8 @@ internal sealed class PageAccess(OperatorPageOptions options, HttpContext contex
     /// <summary>
     /// Authorizes the request again, because <c>AllowAnonymous</c> on a route group would bypass the middleware.
     /// </summary>
-    private async Task<bool> IsAuthorizedAsync(string? policy)
+    private async Task<bool> IsAuthorizedAsync(string policy)
     {
-        if (options.ViewPolicy is null)
-        {
-            return IsLocal();
-        }
-
-        if (policy is null)
-        {
-            return false;
-        }
-
         var authorization = context.RequestServices.GetRequiredService<IAuthorizationService>();
         var result = await authorization.AuthorizeAsync(context.User, context, policy).ConfigureAwait(false);
         return result.Succeeded;

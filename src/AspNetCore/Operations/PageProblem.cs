@@ -18,6 +18,12 @@ internal sealed class PageProblem(int status, string message) : Exception(messag
     /// <summary>Returns whether an exception is about the state of Redis, so that the operator should see its message.</summary>
     public static bool IsAboutRedis(Exception e) => e.IsRedisError() || e is PartitionException;
 
+    /// <summary>
+    /// Returns whether an exception makes only one part of the page unreadable. Another service may have written the data
+    /// of that part, so any exception is possible.
+    /// </summary>
+    public static bool IsOfOnePart(Exception e) => e is not OperationCanceledException || IsAboutRedis(e);
+
     /// <summary>Returns the status for an exception that the request itself has caused; otherwise, null.</summary>
     public static int? RefusalStatusOf(Exception e) => e switch
     {

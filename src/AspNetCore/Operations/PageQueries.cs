@@ -1,4 +1,3 @@
-using System.Text.Json;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Http;
 
@@ -35,8 +34,8 @@ internal static class PageQueries
         return new
         {
             Application = scope.Instances[0].Service,
-            User = scope.Access.UserName,
-            MayAct = await scope.Access.MayActAsync().ConfigureAwait(false),
+            User = scope.UserName,
+            scope.MayAct,
             scope.Options.TraceUrl,
             scope.Instances,
             InstancesError = scope.Failure,
@@ -50,6 +49,7 @@ internal static class PageQueries
     {
         var query = ParseEventQuery(scope);
         string? search = scope.Query["search"];
+        scope.LogRead();
 
         List<object> items = [];
         var examined = 0;
@@ -94,6 +94,7 @@ internal static class PageQueries
     {
         string? id = scope.Query["id"];
         ArgumentException.ThrowIfNullOrEmpty(id);
+        scope.LogRead();
 
         var queries = scope.Options.Records.Select(name => FindRecordAsync(scope, name, id));
         var records = await Task.WhenAll(queries).ConfigureAwait(false);
@@ -107,8 +108,9 @@ internal static class PageQueries
 
         try
         {
-            var jobs = await scope.Jobs.ListByNameAsync(name, cursor, scope.Aborted).ConfigureAwait(false);
-            return jobs ?? throw PageProblem.NotFound($"No service has reported a recurring job '{name}'.");
+            var jobs = await scope.Jobs.ListByNameAsync(name, cursor, scope.Aborted).ConfigureAwait(false)
+                ?? throw PageProblem.NotFound($"No service has reported a recurring job '{name}'.");
+            return new { Items = jobs.Items.Select(scope.Errors.Apply).ToList(), jobs.Next };
         }
         catch (Exception e) when (PageProblem.IsAboutRedis(e) || e is InvalidDataException)
         {
@@ -197,7 +199,7 @@ internal static class PageQueries
                 History = found.History.Select(past => CreateView(scope.Mask, past)),
             };
         }
-        catch (Exception e) when (e is InvalidDataException or JsonException || PageProblem.IsAboutRedis(e))
+        catch (Exception e) when (PageProblem.IsOfOnePart(e))
         {
             return new { name, Error = scope.Explain(e, $"the records of the type {name}") };
         }

@@ -5,14 +5,13 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.AspNetCore.Operations;
 
 /// <summary>
 /// Maps the endpoints of the page. Each checks its access, logs its action, and turns errors into problem details.
 /// </summary>
-internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions options, ILogger audit, PermissionLog permissionLog)
+internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions options, PageAudit audit, PermissionLog permissionLog)
 {
     // With Trusted Types, the browser refuses to turn any text into markup, even if the page has a bug.
     private const string ContentSecurityPolicy =
@@ -40,7 +39,14 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
     public void MapFiles(string pattern)
     {
         var endpoint = page.MapGet(pattern, context => RespondAsync(context, ServeAsync));
-        ApplyPolicy(endpoint, options.AsksForToken ? null : options.ViewPolicy);
+        if (options.AsksForToken)
+        {
+            endpoint.AllowAnonymous();
+        }
+        else
+        {
+            ApplyPolicy(endpoint, options.ViewPolicy);
+        }
 
         async Task<IResult> ServeAsync(HttpContext context, PageAccess access)
         {
@@ -49,6 +55,7 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
                 await access.EnsureMayViewAsync().ConfigureAwait(false);
             }
 
+            PageAudit.Admit(context);
             return FindFile(context.Request);
         }
     }
@@ -61,7 +68,9 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
         async Task<IResult> QueryAsync(HttpContext context, PageAccess access)
         {
             await access.EnsureMayViewAsync().ConfigureAwait(false);
-            var scope = await ReadScopeAsync(context).ConfigureAwait(false);
+            PageAudit.Admit(context);
+            var mayAct = await access.MayActAsync().ConfigureAwait(false);
+            var scope = await ReadScopeAsync(context, mayAct).ConfigureAwait(false);
             var result = await readAsync(scope).ConfigureAwait(false);
             return Results.Json(result, s_json);
         }
@@ -75,11 +84,13 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
 
         async Task<IResult> ActAsync(HttpContext context, PageAccess access)
         {
+            await access.EnsureMayActAsync().ConfigureAwait(false);
+            PageAudit.Admit(context);
+
             var outcome = "unknown";
             TRequest? request = null;
             try
             {
-                await access.EnsureMayActAsync().ConfigureAwait(false);
                 request = await JsonSerializer
                     .DeserializeAsync<TRequest>(context.Request.Body, s_json, context.RequestAborted)
                     .ConfigureAwait(false);
@@ -88,7 +99,7 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
                     throw new ArgumentException("The request body must be a JSON object.");
                 }
 
-                var scope = await ReadScopeAsync(context).ConfigureAwait(false);
+                var scope = await ReadScopeAsync(context, mayAct: true).ConfigureAwait(false);
                 var result = await actAsync(scope, request).ConfigureAwait(false);
                 outcome = JsonSerializer.Serialize(result, s_json);
                 return Results.Json(result, s_json);
@@ -100,19 +111,25 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
             }
             finally
             {
-                LogAction(context, access.UserName, request, outcome);
+                LogAction(context, request, outcome);
             }
         }
     }
 
     // The middleware signs the user in and sends challenges. PageAccess checks the policies again.
-    private static void ApplyPolicy(IEndpointConventionBuilder endpoint, string? policy)
+    private void ApplyPolicy(IEndpointConventionBuilder endpoint, string? policy)
     {
-        if (policy is null)
+        // The conventions of route groups run before those of an endpoint.
+        endpoint.Add(builder =>
         {
-            endpoint.AllowAnonymous();
-        }
-        else
+            var application = new ApplicationPolicy(builder.Metadata, options.NeedsApplicationPolicy);
+            builder.Metadata.Add(application);
+            if (application.Exists || policy is not null)
+            {
+                builder.Metadata.Add(audit);
+            }
+        });
+        if (policy is not null)
         {
             endpoint.RequireAuthorization(policy);
         }
@@ -146,6 +163,7 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
         headers.XContentTypeOptions = "nosniff";
         headers.CacheControl = "no-store";
 
+        audit.Watch(context);
         IResult result;
         try
         {
@@ -163,17 +181,17 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
         await result.ExecuteAsync(context).ConfigureAwait(false);
     }
 
-    private async Task<PageScope> ReadScopeAsync(HttpContext context)
+    private async Task<PageScope> ReadScopeAsync(HttpContext context, bool mayAct)
     {
         var root = context.RequestServices.Deployment(options.ConnectionName);
         var redis = context.RequestServices.GetRequiredKeyedService<RedisBackend>(options.ConnectionName);
         var reporter = context.RequestServices.GetRequiredKeyedService<InstanceReporter>(options.ConnectionName);
-        var scope = new PageScope(root, redis, reporter, options, permissionLog, context);
+        var scope = new PageScope(root, redis, reporter, options, permissionLog, audit, context, mayAct);
         await scope.ReadReportsAsync().ConfigureAwait(false);
         return scope;
     }
 
-    private void LogAction(HttpContext context, string? userName, object? request, string outcome)
+    private void LogAction(HttpContext context, object? request, string outcome)
     {
         // New values of fields may be secrets.
         if (request is RequeueRequest { Changes: { } changes } edit)
@@ -182,14 +200,6 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
             request = edit with { Changes = redacted };
         }
 
-        // Logs no line breaks, so that a crafted user name cannot forge a log entry.
-        var user = userName?.ReplaceLineEndings(" ") ?? "A user without a name";
-        audit.LogInformation(
-            "{User} from {Address} requested {Action} with {Request}. Outcome: {Outcome}.",
-            user,
-            context.Connection.RemoteIpAddress,
-            context.Request.Path.ToUriComponent(),
-            JsonSerializer.Serialize(request, s_json),
-            outcome);
+        audit.LogAction(context, JsonSerializer.Serialize(request, s_json), outcome);
     }
 }

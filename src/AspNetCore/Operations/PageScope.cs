@@ -13,7 +13,9 @@ internal sealed class PageScope(
     InstanceReporter reporter,
     OperatorPageOptions options,
     PermissionLog permissionLog,
-    HttpContext context)
+    PageAudit audit,
+    HttpContext context,
+    bool mayAct)
 {
     public RedisStore Store => root.Store;
 
@@ -21,9 +23,13 @@ internal sealed class PageScope(
 
     public OperatorPageOptions Options => options;
 
-    public PageAccess Access => new(options, context);
+    public string? UserName => PageAudit.UserOf(context);
 
-    public FieldMask Mask => new(options.HiddenFields);
+    public bool MayAct => mayAct;
+
+    public ErrorMask Errors { get; } = new(hidesMessages: options.HiddenFields.Count > 0 && !mayAct);
+
+    public FieldMask Mask => new(options.HiddenFields, Errors);
 
     public IQueryCollection Query => context.Request.Query;
 
@@ -62,9 +68,13 @@ internal sealed class PageScope(
         }
     }
 
+    /// <summary>Logs that the user reads data of the application, which may be personal.</summary>
+    public void LogRead() => audit.LogRead(context);
+
     /// <summary>Adds the reports of the other instances to the scope.</summary>
     public async Task ReadReportsAsync()
     {
+        Instances = Instances.ConvertAll(Errors.Apply);
         if (Standby is not null)
         {
             return;
@@ -77,6 +87,7 @@ internal sealed class PageScope(
             var all = stored
                 .Where(report => report.Id != own.Id)
                 .OrderByDescending(report => report.At)
+                .Select(Errors.Apply)
                 .Prepend(own)
                 .ToList();
             var running = all.FindAll(report => report.IsRunning).ConvertAll(report => WithCrashes(report, all));
@@ -113,6 +124,11 @@ internal sealed class PageScope(
     /// <param name="part">The part, such as "the job reminders".</param>
     public string Explain(Exception failure, string part)
     {
+        if (!PageProblem.IsAboutRedis(failure))
+        {
+            return Errors.Apply($"{failure.GetType().Name}: {failure.Message}")!;
+        }
+
         if (!PermissionDenied.Is(failure))
         {
             return failure.Message;

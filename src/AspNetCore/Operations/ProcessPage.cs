@@ -21,6 +21,7 @@ internal static class ProcessPage
         var store = Open(scope, query["name"]);
         if (query["id"] is [{ } id])
         {
+            scope.LogRead();
             return await DescribeAsync(scope, store, id).ConfigureAwait(false);
         }
 
@@ -103,14 +104,14 @@ internal static class ProcessPage
         {
             Process = Summarize(process),
             IdempotencyKey = process.Step is null ? null : process.Record.IdempotencyKey,
-            Error = Redact(process.Error),
-            UndoReason = Redact(process.UndoReason),
-            Timeline = process.Timeline.Select(entry => entry with { Text = Redact(entry.Text)! }),
+            Error = scope.Errors.Apply(Redact(process.Error)),
+            UndoReason = scope.Errors.Apply(Redact(process.UndoReason)),
+            Timeline = process.Timeline.Select(entry => entry with { Text = scope.Errors.ApplyAfterColon(Redact(entry.Text))! }),
             State = scope.Options.Records.Contains(name) ? scope.Mask.Apply(state).Fields : null,
         };
 
         // Errors often quote a value of the state.
-        string? Redact(string? text) => scope.Mask.Apply(state with { Error = text }).Error;
+        string? Redact(string? text) => scope.Mask.Redact(text, state);
     }
 
     private static ProcessStore Open(PageScope scope, string? name)

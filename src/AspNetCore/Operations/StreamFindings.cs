@@ -96,7 +96,7 @@ internal static class StreamFindings
             var error = stored is null ? null : scope.Mask.Apply(stored).Error;
             return error?.Length > MaxErrorLength ? error[..MaxErrorLength] : error;
         }
-        catch (Exception e) when (PageProblem.IsAboutRedis(e))
+        catch (Exception e) when (PageProblem.IsOfOnePart(e))
         {
             // The finding is still useful without the error.
             return null;

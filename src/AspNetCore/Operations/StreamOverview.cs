@@ -56,7 +56,7 @@ internal sealed record StreamOverview(string Name)
                 Backlogs = backlogs,
             };
         }
-        catch (Exception e) when (PageProblem.IsAboutRedis(e))
+        catch (Exception e) when (PageProblem.IsOfOnePart(e))
         {
             // A failed shard or a missing permission must not hide the other streams.
             return new StreamOverview(name) { Error = scope.Explain(e, $"the stream {name}") };

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Security.Claims;
 using System.Threading.RateLimiting;
 using AspireRedis.AspNetCore.RateLimiting;
 using Microsoft.AspNetCore.Builder;
@@ -108,6 +109,13 @@ public static class RateLimitPolicyExtensions
 
     private static string CallerOf(HttpContext context)
     {
+        // A name is often a display name, which several users can have.
+        var subject = context.User.FindFirst("sub") ?? context.User.FindFirst(ClaimTypes.NameIdentifier);
+        if (subject is not null)
+        {
+            return $"subject {subject.Issuer} {subject.Value}";
+        }
+
         if (context.User.Identity?.Name is { } user)
         {
             return $"user {user}";

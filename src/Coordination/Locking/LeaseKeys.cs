@@ -1,4 +1,5 @@
 using System.Text;
+using System.Text.RegularExpressions;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -6,7 +7,7 @@ namespace AspireRedis.Coordination;
 /// <summary>
 /// The Redis keys of a lease. They share a hash tag, so that a script can use all of them in a Redis Cluster.
 /// </summary>
-internal readonly struct LeaseKeys
+internal readonly partial struct LeaseKeys
 {
     private const int MaxNameBytes = 1024;
 
@@ -119,6 +120,12 @@ internal readonly struct LeaseKeys
             }
         }
 
+        if (KeyOfData().IsMatch(resource))
+        {
+            return $"The lease name '{resource}' is invalid: it has the form of the key of a record or a stream. "
+                + "Begin it with 'lock:', or put a slash after its hash tag.";
+        }
+
         return null;
     }
 
@@ -130,6 +137,13 @@ internal readonly struct LeaseKeys
         var family = resource.AsSpan(0, Math.Max(0, HashTag.IndexIn(resource))).TrimEnd(':');
         return family.IsEmpty ? null : family.ToString();
     }
+
+    /// <summary>
+    /// Matches <c>NAME:TAG</c> and <c>NAME:TAG:ID</c> with the hash tag of a partition. Otherwise, a caller's id could make
+    /// the lease <c>member:ID</c> overwrite a record of the type <c>member</c>.
+    /// </summary>
+    [GeneratedRegex(@"^(?!lock:|ratelimit:)[^{]+:\{(default|[^{}]+:[0-9]+)\}(:|\z)")]
+    private static partial Regex KeyOfData();
 
     /// <summary>Adds a hash tag that selects the same slot as the key itself.</summary>
     private static string AddHashTag(string key)

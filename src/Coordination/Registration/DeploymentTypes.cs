@@ -9,7 +9,7 @@ internal sealed class DeploymentTypes
         var handledEvents = options.Handlers.Select(handler => handler.Event);
 
         Options = options;
-        Records = new RecordTypes(options.Records, json);
+        Records = new RecordTypes(options.Records, json, options.Events.Values.Select(events => events.Stream));
         Events = new EventTypes(options.Events, json, options.StreamRetentionPeriod, handledEvents);
         Channels = new ChannelTypes(options.Channels, json);
 

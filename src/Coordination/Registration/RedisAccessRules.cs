@@ -162,15 +162,24 @@ public sealed class RedisAccessRules
         var rules = WithRecordsOfJobs(names).Locks([.. names.SelectMany(LocksOf)]);
         return names.Aggregate(rules, (all, name) => all.Handles(JobDefinition.GroupOf(name), JobDefinition.StreamOf(name)));
 
-        static string[] LocksOf(string name) => [$"job:{{default}}:{name}:", $"leader:{name}"];
+        static string[] LocksOf(string name) => [$"job:{{default}}/{name}:", $"leader:{name}"];
     }
 
     /// <summary>Allows running the relay of an outbox. Also allow <see cref="Publishes"/> for its events.</summary>
     /// <param name="name">The name that was passed to <c>AddOutboxAndInbox</c>.</param>
     public RedisAccessRules Outbox(string name) => Locks($"leader:outbox:{name}").Channels("*outbox-wake");
 
-    /// <summary>Allows all rate limits, including those of consumer groups.</summary>
-    public RedisAccessRules RateLimits() => Locks("ratelimit:");
+    /// <summary>Allows using rate limits.</summary>
+    /// <param name="policies">The names of the policies; see <see cref="RedisRateLimit.Policy"/>.</param>
+    public RedisAccessRules RateLimits(params string[] policies)
+        => With(Leases, policies, policy => [$"~ratelimit:{policy}:*", "&*lease-wake:*"]);
+
+    /// <summary>
+    /// Allows <see cref="ConsumerGroupOptions.MaxGroupConcurrency"/> and <see cref="ConsumerGroupOptions.MaxGroupRate"/>.
+    /// </summary>
+    /// <param name="groups">The names of the consumer groups.</param>
+    public RedisAccessRules GroupLimits(params string[] groups)
+        => With(Leases, groups, group => [$"~{RedisRateLimiters.KeyOf("group-*", group)}*", "&*lease-wake:*"]);
 
     /// <summary>Allows <c>RequireIdempotencyKey</c>.</summary>
     /// <param name="application">The host's application name, or the value of <c>IdempotencyOptions.ApplicationName</c>.</param>
@@ -195,7 +204,7 @@ public sealed class RedisAccessRules
         return With($"{Strings} {SortedSets}", names, RecordsOf)
             .Locks([.. names.Select(name => $"lock:recurring-job-*:{{default}}:{name}:")])
             .With("+get +setnx", ["state", "declaration"], type => [$"~recurring-job-{type}:partitions"])
-            .With(Leases, ["state", "declaration"], type => [$"%R~recurring-job-{type}:catalog:{{default}}"]);
+            .With(Leases, ["state", "declaration"], type => [$"%R~recurring-job-{type}:catalog:{{default}}:changes"]);
 
         static string[] RecordsOf(string name) =>
         [

@@ -21,17 +21,19 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
     private const string ConfigurationDirectory = "aspireredis";
 
     // The container gets its fixed address only after it has started, so the script waits for the address. The script copies the
-    // configuration file to the volume, where Redis can rewrite it. If the volume has a file from an earlier run, only the users are
-    // replaced.
+    // configuration file to the volume, where Redis can rewrite it. If the volume has a file from an earlier run, only the users and
+    // passwords are replaced, as in NodeLayout.WriteConfiguration.
     private const string StartScript =
-        """
+        $$"""
         if [ -n "$1" ]; then
           echo "Waiting for the address $1"
           until grep -qwF -e "$1" /proc/net/fib_trie; do sleep 0.1; done
         fi
         umask 077
         if [ -f /data/redis.conf ]; then
-          { grep -v '^user ' /data/redis.conf; grep '^user ' /aspireredis/redis.conf; } >/data/redis.conf.new
+          logins='^user '
+          if grep -q '^requirepass ' /aspireredis/redis.conf; then logins='{{NodeLayout.LoginLines}}'; fi
+          { grep -Ev "$logins" /data/redis.conf; grep -E "$logins" /aspireredis/redis.conf; } >/data/redis.conf.new
           mv /data/redis.conf.new /data/redis.conf
         else
           cp /aspireredis/redis.conf /data/redis.conf

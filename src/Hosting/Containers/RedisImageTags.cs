@@ -5,5 +5,5 @@ internal static class RedisImageTags
 {
     public const string Registry = "docker.io";
     public const string Image = "library/redis";
-    public const string Tag = "8.0";
+    public const string Tag = "8.8";
 }

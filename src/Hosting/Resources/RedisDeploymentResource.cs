@@ -24,7 +24,7 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// <summary>Gets the nodes, in the order in which they start for the first time.</summary>
     internal IReadOnlyList<IRedisNodeResource> Nodes { get; set; } = [];
 
-    /// <summary>Gets the parameter with the password of all nodes; null if there is none.</summary>
+    /// <summary>Gets the parameter with the password of all nodes; null in a region, where each user has its own.</summary>
     public ParameterResource? PasswordParameter { get; internal set; }
 
     /// <summary>Gets a value indicating whether all connections use TLS.</summary>
@@ -46,6 +46,9 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
 
     /// <summary>Gets or sets the connection string that replaces the nodes in publish mode; null in run mode.</summary>
     internal IResourceWithConnectionString? Published { get; set; }
+
+    /// <summary>Gets or sets a value indicating whether the application's developer has chosen the password.</summary>
+    internal bool HasGivenPassword { get; set; }
 
     /// <summary>Gets or sets the certificates from the application's developer; null if new ones are created at each start.</summary>
     internal RedisTls? GivenTls { get; set; }

@@ -78,13 +78,16 @@ internal static class DoctorCommand
     {
         var deployment = await new DeploymentReader(choice).ReadAsync(cancellationToken);
         var findings = ServerRule.Examine(deployment.Facts);
+        var products = deployment.Facts.Servers.Select(server => server.Product).Distinct();
+        var advice = products.Select(VersionAdvice.For).OfType<string>().ToList();
         var json = new
         {
             Deployment = deployment.Describe(),
             Findings = findings.Select(f => new { f.Rule.Id, f.Problems, f.Rule.Advice }),
+            Advice = advice,
             deployment.NotExamined,
         };
-        parse.Write(json, Report.Of(deployment, findings));
+        parse.Write(json, Report.Of(deployment, findings, advice));
         return findings.Count == 0 ? ExitCode.Success : ExitCode.ProblemsFound;
     }
 }

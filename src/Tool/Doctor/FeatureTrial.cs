@@ -80,7 +80,7 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
             .AddSingleton(deployment)
             .AddSingleton(this)
             .AddRedisCoordinationCore()
-            .Record<Counter>(record => record.Name(_name))
+            .Record<Counter>(record => record.Name($"{_name}-counter"))
             .ConfigureEvent<TrialEvent>(events => events.Stream = _name)
             .ConfigureChannel<TrialMessage>(channel => channel.Name = _name)
             .AddHandler<TrialEvent, FeatureTrial>(_name);

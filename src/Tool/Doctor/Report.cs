@@ -6,7 +6,7 @@ namespace AspireRedis.Tool.Doctor;
 /// <summary>Formats findings and rules as text.</summary>
 internal static class Report
 {
-    public static string Of(Deployment deployment, IReadOnlyList<ServerFinding> findings)
+    public static string Of(Deployment deployment, IReadOnlyList<ServerFinding> findings, IEnumerable<string> advice)
     {
         List<string> lines = [deployment.Describe(), ""];
         foreach (var (rule, problems) in findings)
@@ -16,6 +16,7 @@ internal static class Report
             lines.Add($"  -> {rule.Advice}\n");
         }
 
+        lines.AddRange(advice.Select(text => $"Advice: {text}"));
         lines.AddRange(deployment.NotExamined.Select(part => $"Not examined: {part}"));
         lines.Add(findings.Count == 0
             ? "No problems found."

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text.RegularExpressions;
 using AspireRedis.Hosting;
 
 namespace AspireRedis.Topology;
@@ -10,7 +11,8 @@ namespace AspireRedis.Topology;
 /// </remarks>
 internal abstract class NodeLayout
 {
-    private const string UserPrefix = "user ";
+    /// <summary>The regular expression for the lines of a configuration file that contain users or passwords.</summary>
+    public const string LoginLines = "^(user|requirepass|(master|primary)(user|auth)|sentinel (sentinel|auth)-(user|pass)) ";
 
     private readonly RedisNodeOptions _options;
 
@@ -93,8 +95,8 @@ internal abstract class NodeLayout
     }
 
     /// <summary>
-    /// Creates a node's directory and configuration file. If the file exists, only its users are replaced, because Redis may have rewritten
-    /// the rest.
+    /// Creates a node's directory and configuration file. If the file exists, only its users and passwords are replaced, because
+    /// Redis may have rewritten the rest.
     /// </summary>
     /// <param name="node">The node.</param>
     /// <param name="root">The deployment's root directory.</param>
@@ -124,9 +126,11 @@ internal abstract class NodeLayout
                 + "Use the previous values, or delete the directory.");
         }
 
-        var users = text.Split('\n').Where(IsUser);
-        var otherLines = existing.Where(line => !IsUser(line));
-        PrivateFiles.Replace(path, string.Join('\n', [.. otherLines, .. users, ""]));
+        // A generated password can change between runs. A region has none, and its agent may have changed masterauth.
+        var pattern = text.Contains("\nrequirepass ", StringComparison.Ordinal) ? LoginLines : "^user ";
+        var logins = text.Split('\n').Where(line => Regex.IsMatch(line, pattern));
+        var otherLines = existing.Where(line => !Regex.IsMatch(line, pattern));
+        PrivateFiles.Replace(path, string.Join('\n', [.. otherLines, .. logins, ""]));
     }
 
     protected static void RequireDistinct(List<RedisAddress> addresses)
@@ -141,6 +145,4 @@ internal abstract class NodeLayout
 
     public string BuildConnectionString(IEnumerable<RedisNode> nodes, string settings, RedisLogin? login)
         => $"{string.Join(',', nodes.Select(n => n.Address))}{settings}{login?.Suffix}{Tls?.Suffix}";
-
-    private static bool IsUser(string line) => line.StartsWith(UserPrefix, StringComparison.Ordinal);
 }

@@ -64,7 +64,11 @@ app.MapPost("/rentals/{id}/approve", (string id, string by, IRedisStore store) =
     }));
 
 app.MapGet("/rentals/{id}", async (string id, IProcesses processes) =>
-    await processes.GetAsync<Rental>(id) is { } rental ? Results.Ok(rental) : Results.NotFound());
+{
+    // The error and the timeline of a process contain the messages of exceptions, which are only for operators.
+    var rental = await processes.GetAsync<Rental>(id);
+    return rental is null ? Results.NotFound() : Results.Ok(new { rental.Status, rental.Step, rental.State });
+});
 
 app.Run();
 

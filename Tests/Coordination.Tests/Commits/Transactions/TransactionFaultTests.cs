@@ -246,7 +246,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         await using var host = await TestHost.StartAsync(redis.ConnectionString, WithHistory);
 
         await Assert.ThrowsAsync<ArgumentException>(() => host.Store.TransactAsync(
-            tx => Record.ExceptionAsync(() => tx.AppendAsync<Account>("a\0b", new Credited("a")))));
+            tx => Record.ExceptionAsync(() => tx.AppendAsync<Account>(new string('x', 10_000), new Credited("a")))));
 
         Assert.Equal(0, await host.Database.StreamLengthAsync($"events:{_name}:{{default}}"));
     }

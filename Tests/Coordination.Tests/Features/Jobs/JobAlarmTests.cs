@@ -27,7 +27,7 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
         scene.SetTime(At("2082-01-01T02:00Z"));
         await scene.UntilHistoryAsync(Failed, GivenUp);
 
-        await Eventually.TrueAsync(() => instance.HasLogged(LogLevel.Error, "GivenUp. no database"), "the occurrence is logged");
+        await Eventually.TrueAsync(() => instance.HasLogged(LogLevel.Error, "GivenUp. IOException: no database"), "the occurrence is logged");
         await Eventually.TrueAsync(instance.IsDegradedAsync, "the health is degraded");
         await Eventually.TrueAsync(() => Sum(telemetry, scene, "redis.job.dropped") == 1, "the occurrence is counted");
         await instance.Jobs.RunNowAsync(scene.Name);

@@ -50,7 +50,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
         await scene.UntilHistoryAsync(Failed, Failed, Succeeded);
 
         Assert.Equal([s_time, s_time, s_time], scene.Occurrences);
-        Assert.Equal([null, "The run exceeded its time limit of 00:00:02.", "the first time"],
+        Assert.Equal([null, "TimeoutException: The run exceeded its time limit of 00:00:02.", "InvalidOperationException: the first time"],
             (await scene.StatusAsync()).History.Select(run => run.Error));
         Assert.Equal(["failed", "failed", "succeeded"], telemetry.With(scene.Name).Where(m => m.Name == "redis.job.run.duration")
             .Select(m => m.Tags.Single(t => t.Key == "redis.job.outcome").Value));

@@ -32,7 +32,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
             Assert.True(await jobs.RunNowAsync(scene.Name));
             await scene.UntilHistoryAsync(outcomes[..run]);
             status = await scene.StatusAsync();
-            Assert.Equal((true, null, run == 2 ? "the second time" : null), (status.IsPaused, status.NextRun, status.History[0].Error));
+            Assert.Equal((true, null, run == 2 ? "InvalidOperationException: the second time" : null), (status.IsPaused, status.NextRun, status.History[0].Error));
         }
         Assert.True(await jobs.ResumeAsync(scene.Name));
         await scene.UntilHistoryAsync(outcomes);
@@ -56,7 +56,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
         await jobs.RunNowAsync(scene.Name);
 
         await scene.UntilHistoryAsync([GivenUp]);
-        Assert.Equal($"{start}\uFFFD", (await scene.StatusAsync()).History[0].Error);
+        Assert.Equal($"InvalidOperationException: {start}\uFFFD", (await scene.StatusAsync()).History[0].Error);
     }
 
     /// <summary>The time 2:30 does not exist on the day in spring, and exists twice on the day in autumn.</summary>

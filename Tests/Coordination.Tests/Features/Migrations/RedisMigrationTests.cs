@@ -198,7 +198,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         await SetAsync(current, "ann");
         await current.CheckRecordsAsync();
         var tag = s_partitions.TagOf("ann");
-        await SendAsync(redis.ConnectionString, "DEL", $"member:{tag}:ann", $"member:catalog:{tag}");
+        await SendAsync(redis.ConnectionString, "DEL", $"member:{tag}:ann", $"member:catalog:{tag}:changes");
 
         await current.CheckRecordsAsync();
 
@@ -215,7 +215,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         var removing = await DeployAsync<Member>(record => record.RemoveIndex("email"));
         await UntilFinishedAsync(removing);
         await removing.StopAsync();
-        await SendAsync(redis.ConnectionString, "DEL", "member:{default}:lost", "member:catalog:{default}");
+        await SendAsync(redis.ConnectionString, "DEL", "member:{default}:lost", "member:catalog:{default}:changes");
 
         var current = await DeployAsync<Member>();
         await SetAsync(current, "ann");

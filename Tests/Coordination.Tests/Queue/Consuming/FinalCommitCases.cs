@@ -479,7 +479,7 @@ public abstract class FinalCommitCases : TestHosts
 
         await Get<IRecurringJobs>().RunNowAsync("job");
 
-        await UntilOnlyRunIsAsync(RecurringJobOutcome.GivenUp, "no rate");
+        await UntilOnlyRunIsAsync(RecurringJobOutcome.GivenUp, "IOException: no rate");
     }
 
     [Theory]

@@ -76,7 +76,7 @@ internal sealed class ComposeShop : IAsyncDisposable
     }
 
     /// <summary>Starts Redis on three hosts and the services on the first one, and places ten orders.</summary>
-    public async Task StartHostsAsync(string version = "8.0")
+    public async Task StartHostsAsync(string version = "8.8")
     {
         _http.BaseAddress = new Uri($"http://{Network}.1:8080");
         _inventory = new Uri($"http://{Network}.1:8081");

@@ -1,4 +1,5 @@
 # shellcheck shell=bash
+# shellcheck disable=SC2032,SC2033 # xargs is meant to run the real docker.
 # Functions for the scripts of ComposeShop, which sets ROOT, NAME, PORT and NETWORK. A host is 1, 2 or 3. The tests run as root.
 set -eo pipefail
 mkdir -p "$ROOT/10.0.0.1/shop"
@@ -8,10 +9,14 @@ cd "$ROOT/10.0.0.1/shop"
 curl() { command curl --insecure --silent --show-error --fail-with-body "$@"; }
 sudo() { "$@"; }
 ssh() { (cd "$ROOT/$1" && shift && "$@"); }
-export -f ssh
+# A pull would reach a public registry, and replace the images under test.
+docker() { if [[ "$1 ${2:-}" != 'compose pull' ]]; then command docker "$@"; fi; }
+export -f ssh docker
 export RSYNC_RSH="bash -c 'ssh \"\$@\"' -" NoBuild=true
 # shellcheck disable=SC2034 # The scripts use it.
 auth="Authorization: Bearer $(cat secrets/operator-key 2>/dev/null || true)"
+# shellcheck disable=SC2034
+monitor="Authorization: Bearer $(cat secrets/metrics-key 2>/dev/null || true)"
 
 on() { (cd "$ROOT/10.0.0.$1/shop" && shift && "$@"); }
 cli() { docker compose exec -T redis sh /shop/node cli "$@"; }

@@ -16,18 +16,7 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
 
     private readonly Dictionary<string, EventType> _eventTypes = RecordFold.Of(type).EventTypesIn(events);
 
-    public static string KeyOf(RecordType type, string id)
-    {
-        // This character ends the key in the address of a HashField.
-        if (id.Contains('\0', StringComparison.Ordinal))
-        {
-            throw new ArgumentException(
-                "The id of a record with a history must not contain a null character.",
-                nameof(id));
-        }
-
-        return $"{type.Name}:history:{type.TagOf(id)}:{id}";
-    }
+    public static string KeyOf(RecordType type, string id) => $"{type.Name}:history:{type.TagOf(id)}:{id}";
 
     public static string AddressOf(RecordType type, string id, long version)
         => new HashField(KeyOf(type, id), version.ToString(CultureInfo.InvariantCulture)).Address;

@@ -10,9 +10,16 @@ internal sealed class RecordTypes
     private readonly ConcurrentDictionary<string, Type> _names = new(StringComparer.Ordinal);
     private readonly IReadOnlyDictionary<Type, RecordDeclaration> _configured;
 
+    // The keys of these begin like those of a record type with the same name. The id 'dead' would select the dead letters.
+    private readonly HashSet<string?> _takenNames = ["lock", "handled"];
+
     /// <exception cref="InvalidOperationException">A configured type is invalid.</exception>
-    public RecordTypes(IReadOnlyDictionary<Type, RecordDeclaration> configured, JsonSerializerOptions json)
+    public RecordTypes(
+        IReadOnlyDictionary<Type, RecordDeclaration> configured,
+        JsonSerializerOptions json,
+        IEnumerable<string?>? streams = null)
     {
+        _takenNames.UnionWith(streams ?? []);
         _configured = configured;
         Json = StoredJson.From(json);
         foreach (var type in configured.Keys)
@@ -54,6 +61,13 @@ internal sealed class RecordTypes
 
         var declaration = _configured.GetValueOrDefault(type) ?? new RecordDeclaration();
         var created = new RecordType(type, declaration, Json);
+        if (_takenNames.Contains(created.Name))
+        {
+            throw new InvalidOperationException(
+                $"The records of {type} have the name '{created.Name}', which a stream or the library uses for its keys. "
+                + "Configure another Name.");
+        }
+
         var owner = _names.GetOrAdd(created.Name, type);
         if (owner != type)
         {

@@ -25,7 +25,8 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
     private IEnumerable<TypeChange> ChangesUndoneByWrite
         => _stages.Keys.Except(type.Changes).Where(change => _stages[change] == ChangeStage.Provisional);
 
-    public static string KeyOf(RecordType type, string tag) => $"{type.Name}:catalog:{tag}";
+    // Without the suffix, this would be the key of the lease 'NAME:catalog'.
+    public static string KeyOf(RecordType type, string tag) => $"{type.Name}:catalog:{tag}:changes";
 
     public bool IsAppliedToAllRecords(TypeChange change)
         => _stages.GetValueOrDefault(change) is ChangeStage.Provisional or ChangeStage.Finished;

@@ -13,7 +13,8 @@ internal readonly record struct HashField(string Key, string Name)
             return null;
         }
 
-        var end = address.IndexOf('\0', 1);
+        // The key can end with a caller's id, which may contain any character.
+        var end = address.LastIndexOf('\0');
         return new HashField(address[1..end], address[(end + 1)..]);
     }
 }

@@ -1,4 +1,3 @@
-using System.Text;
 using AspireRedis.Coordination.Queue;
 
 namespace AspireRedis.Coordination;
@@ -13,15 +12,7 @@ internal sealed record AttemptResult(RecurringJobOutcome Outcome, Exception? Err
 
     /// <summary>Gets the error's text for the history; null if there is no error.</summary>
     public string? Message
-    {
-        get
-        {
-            var start = Error?.Message[..Math.Min(Error.Message.Length, MaxMessageLength)];
-
-            // A record must not contain half of a surrogate pair. The conversion replaces it.
-            return start is null ? null : Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(start));
-        }
-    }
+        => Error is null ? null : $"{Error.GetType().Name}: {FailureText.Shorten(Error.Message, MaxMessageLength)}";
 
     /// <summary>Returns the longest time until the next delivery.</summary>
     public TimeSpan RetryDelay(RecurringJobOptions options) => (Error as RetryLaterException)?.Delay ?? options.RetryDelay;

@@ -154,7 +154,7 @@ internal sealed class JobHandler : EventRoute
         }
 
         // The hash tag comes first and the suffix last, so that any argument results in a valid name.
-        var name = $"job:{HashTag.Default}:{_job.IdOf(due.Argument)}:run";
+        var name = $"job:{HashTag.Default}/{_job.IdOf(due.Argument)}:run";
         var options = _job.Options.Lease with { WaitTimeout = null, EvenIfFull = _job.Options.FreesMemory };
         return await _environment.Leases.TryAcquireAsync(name, options, cancellationToken).ConfigureAwait(false);
     }

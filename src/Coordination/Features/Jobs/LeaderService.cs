@@ -95,7 +95,7 @@ internal sealed class LeaderService(
     {
         _recoveryPeriod = NextRecoveryPeriod();
         _lastFailureAt = environment.Clock.GetTimestamp();
-        failing.Raise($"The service of the lease {name} has failed: {failure.Message}");
+        failing.Raise($"The service of the lease {name} has failed: {failure.GetType().Name}: {failure.Message}");
         logger.LogError(
             failure,
             "The service of the lease {Lease} failed, or Redis is unavailable. "

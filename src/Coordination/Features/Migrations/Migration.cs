@@ -13,7 +13,7 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
 
     private static readonly TransactionOptions s_options = new() { IsRepeatable = true };
 
-    private readonly string _key = $"{type.Name}:migration:{type.Layout.Tags[0]}";
+    private readonly string _key = $"{type.Name}:migration:{type.Layout.Tags[0]}:progress";
     private readonly string _changes = string.Join(',', type.Changes);
 
     /// <summary>Returns the stored progress; null if there is none for this instance's declaration.</summary>

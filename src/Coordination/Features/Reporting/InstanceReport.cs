@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Text.Json.Serialization;
 
 namespace AspireRedis.Coordination;
@@ -42,6 +43,33 @@ internal sealed record InstanceReport(
     /// </summary>
     [JsonIgnore]
     public bool IsUninterrupted { get; init; }
+
+    /// <summary>Returns whether readers can use the report. The serializer does not check the items of collections.</summary>
+    public bool IsWellFormed()
+    {
+        return Streams.All(stream => IsName(stream?.Name))
+            && Processes.All(process => IsName(process?.Name) && process.Steps.All(IsName))
+            && Groups.All(group => group is not null)
+            && Jobs.All(job => IsName(job?.Name))
+            && RecordChanges.Values.All(changes => changes?.All(change => change is not null) == true)
+            && Migrations.All(migration => migration?.BlockingRecords?.All(record => record is not null) == true)
+            && FailedChecks.All(check => check is not null)
+            && (Locks ?? []).All(HasCounts);
+    }
+
+    private static bool IsName([NotNullWhen(true)] string? name) => !string.IsNullOrWhiteSpace(name);
+
+    // Readers add up the numbers of all instances, which must not overflow.
+    private static bool HasCounts(LockContention? locks)
+    {
+        if (locks is null)
+        {
+            return false;
+        }
+
+        long[] counts = [locks.Waiters, locks.Peak, locks.LongestQueue, .. locks.Queues.Values];
+        return counts.All(count => count is >= int.MinValue and <= int.MaxValue);
+    }
 }
 
 internal sealed record StreamReport(string Name, Partitions? Partitions, bool UsesNameAsKey = false)

@@ -154,7 +154,12 @@ internal sealed class InstanceReports(RedisDeployment deployment)
             var since = times[^1];
             var isUninterrupted = at - since >= MaxAge && now - at <= MaxGap;
             var report = JsonSerializer.Deserialize(parts[^1], ReportJson.Default.InstanceReport);
-            return report is null ? null : report with { At = at, Key = key, IsUninterrupted = isUninterrupted };
+            if (report is null || !report.IsWellFormed())
+            {
+                return null;
+            }
+
+            return report with { At = at, Key = key, IsUninterrupted = isUninterrupted };
         }
         catch (Exception e) when (e is JsonException or FormatException or OverflowException or ArgumentException)
         {

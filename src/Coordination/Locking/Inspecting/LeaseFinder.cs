@@ -58,6 +58,12 @@ internal sealed class LeaseFinder(RedisDeployment deployment, WaiterCounter coun
         {
             var keys = new LeaseKeys(key);
             var status = await _inspector.DescribeAsync(key, keys, cancellationToken).ConfigureAwait(false);
+            if (status.LastFencingToken == 0)
+            {
+                // The key that was found only ends like that of a fencing token, such as the record 'erin:fence'.
+                return null;
+            }
+
             if (status.Waiting == 0)
             {
                 return status.Holder is null ? null : new BusyLease(status, Queue: []);
@@ -73,8 +79,8 @@ internal sealed class LeaseFinder(RedisDeployment deployment, WaiterCounter coun
                 repeatable: true,
                 cancellationToken).ConfigureAwait(false);
 
-            // A star marks the waiter that has just been handed the lease.
-            var waiters = queue.Select(waiter => waiter.ToString()).Where(waiter => !waiter.StartsWith('*'));
+            // This also omits the waiter that has just been handed the lease, whose id begins with a star.
+            var waiters = queue.Select(waiter => waiter.ToString()).Where(LeaseWaiters.IsOwnerId);
             return new BusyLease(status, [.. waiters]);
         }
         catch (RedisServerException e) when (RedisFailure.Of(e) == RedisFailureKind.Final)

@@ -61,7 +61,7 @@ internal sealed class ReleaseInstance : IAsyncDisposable
     {
         if (_fault == MigrationFault.UncheckedCatalog && commit.Records.Any(commit.Writes.ContainsKey))
         {
-            commit.Reads.Remove($"item:catalog:{commit.Partition}");
+            commit.Reads.Remove($"item:catalog:{commit.Partition}:changes");
         }
 
         var remaining = Interlocked.Decrement(ref _commitsUntilCrash);

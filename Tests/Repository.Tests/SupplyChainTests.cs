@@ -1,0 +1,23 @@
+using System.Text.RegularExpressions;
+using Xunit;
+
+namespace AspireRedis.Repository.Tests;
+
+public sealed class SupplyChainTests
+{
+    [Theory]
+    [InlineData(".github/workflows/test.yml")]
+    [InlineData(".github/workflows/release.yml")]
+    public void Workflow_names_each_action_by_its_commit(string workflow)
+        => Assert.All(Find(workflow, @"uses: (\S+)"), action => Assert.Matches("@[0-9a-f]{40}$", action));
+
+    [Theory]
+    [InlineData("src/Hosting/Containers/RedisImageTags.cs", "Tag = \"(.+)\"")]
+    [InlineData("deploy/compose/compose.yaml", "REDIS_VERSION:-(.+)}")]
+    [InlineData("deploy/compose/hosts.yaml", "REDIS_VERSION:-(.+)}")]
+    public void Default_image_of_Redis_is_the_newest_one_that_the_tests_run(string file, string pattern)
+        => Assert.Equal(Find("eng/container-engine", "^newest=(.+)"), Find(file, pattern).Distinct());
+
+    private static IEnumerable<string> Find(string file, string pattern)
+        => SourceTree.Lines(file).SelectMany(line => Regex.Matches(line, pattern)).Select(match => match.Groups[1].Value);
+}
