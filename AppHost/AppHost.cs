@@ -1,6 +1,6 @@
 using AspireRedis.AppHost;
 
-var builder = LocalRun.CreateBuilder(args);
+var builder = DistributedApplication.CreateBuilder(LocalRun.ParseOptions(args));
 
 // A primary, two replicas and three Sentinels, unless appsettings.json selects another topology.
 // WithShopSettings adds a Redis user for each service and, if the settings ask for them, TLS, volumes and a standby region.
@@ -31,5 +31,6 @@ builder.AddDotnetProject("notifications-worker", "../Notifications.Worker/Notifi
 builder.AddStandbyServicesIfEnabled(redis, keys);
 builder.AddProjectDefaults(keys);
 builder.AddDemoCommands(keys);
+builder.AddLocalRun(redis, keys);
 
-builder.BuildAndRun(redis, keys);
+builder.Build().Run();

@@ -9,7 +9,7 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
 {
     /// <summary>Gets the service that owns the products and their stock.</summary>
     public static ShopService Inventory { get; } = new("Inventory.Api", new RedisAccessRules("inventory")
-        .Records("product", "stock-change", "reserved-items", "unpaid-items", "abandoned-lines", "product-sales")
+        .Records("product", "stock-change", "reserved-items", "used-quota", "product-sales")
         .ListsKeys()
         .Locks("inventory_lock:")
         .Handles("stock", "events:order-paid", "events:order-ended")

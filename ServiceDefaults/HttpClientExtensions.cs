@@ -1,8 +1,6 @@
 using System.Net;
-using System.Net.Http.Headers;
 using System.Net.Sockets;
 using Microsoft.Extensions.Http.Resilience;
-using Microsoft.Extensions.Options;
 using Polly;
 using Polly.Timeout;
 
@@ -14,20 +12,20 @@ public static class HttpClientExtensions
     /// <summary>The maximum duration of a request to another service, including all retries.</summary>
     public static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(30);
 
-    /// <summary>
-    /// Adds a named client for one of the shop's other services. The client sends the service key, so that the other service accepts its
-    /// requests.
-    /// </summary>
+    // Longer than a request may wait for a new Redis primary, because an instance that waits for Redis is not faulty.
+    private static readonly TimeSpan s_attemptTimeout = TimeSpan.FromSeconds(8);
+
+    /// <summary>Adds a named client for one of the shop's other services.</summary>
     /// <param name="services">The services.</param>
     /// <param name="service">The name of the other service in service discovery.</param>
     /// <param name="name">The name of the client; null for that of the service. Clients share no connections or circuit breakers.</param>
-    public static void AddServiceClient(this IServiceCollection services, string service, string? name = null)
+    public static IHttpClientBuilder AddServiceClient(this IServiceCollection services, string service, string? name = null)
     {
         var http = services.AddHttpClient(name ?? service, client => client.BaseAddress = new Uri($"https+http://{service}"));
         // After service discovery, each instance has its own circuit breaker. An instance that hangs therefore does not block requests
         // to the other ones.
         http.AddResilienceHandler("instance", ConfigureInstance).SelectPipelineByAuthority();
-        http.AddHttpMessageHandler(provider => new ServiceKeyHandler(provider.GetRequiredService<IOptionsMonitor<AccessOptions>>()));
+        return http;
     }
 
     internal static void AddHttpClientDefaults(this IHostApplicationBuilder builder)
@@ -35,7 +33,6 @@ public static class HttpClientExtensions
         // Polly logs each retry and timeout with a long stack trace. If an instance hangs, these log entries would slow down all requests.
         // A request that finally fails is logged with its reason.
         builder.Logging.AddFilter("Polly", LogLevel.None);
-        builder.Services.AddServiceDiscovery();
         builder.Services.ConfigureHttpClientDefaults(http =>
         {
             // Traces already record each request.
@@ -45,35 +42,37 @@ public static class HttpClientExtensions
                 // The address of a container that was just stopped does not respond at all.
                 handler.ConnectTimeout = TimeSpan.FromSeconds(2);
                 // The services do not use cookies or redirects, and checking for them slows down every request.
-                handler.UseCookies = handler.AllowAutoRedirect = false;
+                handler.UseCookies = false;
+                handler.AllowAutoRedirect = false;
             });
-            http.AddResilienceHandler("request", static request =>
-            {
-                // A test's fake clock stands still while the test waits for a response, so a retry would never start.
-                request.TimeProvider = TimeProvider.System;
-                var retry = new HttpRetryStrategyOptions
-                {
-                    Delay = TimeSpan.FromMilliseconds(200),
-                    // Does not retry status 429, because a rate limit applies to the visitor, who should receive the response immediately.
-                    ShouldHandle = static args => ValueTask.FromResult(args.Outcome.Result?.StatusCode != HttpStatusCode.TooManyRequests
-                        && HttpClientResiliencePredicates.IsTransient(args.Outcome)),
-                };
-                // After an exception, immediately sends the request to the next instance. Concurrent requests share the round-robin order,
-                // so several attempts of a request may reach the same instance.
-                var nextInstance = new HttpRetryStrategyOptions
-                {
-                    MaxRetryAttempts = 8, Delay = TimeSpan.Zero, ShouldHandle = static args => ValueTask.FromResult(
-                        args.Outcome.Exception is HttpRequestException or SocketException or ExecutionRejectedException
-                        // The connection timed out.
-                        or OperationCanceledException { InnerException: TimeoutException }),
-                };
-                // The services send each other only idempotent PUT and DELETE requests.
-                retry.DisableFor(HttpMethod.Post, HttpMethod.Patch);
-                nextInstance.DisableFor(HttpMethod.Post, HttpMethod.Patch);
-                request.AddTimeout(RequestTimeout).AddRetry(retry).AddRetry(nextInstance);
-            });
+            // AddStandardResilienceHandler has one circuit breaker for all instances of a service, and opens it for any 503.
+            http.AddResilienceHandler("request", ConfigureRequest);
             http.AddServiceDiscovery();
         });
+    }
+
+    private static void ConfigureRequest(ResiliencePipelineBuilder<HttpResponseMessage> request)
+    {
+        // A test's fake clock stands still while the test waits for a response, so a retry would never start.
+        request.TimeProvider = TimeProvider.System;
+        var afterPause = new HttpRetryStrategyOptions
+        {
+            Delay = TimeSpan.FromMilliseconds(200),
+            ShouldHandle = static args => ValueTask.FromResult(IsWorthRepeating(args.Outcome)),
+        };
+
+        // Concurrent requests share the round-robin order, so several attempts of a request may reach the same instance.
+        var atNextInstance = new HttpRetryStrategyOptions
+        {
+            MaxRetryAttempts = 8,
+            Delay = TimeSpan.Zero,
+            ShouldHandle = static args => ValueTask.FromResult(HasNotAnswered(args.Outcome.Exception)),
+        };
+
+        // The services send each other only idempotent PUT and DELETE requests.
+        afterPause.DisableFor(HttpMethod.Post, HttpMethod.Patch);
+        atNextInstance.DisableFor(HttpMethod.Post, HttpMethod.Patch);
+        request.AddTimeout(RequestTimeout).AddRetry(afterPause).AddRetry(atNextInstance);
     }
 
     private static void ConfigureInstance(ResiliencePipelineBuilder<HttpResponseMessage> instance)
@@ -91,15 +90,16 @@ public static class HttpClientExtensions
         instance.AddTimeout(s_attemptTimeout);
     }
 
-    // Longer than a request may wait for a new Redis primary, because an instance that waits for Redis is not faulty.
-    private static readonly TimeSpan s_attemptTimeout = TimeSpan.FromSeconds(8);
-
-    private sealed class ServiceKeyHandler(IOptionsMonitor<AccessOptions> access) : DelegatingHandler
+    private static bool IsWorthRepeating(Outcome<HttpResponseMessage> outcome)
     {
-        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
-        {
-            request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", access.CurrentValue.ServiceKey);
-            return base.SendAsync(request, cancellationToken);
-        }
+        // A rate limit applies to the visitor, who should receive the response immediately.
+        var isRateLimited = outcome.Result?.StatusCode == HttpStatusCode.TooManyRequests;
+        return !isRateLimited && HttpClientResiliencePredicates.IsTransient(outcome);
+    }
+
+    private static bool HasNotAnswered(Exception? failure)
+    {
+        var isConnectTimeout = failure is OperationCanceledException { InnerException: TimeoutException };
+        return isConnectTimeout || failure is HttpRequestException or SocketException or ExecutionRejectedException;
     }
 }

@@ -11,7 +11,7 @@ internal static class TelemetryExtensions
     private const string MetricsEndpoint = "Metrics:Endpoint";
 
     /// <summary>Adds traces, metrics and logs.</summary>
-    public static void AddTelemetry(this IHostApplicationBuilder builder)
+    public static void ConfigureOpenTelemetry(this IHostApplicationBuilder builder)
     {
         builder.Services.AddSingleton<DistributedContextPropagator, PropagatorWithoutBaggage>();
         builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing
@@ -45,11 +45,11 @@ internal static class TelemetryExtensions
     }
 
     /// <summary>Maps <c>/metrics</c> for Prometheus if <c>Metrics:Endpoint</c> is true.</summary>
-    public static void MapMetrics(this WebApplication app)
+    public static void MapMetrics(this WebApplication app, string policy)
     {
         if (app.Configuration.GetValue<bool>(MetricsEndpoint))
         {
-            app.MapPrometheusScrapingEndpoint().RequireAuthorization(Policies.Monitors).DisableHttpMetrics();
+            app.MapPrometheusScrapingEndpoint().RequireAuthorization(policy).DisableHttpMetrics();
         }
     }
 
@@ -59,11 +59,11 @@ internal static class TelemetryExtensions
     {
         var request = context.Request;
         var path = request.Path.Value ?? "/";
-        if (ServiceDefaultsExtensions.IsProbe(context) || path.EndsWith("stream", StringComparison.Ordinal))
+        if (HealthExtensions.IsProbe(context) || path.EndsWith("stream", StringComparison.Ordinal))
         {
             return false;
         }
-        if (request.IsRead() && request.Path.StartsWithSegments("/operations"))
+        if (HttpMethods.IsGet(request.Method) && request.Path.StartsWithSegments("/operations"))
         {
             return false;
         }

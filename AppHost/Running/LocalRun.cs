@@ -1,5 +1,6 @@
 using System.Net.NetworkInformation;
 using System.Reflection;
+using System.Runtime.CompilerServices;
 using Aspire.Hosting.Dotnet;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
@@ -9,34 +10,25 @@ namespace AspireRedis.AppHost;
 /// <summary>Lets the shop share a developer's machine with other programs, and with a second attempt to start it.</summary>
 internal static class LocalRun
 {
-    private const string DashboardKey = "Run:HasDashboard";
-
     // Tests also build this model. They choose their own ports, use their own folder or none, and need exceptions instead of messages.
     private static readonly bool s_isProgram = Assembly.GetEntryAssembly() == typeof(Shop).Assembly;
 
-    /// <summary>Creates Aspire's builder. Also accepts the argument <c>--no-dashboard</c>.</summary>
-    public static IDistributedApplicationBuilder CreateBuilder(string[] args)
+    /// <summary>Returns Aspire's options for a command line, which may contain <c>--no-dashboard</c>.</summary>
+    public static DistributedApplicationOptions ParseOptions(string[] args)
     {
-        if (s_isProgram)
-        {
-            AvoidTakenDashboardPorts();
-            PrintStartErrorsOnOneLine();
-        }
-        var hasDashboard = !args.Contains("--no-dashboard");
-        var builder = DistributedApplication.CreateBuilder(new DistributedApplicationOptions
+        return new DistributedApplicationOptions
         {
             // Aspire would interpret the argument after --no-dashboard as its value.
             Args = [.. args.Where(argument => argument != "--no-dashboard")],
-            DisableDashboard = !hasDashboard,
-        });
-        builder.Configuration[DashboardKey] = $"{hasDashboard}";
-        return builder;
+            DisableDashboard = args.Contains("--no-dashboard"),
+        };
     }
 
-    public static bool HasDashboard(this IDistributedApplicationBuilder builder) => builder.Configuration.GetValue<bool>(DashboardKey);
+    public static bool HasDashboard(this IDistributedApplicationBuilder builder)
+        => builder.Services.Any(service => service.ImplementationInstance is DistributedApplicationOptions { DisableDashboard: false });
 
-    /// <summary>Runs the shop until it is stopped. Stores its first products, and prints its addresses.</summary>
-    public static void BuildAndRun(
+    /// <summary>Avoids ports that are taken. Once the shop runs, stores its first products and prints its addresses.</summary>
+    public static void AddLocalRun(
         this IDistributedApplicationBuilder builder,
         IResourceBuilder<IResourceWithConnectionString> redis,
         ShopKeys keys)
@@ -47,10 +39,15 @@ internal static class LocalRun
         if (isLocalRun)
         {
             builder.Configuration["Run:Directory"] ??= Path.GetFullPath("../.run", builder.AppHostDirectory);
+            builder.AvoidTakenDashboardPorts();
             builder.AvoidTakenPorts();
             new Shop(builder).SeedIfEmpty(keys);
         }
-        using var runLock = isAlone ? Lock(builder.Configuration["Run:Directory"]!) : null;
+        if (isAlone)
+        {
+            // The services keep the lock alive until the process ends.
+            builder.Services.AddKeyedSingleton("run-lock", Lock(builder.Configuration["Run:Directory"]!));
+        }
         if (builder.Configuration["Run:Directory"] is { Length: > 0 } directory)
         {
             var mail = Directory.CreateDirectory(Path.Combine(directory, "mail"));
@@ -62,11 +59,16 @@ internal static class LocalRun
                 services => ActivatorUtilities.CreateInstance<EndpointsFile>(services, directory, redis, keys, isAlone));
         }
         builder.Services.AddHostedService<ServicesStopFirst>();
-        builder.Build().Run();
     }
 
-    private static void PrintStartErrorsOnOneLine()
+    /// <summary>Replaces the stack trace of a wrong setting or a second start with its message.</summary>
+    [ModuleInitializer]
+    internal static void PrintStartErrorsOnOneLine()
     {
+        if (!s_isProgram)
+        {
+            return;
+        }
         var mainThread = Thread.CurrentThread;
         AppDomain.CurrentDomain.UnhandledException += (_, unhandled) =>
         {
@@ -96,10 +98,8 @@ internal static class LocalRun
         }
     }
 
-    /// <summary>
-    /// Moves the dashboard to other ports if its usual ones are taken. Call this before the builder reads the environment.
-    /// </summary>
-    private static void AvoidTakenDashboardPorts()
+    /// <summary>Moves the dashboard to other ports if its usual ones are taken.</summary>
+    private static void AvoidTakenDashboardPorts(this IDistributedApplicationBuilder builder)
     {
         string[] names =
         [
@@ -109,9 +109,9 @@ internal static class LocalRun
         ];
         foreach (var name in names)
         {
-            if (Uri.TryCreate(Environment.GetEnvironmentVariable(name), UriKind.Absolute, out var url))
+            if (Uri.TryCreate(builder.Configuration[name], UriKind.Absolute, out var url))
             {
-                Environment.SetEnvironmentVariable(name, $"{url.Scheme}://{url.Host}:{FreePortFrom(url.Port)}");
+                builder.Configuration[name] = $"{url.Scheme}://{url.Host}:{FreePortFrom(url.Port)}";
             }
         }
     }

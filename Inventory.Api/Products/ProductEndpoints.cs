@@ -1,7 +1,7 @@
 using System.ComponentModel.DataAnnotations;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.ServiceDefaults;
+using AspireRedis.WebDefaults;
 using Microsoft.AspNetCore.Http.HttpResults;
 
 namespace AspireRedis.Inventory.Products;

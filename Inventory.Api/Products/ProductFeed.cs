@@ -1,7 +1,7 @@
 using System.Net.ServerSentEvents;
 using System.Runtime.CompilerServices;
 using AspireRedis.Coordination;
-using AspireRedis.ServiceDefaults;
+using AspireRedis.WebDefaults;
 
 namespace AspireRedis.Inventory.Products;
 

@@ -4,11 +4,12 @@ using AspireRedis.Coordination;
 namespace AspireRedis.Inventory.Reservations;
 
 /// <summary>
-/// Reminds Orders.Api of each overdue reservation. The job reads the records, so it also finds a reservation whose timer
-/// or events an operator has deleted.
+/// Reminds Orders.Api of each overdue reservation. If the order has ended or was never placed, its answer ends the reservation.
 /// </summary>
-internal sealed class Reminders(IRedisStore store) : IRecurringJob
+internal sealed class Reminders(IRedisStore store, ShopPartitions partitions) : IRecurringJob
 {
+    public const string Job = "reminders";
+
     private const string Open = "open";
 
     // A final commit cannot span the partitions of all products, and a second reminder does no harm.
@@ -19,13 +20,21 @@ internal sealed class Reminders(IRedisStore store) : IRecurringJob
         record.OrderedIndex(Open, items => items.IsSold ? null : items.OverdueAt);
     }
 
-    public async Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
+    public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
+    {
+        // Each partition is read separately, so that a lost shard does not stop the others.
+        var numbers = Enumerable.Range(0, partitions.Products.Count);
+        return Task.WhenAll(numbers.Select(partition => RemindAllAsync(partition, context.Occurrence, cancellationToken)));
+    }
+
+    private async Task RemindAllAsync(int partition, DateTimeOffset now, CancellationToken cancellationToken)
     {
         string? cursor = null;
         do
         {
-            var page = await store.ListAsync<ReservedItems>(Open, cursor: cursor, cancellationToken: cancellationToken);
-            var overdue = page.Items.Where(item => item.Value.OverdueAt < context.Occurrence).ToList();
+            var page = await store.ListAsync<ReservedItems>(
+                Open, cursor: cursor, partition: partition, cancellationToken: cancellationToken);
+            var overdue = page.Items.Where(item => item.Value.OverdueAt <= now).ToList();
             await Task.WhenAll(overdue.Select(item => RemindAsync(item.Key, cancellationToken)));
             cursor = overdue.Count < page.Items.Count ? null : page.Next;
         }
@@ -36,6 +45,8 @@ internal sealed class Reminders(IRedisStore store) : IRecurringJob
     {
         var parts = id.Split('/');
         var reminder = new ReservationOverdue(OrderId: parts[1], Sku: parts[0]);
-        return store.WriteAsync(tx => tx.Publish(reminder), s_repeatable, cancellationToken);
+
+        // With a key, a reminder replaces the previous one. Otherwise, they would pile up while Orders.Api is down.
+        return store.WriteAsync(tx => tx.Schedule(reminder, TimeSpan.Zero, key: id), s_repeatable, cancellationToken);
     }
 }

@@ -1,8 +1,9 @@
 using System.ComponentModel.DataAnnotations;
 using System.Globalization;
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 using AspireRedis.Inventory.Products;
-using AspireRedis.ServiceDefaults;
+using AspireRedis.WebDefaults;
 using Microsoft.AspNetCore.Http.HttpResults;
 
 namespace AspireRedis.Inventory.Reservations;
@@ -22,9 +23,23 @@ internal static class ReservationEndpoints
         [RegularExpression(Sku.Pattern, ErrorMessage = "The order id is not valid.")] string orderId,
         ReservationRequest request,
         Stock stock,
+        CrossPartitionStock crossPartition,
+        Quotas quotas,
+        IRedisStore store,
         CancellationToken cancellationToken)
     {
-        var unordered = await stock.ReserveAsync(orderId, request, cancellationToken);
+        // Redis keeps a lock's fencing token for a day, so an attacker could fill it by adding unknown SKUs to a busy product.
+        if (request.Lines.Count > 1 && await FindUnknownSkuAsync(store, request.Lines, cancellationToken) is { } unknown)
+        {
+            return ProductEndpoints.UnknownSku(unknown);
+        }
+
+        // This read is awaited later, so that it shares a round trip with those of the stock.
+        var buyer = new Buyer(orderId, request.Holder, quotas.GetAbandonedAsync(request.Holder, cancellationToken));
+        var unordered = crossPartition.IsNeededFor(request.Lines)
+            ? await crossPartition.ReserveAsync(buyer, request.Lines, cancellationToken)
+            : await stock.ReserveAsync(buyer, request.Lines, cancellationToken);
+
         var offers = request.Lines
             .SelectMany(line => unordered.Where(offer => offer.Line == line))
             .ToList();
@@ -37,6 +52,17 @@ internal static class ReservationEndpoints
             .Select(offer => new OrderedLine(offer.Line.Sku, offer.Line.Quantity, offer.UnitPrice))
             .ToList();
         return TypedResults.Ok(new Reservation(orderId, lines));
+    }
+
+    private static async Task<string?> FindUnknownSkuAsync(
+        IRedisStore store,
+        IReadOnlyList<ReservationLine> lines,
+        CancellationToken cancellationToken)
+    {
+        var reads = lines.Select(line => store.GetAsync<Product>(line.Sku, cancellationToken));
+        var products = await Task.WhenAll(reads);
+        var index = Array.IndexOf(products, null);
+        return index < 0 ? null : lines[index].Sku;
     }
 
     private static ProblemHttpResult Explain(Offer refused, List<Offer> offers)

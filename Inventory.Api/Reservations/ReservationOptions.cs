@@ -6,7 +6,8 @@ namespace AspireRedis.Inventory.Reservations;
 internal sealed class ReservationOptions
 {
     /// <summary>
-    /// Gets or sets the time after which reserved items return to stock if their order was not placed. Default 60 s.
+    /// Gets or sets how long items stay reserved if their order was not placed. They return to stock within a minute after that.
+    /// Default 60 s.
     /// </summary>
     [Range(typeof(TimeSpan), "00:00:01", "01:00:00")]
     public TimeSpan UnplacedOrderTimeout { get; set; } = TimeSpan.FromSeconds(60);

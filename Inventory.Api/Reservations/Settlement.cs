@@ -9,7 +9,7 @@ namespace AspireRedis.Inventory.Reservations;
 /// one final commit cannot change them all. Each has a repeatable transaction instead.
 /// A duplicate event finds no open reservation, and changes nothing.
 /// </summary>
-internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, AbandonedLineCounter abandoned)
+internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, Quotas quotas)
     : IBatchHandler<OrderPaid>, IEventHandler<ReservationPaid>, IEventHandler<OrderEnded>
 {
     // During this time, a delayed request cannot reserve the items of a paid order again.
@@ -37,7 +37,7 @@ internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, A
         var returned = results.SelectMany(items => items).ToList();
         if (returned.Count > 0)
         {
-            await abandoned.AddAsync(returned[0].Holder, returned.Count, cancellationToken);
+            await quotas.AddAbandonedAsync(returned[0].Holder, returned.Count, cancellationToken);
         }
     }
 
@@ -56,26 +56,7 @@ internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, A
         {
             tx.Delete<ReservedItems>(id);
         }
-        tx.CancelScheduled<ReservationOverdue>(id);
         return items;
-    }
-
-    private static async Task ReduceUnpaidAsync(
-        IRedisTransaction tx,
-        string sku,
-        IGrouping<string, ReservedItems> itemsOfHolder)
-    {
-        var id = UnpaidItems.IdOf(sku, itemsOfHolder.Key);
-        var unpaid = await tx.GetAsync<UnpaidItems>(id) ?? new UnpaidItems(0);
-        var left = unpaid.Quantity - itemsOfHolder.Sum(items => items.Quantity);
-        if (left > 0)
-        {
-            tx.Set(id, new UnpaidItems(left));
-        }
-        else
-        {
-            tx.Delete<UnpaidItems>(id);
-        }
     }
 
     private static async Task ReduceStockAsync(IRedisTransaction tx, string sku, long quantity, bool isSold)
@@ -121,7 +102,7 @@ internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, A
             var quantity = ended.Sum(items => items.Quantity);
             var updates = ended
                 .GroupBy(items => items.Holder)
-                .Select(items => ReduceUnpaidAsync(tx, sku, items))
+                .Select(ofHolder => Quotas.AddUnpaidAsync(tx, sku, ofHolder.Key, -ofHolder.Sum(items => items.Quantity)))
                 .ToList();
             updates.Add(ReduceStockAsync(tx, sku, quantity, isSold));
             await Task.WhenAll(updates);

@@ -1,7 +1,7 @@
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Inventory.Products;
-using AspireRedis.ServiceDefaults;
+using AspireRedis.WebDefaults;
 using Microsoft.AspNetCore.Http.HttpResults;
 
 namespace AspireRedis.Inventory.Sales;

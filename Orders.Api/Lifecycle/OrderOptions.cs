@@ -30,10 +30,10 @@ internal sealed class OrderOptions
     public TimeSpan PaymentTimeout { get; set; } = TimeSpan.FromMinutes(15);
 
     /// <summary>Gets or sets the number of orders that an instance places at once. Default 64.</summary>
-    [Range(1, int.MaxValue)]
+    [Range(1, 1_000_000)]
     public int MaxConcurrency { get; set; } = 64;
 
-    /// <summary>Gets or sets the number of further orders that may wait in an instance, for up to 2 s. Default 2,000.</summary>
+    /// <summary>Gets or sets the number of further orders that may wait in each queue of an instance. Default 500.</summary>
     [Range(0, int.MaxValue)]
-    public int MaxQueueLength { get; set; } = 2000;
+    public int MaxQueueLength { get; set; } = 500;
 }

@@ -42,7 +42,7 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         int limit,
         CancellationToken cancellationToken)
     {
-        return store.ListAsync<Order>(OfCustomer, userId, cursor, limit, descending: true, cancellationToken);
+        return store.ListAsync<Order>(OfCustomer, userId, cursor, limit, descending: true, cancellationToken: cancellationToken);
     }
 
     /// <summary>Stores a new order, and publishes its event.</summary>

@@ -2,6 +2,7 @@ using System.ComponentModel.DataAnnotations;
 using System.Diagnostics;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Http.HttpResults;
 
 namespace AspireRedis.Orders.Placing;
 
@@ -13,11 +14,12 @@ internal sealed record Purchase(string? OrderId, decimal? Total, string? Refusal
 /// most six connections to a host.
 /// </summary>
 internal sealed class FlashSale(
+    OrderLimiter limiter,
+    OrderPlacement placement,
     InventoryClient inventory,
     IRedisStore store,
     ILeaseInspector leases,
-    ShopPartitions partitions,
-    TimeProvider clock)
+    ShopPartitions partitions)
 {
     public static RouteHandlerBuilder Map(IEndpointRouteBuilder routes)
     {
@@ -61,14 +63,22 @@ internal sealed class FlashSale(
         // Each order gets its own trace.
         Activity.Current = null;
         using var span = Tracing.Source.StartActivity("order in a flash sale");
-        var orderId = Guid.NewGuid().ToString("N");
-        var answer = await inventory.ReserveAsync(orderId, new ReservationRequest([new(sku, Quantity: 1)], buyer));
-        if (answer.Refusal is { } refusal)
+        var request = new PlaceOrderRequest(buyer, $"{buyer}@example.org", [new(sku, Quantity: 1)]);
+        var order = new NewOrder(Guid.NewGuid().ToString("N"), request, Holder: buyer);
+
+        var response = OrderLimiter.Refusal;
+        await limiter.TryRunAsync([sku], PlaceAsync, CancellationToken.None);
+        if (response is Created<PlacedOrder> { Value: { } placed })
         {
-            return new Purchase(OrderId: null, Total: null, refusal.Detail, refusal.Type == ProblemTypes.OutOfStock);
+            return new Purchase(placed.OrderId, placed.Total);
         }
-        var order = new Order(orderId, buyer, answer.Reservation!.Lines, [new(OrderStatus.Placed, clock.GetUtcNow())]);
-        await store.WriteAsync(tx => OrderStore.Place(tx, order, new Recipient($"{buyer}@example.org")));
-        return new Purchase(orderId, order.Total);
+        var refusal = ((ProblemHttpResult)response).ProblemDetails;
+        return new Purchase(OrderId: null, Total: null, refusal.Detail, refusal.Type == ProblemTypes.OutOfStock);
+
+        async Task<bool> PlaceAsync()
+        {
+            response = await placement.PlaceAsync(order, change => store.TransactAsync(change));
+            return response is Created<PlacedOrder>;
+        }
     }
 }

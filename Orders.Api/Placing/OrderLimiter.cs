@@ -1,150 +1,132 @@
-using System.Text.Json;
 using System.Threading.RateLimiting;
-using Microsoft.AspNetCore.RateLimiting;
-using Microsoft.AspNetCore.WebUtilities;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Orders.Placing;
 
-/// <summary>Limits the number of orders that this instance places at once. Further orders wait briefly, and then get 503.</summary>
+/// <summary>Limits the number of orders that this instance places at once. Further orders wait in the order of their arrival.</summary>
 /// <remarks>
 /// Without a limit, too many requests would slow each other down until all of them time out, and their retries would keep the
-/// service overloaded. An order that waits for a locked product or an unreachable shard needs no processor, so it counts among
-/// the <see cref="SlowOrders"/> instead.
+/// service overloaded. The two waiting times are from Ben Maurer, "Fail at Scale" (ACM Queue, 2015).
 /// </remarks>
-internal sealed class OrderLimiter(IOptions<OrderOptions> options, TimeProvider clock) : IMiddleware, IHealthCheck, IDisposable
+internal sealed class OrderLimiter : IHealthCheck, IDisposable
 {
-    private const int MaxLines = 20;
+    // An order may wait out a pause, such as a failover. Under overload, a long queue would only make every order late.
+    private static readonly TimeSpan s_maxWait = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_maxWaitInOverload = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_overloadPeriod = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_slowAfter = TimeSpan.FromSeconds(0.5);
 
-    private static readonly TimeSpan s_slowAfter = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_maxWait = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan s_degradedPeriod = TimeSpan.FromSeconds(5);
-
-    private readonly SlowOrders _slow = new(options.Value.MaxConcurrency);
-    private readonly ConcurrencyLimiter _limiter = new(new()
-    {
-        PermitLimit = options.Value.MaxConcurrency,
-        QueueLimit = options.Value.MaxQueueLength,
-
-        // The oldest request is the most likely to time out before its order is placed.
-        QueueProcessingOrder = QueueProcessingOrder.NewestFirst,
-    });
-
+    private readonly TimeProvider _clock;
+    private readonly ConcurrencyLimiter _all;
+    private readonly PartitionedRateLimiter<string> _byProduct;
+    private TaskCompletionSource _nextQuickOrder = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _refusedAt;
 
-    // A quarter of the permits is reserved for the products that are not slow.
-    private bool HasSparePermits => _limiter.GetStatistics()!.CurrentAvailablePermits > options.Value.MaxConcurrency / 4;
+    public OrderLimiter(IOptions<OrderOptions> options, TimeProvider clock)
+    {
+        var permits = options.Value.MaxConcurrency;
+        var all = new ConcurrencyLimiterOptions { PermitLimit = permits, QueueLimit = options.Value.MaxQueueLength };
+
+        // The orders for a locked product leave an eighth of the permits to the other products.
+        var ofProduct = new ConcurrencyLimiterOptions { PermitLimit = Math.Max(1, permits * 7 / 8), QueueLimit = all.QueueLimit };
+        _clock = clock;
+        _all = new ConcurrencyLimiter(all);
+        _byProduct = PartitionedRateLimiter.Create((string sku) => RateLimitPartition.GetConcurrencyLimiter(sku, _ => ofProduct));
+    }
+
+    public static IResult Refusal
+        => TypedResults.Problem("Too many orders are waiting. Try again.", statusCode: StatusCodes.Status503ServiceUnavailable);
+
+    private bool IsOverloaded => _refusedAt != 0 && _clock.GetElapsedTime(_refusedAt) < s_overloadPeriod;
+
+    /// <summary>Runs an order when it has its permits. Returns false if the order is refused instead.</summary>
+    /// <param name="skus">The products of the order.</param>
+    /// <param name="placeAsync">Places the order, and returns true if it has succeeded.</param>
+    /// <param name="cancellationToken">The token that ends the wait.</param>
+    public async Task<bool> TryRunAsync(IEnumerable<string> skus, Func<Task<bool>> placeAsync, CancellationToken cancellationToken)
+    {
+        List<RateLimitLease> permits = [];
+        Task<bool> order;
+        try
+        {
+            if (!await TryAcquireAsync(skus, permits, cancellationToken))
+            {
+                _refusedAt = _clock.GetTimestamp();
+                return false;
+            }
+            order = placeAsync();
+            await WaitUntilDoneOrOvertakenAsync(order);
+        }
+        finally
+        {
+            permits.ForEach(permit => permit.Dispose());
+        }
+        await order;
+        return true;
+    }
 
     /// <summary>Reports degraded for five seconds after an order was refused.</summary>
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
-        var isOverloaded = _refusedAt != 0 && clock.GetElapsedTime(_refusedAt) < s_degradedPeriod;
-        var result = isOverloaded ? HealthCheckResult.Degraded("Orders are refused, because too many are waiting.") : HealthCheckResult.Healthy();
-        return Task.FromResult(result);
+        if (IsOverloaded)
+        {
+            return Task.FromResult(HealthCheckResult.Degraded("Orders are refused, because too many are waiting."));
+        }
+        return Task.FromResult(HealthCheckResult.Healthy());
     }
 
-    public async Task InvokeAsync(HttpContext context, RequestDelegate next)
+    public void Dispose()
     {
-        // POST /orders is the only endpoint of this service that has a rate limit.
-        if (context.GetEndpoint()?.Metadata.GetMetadata<EnableRateLimitingAttribute>() is null)
-        {
-            await next(context);
-            return;
-        }
-
-        // Read the body first, so that a client that sends slowly cannot hold a permit.
-        var skus = await ReadSkusAsync(context);
-        var isSlow = _slow.Contains(skus);
-        if (isSlow && _slow.TryAdd(skus))
-        {
-            await FinishAsSlowAsync(PlaceAsync(), skus);
-            return;
-        }
-
-        // All products are slow while a service starts. That is no reason to refuse orders for which there is room.
-        if (isSlow && !HasSparePermits)
-        {
-            await RefuseAsync(context);
-            return;
-        }
-
-        using var permit = await TryAcquireAsync(context.RequestAborted);
-        if (permit is not { IsAcquired: true })
-        {
-            await RefuseAsync(context);
-            return;
-        }
-
-        var order = PlaceAsync();
-        await order.WaitAsync(s_slowAfter, clock).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (order.IsCompleted || !_slow.TryAdd(skus))
-        {
-            await order;
-            return;
-        }
-
-        permit.Dispose();
-        await FinishAsSlowAsync(order, skus);
-
-        async Task PlaceAsync() => await next(context);
+        _byProduct.Dispose();
+        _all.Dispose();
     }
 
-    public void Dispose() => _limiter.Dispose();
-
-    private static async Task<string[]> ReadSkusAsync(HttpContext context)
+    private async Task<bool> TryAcquireAsync(IEnumerable<string> skus, List<RateLimitLease> permits, CancellationToken aborted)
     {
-        context.Request.EnableBuffering(bufferThreshold: int.MaxValue);
-        var body = context.Request.Body;
-        await body.DrainAsync(context.RequestAborted);
-        try
-        {
-            body.Position = 0;
-            var order = await JsonSerializer.DeserializeAsync<PlaceOrderRequest>(body, JsonSerializerOptions.Web);
-            var lines = order?.Lines ?? [];
-            return [.. lines.Take(MaxLines).Select(line => line?.Sku).OfType<string>().Distinct()];
-        }
-        catch (JsonException)
-        {
-            // The endpoint reports the invalid JSON to the client.
-            return [];
-        }
-        finally
-        {
-            body.Position = 0;
-        }
-    }
-
-    private async Task<RateLimitLease?> TryAcquireAsync(CancellationToken aborted)
-    {
-        using var timeout = new CancellationTokenSource(s_maxWait, clock);
+        using var timeout = new CancellationTokenSource(IsOverloaded ? s_maxWaitInOverload : s_maxWait, _clock);
         using var waiting = CancellationTokenSource.CreateLinkedTokenSource(aborted, timeout.Token);
         try
         {
-            return await _limiter.AcquireAsync(cancellationToken: waiting.Token);
+            // Sorting keeps two orders from waiting for each other.
+            foreach (var sku in skus.Distinct().Order(StringComparer.Ordinal))
+            {
+                permits.Add(await _byProduct.AcquireAsync(sku, cancellationToken: waiting.Token));
+                if (!permits[^1].IsAcquired)
+                {
+                    return false;
+                }
+            }
+            permits.Add(await _all.AcquireAsync(cancellationToken: waiting.Token));
+            return permits[^1].IsAcquired;
         }
         catch (OperationCanceledException) when (!aborted.IsCancellationRequested)
         {
-            return null;
+            return false;
         }
     }
 
-    private async Task FinishAsSlowAsync(Task order, string[] skus)
+    /// <summary>
+    /// Overload slows all orders down. So if a quick order overtakes a slow one, the slow one is waiting for a lock or a lost shard,
+    /// and no longer needs its permits.
+    /// </summary>
+    private async Task WaitUntilDoneOrOvertakenAsync(Task<bool> order)
     {
-        try
+        var overtaken = _nextQuickOrder.Task;
+        Task running = order.WaitAsync(s_slowAfter, _clock);
+        await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!running.IsCompletedSuccessfully)
         {
-            await order;
+            await Task.WhenAny(order, overtaken);
+            return;
         }
-        finally
-        {
-            _slow.Remove(skus);
-        }
-    }
 
-    private Task RefuseAsync(HttpContext context)
-    {
-        _refusedAt = clock.GetTimestamp();
-        return TypedResults.Problem("Too many orders are waiting. Try again.", statusCode: StatusCodes.Status503ServiceUnavailable)
-            .ExecuteAsync(context);
+        // An invalid order is quick even under overload.
+        var isPlaced = await order;
+        if (isPlaced)
+        {
+            var next = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            Interlocked.Exchange(ref _nextQuickOrder, next).SetResult();
+        }
     }
 }

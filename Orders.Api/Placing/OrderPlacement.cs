@@ -1,99 +1,46 @@
-using System.ComponentModel.DataAnnotations;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.ServiceDefaults;
-using Microsoft.AspNetCore.Authentication;
-using Microsoft.AspNetCore.Mvc;
 
 namespace AspireRedis.Orders.Placing;
 
-/// <summary>Handles <c>POST /orders</c>.</summary>
-internal static class OrderPlacement
+/// <summary>An order that has yet to be placed.</summary>
+/// <param name="Id">The order id, which is the same in each repetition of the request.</param>
+/// <param name="Request">What the customer wants.</param>
+/// <param name="Holder">The customer or network address whose quotas apply.</param>
+/// <param name="Durability">The durability of the commit; null for the default.</param>
+internal sealed record NewOrder(string Id, PlaceOrderRequest Request, string Holder, Durability? Durability = null);
+
+/// <summary>Runs the transaction that stores an order. For <c>POST /orders</c>, it also stores the response.</summary>
+internal delegate Task<IResult> OrderCommit(Func<IRedisTransaction, Task<IResult>> change);
+
+/// <summary>Places the orders of <c>POST /orders</c> and of the flash sale.</summary>
+internal sealed class OrderPlacement(InventoryClient inventory, IRedisStore store, TimeProvider clock)
 {
-    public static void MapOrderPlacement(this IEndpointRouteBuilder routes, ShopPartitions partitions)
+    public async Task<IResult> PlaceAsync(NewOrder wanted, OrderCommit commitAsync)
     {
-        routes.MapPost("/orders", PlaceAsync)
-            .AllowAnonymous()
-            .RequireRateLimiting("orders")
-            .RequireIdempotencyKey(key =>
-            {
-                key.IsOptional = true;
-                key.ApplicationName = ShopService.Orders.User;
-                key.Partitions = partitions.Orders;
-                // Refusals are kept only briefly. Otherwise, anyone could fill Redis with them.
-                key.ErrorRetentionPeriod = TimeSpan.FromMinutes(2);
-                key.Caller = IdentifyAsync;
-                // After a failover, a client repeats its request in the other region.
-                key.IgnoreHost = true;
-            })
-            .Produces<PlacedOrder>(StatusCodes.Status201Created)
-            .Produces<PlacedOrder>(StatusCodes.Status200OK)
-            .ProducesProblem(StatusCodes.Status410Gone)
-            .WithTags("Orders")
-            .WithSummary("Places an order.")
-            .WithDescription("After a 503 or 504, repeat the request with the same Idempotency-Key. A key creates only one order. "
-                + "A guest needs a random key with at least 32 characters. "
-                + "After 24 hours, a repetition gets that order with status 200. "
-                + "If an expectedPrice is outdated, the response is 409 with the current prices. "
-                + "With the header 'Durability: region', the response waits until the standby region has the order.");
-    }
+        var request = wanted.Request;
+        var level = wanted.Durability ?? await store.GetDefaultDurabilityAsync();
 
-    private static async Task<IResult> PlaceAsync(
-        PlaceOrderRequest body,
-        [FromHeader(Name = "Durability")]
-        [AllowedValues(null, "region", ErrorMessage = "Durability must be 'region' if it is present.")]
-        string? durability,
-        HttpContext http,
-        IIdempotentRequest request,
-        InventoryClient inventory,
-        IRedisStore store,
-        TimeProvider clock)
-    {
-        // If a token expires between two attempts, the second must not place the order again as a guest.
-        var authentication = await http.AuthenticateAsync();
-        if (authentication.Failure is not null)
+        // 1. A repeated request keeps its id even after its idempotency key has expired. It must not reserve the items again.
+        if (await store.GetAsync<Order>(wanted.Id) is not null)
         {
-            return TypedResults.Challenge();
-        }
-        var customer = http.User.CustomerId();
-        if (customer is not null && customer != body.UserId)
-        {
-            return TypedResults.Problem(
-                "The userId does not match the customer in the token.",
-                statusCode: StatusCodes.Status403Forbidden);
+            return await commitAsync(tx => FindEarlierAsync(tx, wanted.Id, level));
         }
 
-        // 1. If the servers lack the requested durability, this read fails before the request has left anything in Redis.
-        var options = new TransactionOptions();
-        if (durability is not null)
-        {
-            options.Durability = Durability.Region;
-            await store.TransactAsync(tx => tx.GetAsync<Order>("any"), options);
-        }
-
-        // 2. A repeated request keeps its id even after its idempotency key has expired. It must not reserve the items again.
-        var orderId = request.Id;
-        var level = options.Durability ?? await store.GetDefaultDurabilityAsync();
-        if (await store.GetAsync<Order>(orderId) is not null)
-        {
-            return await request.CommitAsync(tx => FindEarlierAsync(tx, orderId, level), options);
-        }
-
-        // 3. Inventory.Api reserves all items or none. If this request fails afterwards, a timer returns them to stock.
-        var reservation = new ReservationRequest(body.Lines, Holder: http.CallerId());
-        var answer = await inventory.ReserveAsync(orderId, reservation);
+        // 2. Inventory.Api reserves all items or none. If this request fails afterwards, its job 'reminders' returns them to stock.
+        var answer = await inventory.ReserveAsync(wanted.Id, new ReservationRequest(request.Lines, wanted.Holder));
         if (answer.Reservation is null)
         {
             return TypedResults.Problem(answer.Refusal!);
         }
 
-        // 4. The final commit stores the order and the response, and publishes the order's event.
+        // 3. One commit stores the order, and publishes its event.
         var firstStep = new OrderStep(OrderStatus.Placed, clock.GetUtcNow());
-        var order = new Order(orderId, body.UserId, answer.Reservation.Lines, [firstStep]);
-        return await request.CommitAsync(tx => CommitAsync(tx, order, body.Email, level), options);
+        var order = new Order(wanted.Id, request.UserId, answer.Reservation.Lines, [firstStep]);
+        return await commitAsync(tx => StoreAsync(tx, order, request.Email, level));
     }
 
-    private static async Task<IResult> CommitAsync(IRedisTransaction tx, Order order, string email, Durability level)
+    private static async Task<IResult> StoreAsync(IRedisTransaction tx, Order order, string email, Durability level)
     {
         if (await tx.GetAsync<Order>(order.OrderId) is { } earlier)
         {
@@ -136,13 +83,5 @@ internal static class OrderPlacement
     {
         var durability = level.ToString().ToLowerInvariant();
         return new PlacedOrder(order.OrderId, order.Status, order.Total, durability);
-    }
-
-    /// <summary>Gives each customer separate idempotency keys. Guests share theirs, so the library requires random keys.</summary>
-    private static async ValueTask<string?> IdentifyAsync(HttpContext http)
-    {
-        // A customer whose token has expired must get status 401 from the endpoint, even with a short key.
-        var authentication = await http.AuthenticateAsync();
-        return authentication.Failure is null ? http.User.CustomerId() : Guid.NewGuid().ToString();
     }
 }

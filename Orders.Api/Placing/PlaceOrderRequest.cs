@@ -1,5 +1,7 @@
 using System.ComponentModel.DataAnnotations;
+using System.Text.Json;
 using AspireRedis.Contracts;
+using Microsoft.AspNetCore.Http.Features;
 
 namespace AspireRedis.Orders.Placing;
 
@@ -17,14 +19,55 @@ public sealed record PlaceOrderRequest(
     [property: StringLength(254, ErrorMessage = "email must have at most 254 characters.")]
     string Email,
     [property: Required(ErrorMessage = "lines is required.")]
-    [property: Length(1, 20, ErrorMessage = "lines must have 1 to 20 items.")]
+    [property: Length(1, PlaceOrderRequest.MaxLines, ErrorMessage = "lines must have 1 to 20 items.")]
     [property: DistinctLines]
     IReadOnlyList<ReservationLine> Lines)
 {
+    private const int MaxLines = 20;
+
     // Matches up to 64 characters without spaces, followed by @ and a host name whose last part is not a number. EmailAddressAttribute
     // accepts almost any text with an @, so the customer might never receive the email.
     private const string EmailPattern = @"(?=[^@]{1,64}@)[\w!#$%&'*+/=?^`{|}~-]+(\.[\w!#$%&'*+/=?^`{|}~-]+)*"
         + @"@([A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?\.)*(?![0-9]+$)[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?";
+
+    /// <summary>Parses the body once, for both the limiter and the endpoint. Returns null if there is none.</summary>
+    /// <exception cref="BadHttpRequestException">The body is not valid JSON.</exception>
+    public static async ValueTask<PlaceOrderRequest?> BindAsync(HttpContext http)
+    {
+        if (http.Features.Get<PlaceOrderRequest>() is { } parsed)
+        {
+            return parsed;
+        }
+        if (http.Features.Get<IHttpRequestBodyDetectionFeature>() is { CanHaveBody: false })
+        {
+            return null;
+        }
+        if (!http.Request.HasJsonContentType())
+        {
+            throw new BadHttpRequestException("The body is not JSON.", StatusCodes.Status415UnsupportedMediaType);
+        }
+
+        // The idempotency key needs the hash of the body.
+        http.Request.EnableBuffering(bufferThreshold: int.MaxValue);
+        try
+        {
+            var order = await http.Request.ReadFromJsonAsync<PlaceOrderRequest>(http.RequestAborted);
+            http.Features.Set(order);
+            return order ?? throw new BadHttpRequestException("The body is null.");
+        }
+        catch (JsonException e)
+        {
+            throw new BadHttpRequestException("The body is not valid.", e);
+        }
+    }
+
+    /// <summary>Returns the valid SKUs, even if the request has not been validated yet.</summary>
+    internal IEnumerable<string> FindSkus()
+    {
+        var lines = Lines ?? [];
+        var skus = lines.Take(MaxLines).Select(line => line?.Sku).OfType<string>();
+        return skus.Where(Sku.IsValid);
+    }
 }
 
 /// <summary>The response for a placed order.</summary>

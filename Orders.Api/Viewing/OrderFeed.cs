@@ -3,7 +3,7 @@ using System.Runtime.CompilerServices;
 using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.ServiceDefaults;
+using AspireRedis.WebDefaults;
 
 namespace AspireRedis.Orders.Viewing;
 

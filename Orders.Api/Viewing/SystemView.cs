@@ -5,7 +5,7 @@ using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Orders.Placing;
 using AspireRedis.Regions;
-using AspireRedis.ServiceDefaults;
+using AspireRedis.WebDefaults;
 
 namespace AspireRedis.Orders.Viewing;
 

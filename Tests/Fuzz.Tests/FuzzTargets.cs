@@ -7,8 +7,8 @@ using AspireRedis.Fuzzing.Targets;
 using AspireRedis.Inventory;
 using AspireRedis.Orders;
 using AspireRedis.Regions;
-using AspireRedis.ServiceDefaults;
 using AspireRedis.Topology;
+using AspireRedis.WebDefaults;
 
 namespace AspireRedis.Fuzzing;
 

@@ -27,10 +27,23 @@ public sealed class ShopStreams(ShopPartitions partitions)
     public static IReadOnlyList<string> KeysOf(string name, Partitions of)
         => [.. Enumerable.Range(0, of.Count).Select(number => $"{name}:{{{of.Name}:{number}}}")];
 
-    /// <summary>Returns null if all events are handled and no timer is running; otherwise, a description of the remaining work.</summary>
+    /// <summary>Returns null if no reservation, event or timer is open; otherwise, a description of the remaining work.</summary>
     public async Task<string?> UnsettledAsync(IDatabase database)
     {
-        foreach (var stream in All)
+        foreach (var indexes in KeysOf("index:reserved-items", partitions.Products))
+        {
+            if (await database.SortedSetLengthAsync($"{indexes}:open") is > 0 and var open)
+            {
+                return $"{indexes} has {open} open reservations";
+            }
+        }
+        return await UnsettledAsync(database, All);
+    }
+
+    /// <summary>Returns null if some streams have no open event or timer; otherwise, a description of the remaining work.</summary>
+    public static async Task<string?> UnsettledAsync(IDatabase database, IEnumerable<string> streams)
+    {
+        foreach (var stream in streams)
         {
             if (await database.SortedSetLengthAsync($"{stream}:schedule") is > 0 and var timers)
             {

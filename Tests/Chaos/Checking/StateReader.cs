@@ -43,7 +43,7 @@ internal sealed class StateReader : IAsyncDisposable
         return new StateReader(await ConnectionMultiplexer.ConnectAsync(options), partitions ?? new ShopPartitions(1));
     }
 
-    /// <inheritdoc cref="ShopStreams.UnsettledAsync"/>
+    /// <inheritdoc cref="ShopStreams.UnsettledAsync(IDatabase)"/>
     public Task<string?> UnsettledAsync() => new ShopStreams(_partitions).UnsettledAsync(Database);
 
     /// <summary>Returns the placed orders. Leaves out the records without lines, which only prevent an order from being placed.</summary>
@@ -55,10 +55,10 @@ internal sealed class StateReader : IAsyncDisposable
     public async Task<IReadOnlyList<StoredProduct>> ProductsAsync(IReadOnlyDictionary<string, int> initial)
     {
         var (products, sales) = (await ReadAsync<ProductRecord>("product"), await ReadAsync<SalesRecord>("product-sales"));
-        var unpaid = (await ReadAsync<ItemsRecord>("unpaid-items")).ToLookup(items => items.Key.Split('/')[0], items => items.Value);
+        var unpaid = (await ReadAsync<QuotaRecord>("used-quota")).ToLookup(items => items.Key.Split('/')[0], items => items.Value);
         return [.. initial.Keys.Select(sku => products.GetValueOrDefault(sku) is not { } product ? new(sku, initial[sku], null, 0)
             : new StoredProduct(sku, initial[sku], product.OnHand - product.Reserved, sales.GetValueOrDefault(sku)?.UnitsSold ?? 0,
-                product.Reserved, unpaid[sku].Sum(items => items.Quantity)))];
+                product.Reserved, unpaid[sku].Sum(quota => quota.Count)))];
     }
 
     public async Task<IReadOnlyList<HeldItems>> HeldAsync()
@@ -106,6 +106,8 @@ internal sealed class StateReader : IAsyncDisposable
     private sealed record ProductRecord(int OnHand, int Reserved);
 
     private sealed record SalesRecord(int UnitsSold);
+
+    private sealed record QuotaRecord(int Count);
 
     private sealed record ItemsRecord(int Quantity);
 }

@@ -3,7 +3,6 @@ using System.Net.Http.Json;
 using System.Text.Json;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
-using AspireRedis.Inventory.Reservations;
 
 namespace AspireRedis.Shop.Tests.Endpoints;
 
@@ -83,28 +82,6 @@ public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopF
         {
             Assert.Single((await GetAsync($"jobs?name={name}")).GetProperty("items").EnumerateArray());
         }
-    }
-
-    [Fact]
-    public async Task Items_return_to_stock_although_an_operator_has_cancelled_their_timer()
-    {
-        var sku = await _shop.NewProductAsync(stock: 1);
-        var orderId = ShopSystem.NewOrderId();
-        using var reserved = await _shop.ReserveAsync(orderId, [new(sku, 1)]);
-        var timer = Assert.Single(await SearchAsync(ShopSystem.OverdueReservations, "scheduled", orderId));
-        var eventId = timer.GetProperty("fields").EnumerateArray()
-            .Single(field => field.GetProperty("name").GetString() == "event_id").GetProperty("value");
-        await ActAsync("timers/cancel", new { stream = ShopSystem.OverdueReservations, id = timer.GetProperty("id"), eventId });
-        await _shop.AssertItemsAsync(sku, available: 0, reserved: 1);
-        await _shop.InventoryInstance.Get<IRedisStore>().TransactAsync(async tx =>
-        {
-            var id = ReservedItems.IdOf(sku, orderId);
-            tx.Set(id, (await tx.GetAsync<ReservedItems>(id))! with { OverdueAt = DateTimeOffset.UnixEpoch });
-        });
-
-        await Eventually.HoldsAsync(() => ActAsync("jobs/run", new { name = "reminders" }), "the page knows the job");
-
-        await Eventually.TrueAsync(async () => await _shop.StockAsync(sku) == 1, "the item is available");
     }
 
     [Fact]

@@ -6,6 +6,7 @@ using System.Text.Json;
 using AspireRedis.Harness;
 using AspireRedis.Regions;
 using AspireRedis.ServiceDefaults;
+using AspireRedis.WebDefaults;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.TestHost;
@@ -45,6 +46,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
         builder.Configuration["ConnectionStrings:redis"] = servers.ConnectionString;
         builder.Configuration["Aspire:StackExchange:Redis:ConfigurationOptions:ClientName"] = "from-aspire";
         builder.AddServiceDefaults();
+        builder.AddWebDefaults();
         builder.AddRedisCoordination();
         await using var app = builder.Build();
         var deployment = app.Services.GetRequiredService<Coordination.RedisDeployment>();
@@ -253,10 +255,12 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
         builder.Logging.ClearProviders();
         builder.WebHost.UseTestServer();
         builder.AddServiceDefaults();
+        builder.AddWebDefaults();
         builder.Services.AddLiveStreams();
         configure?.Invoke(builder.Services);
         var app = builder.Build();
-        app.UseServiceDefaults();
+        app.UseWebDefaults();
+        app.MapDefaultEndpoints(Policies.Monitors);
         map(app);
         return app;
     }

@@ -1,5 +1,5 @@
 using AspireRedis.Coordination;
-using AspireRedis.ServiceDefaults;
+using AspireRedis.WebDefaults;
 using StackExchange.Redis;
 
 namespace AspireRedis.Shop.Tests.Endpoints;

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Contracts;
+using AspireRedis.Orders.Placing;
 
 namespace AspireRedis.Shop.Tests.Inventory;
 
@@ -79,7 +80,20 @@ public sealed class ContentionTests(ShopFixture fixture) : IClassFixture<ShopFix
     [InlineData(1)]
     [InlineData(10)]
     public Task Two_hundred_simultaneous_buyers_get_exactly_the_items_in_stock(int stock)
-        => AssertSoldOnceAsync(buyers: 200, stock, retryOnOverload: true);
+        => AssertSoldOnceAsync(buyers: 200, stock);
+
+    [Fact]
+    [Trait("Speed", "Long")]
+    public async Task Two_hundred_buyers_of_a_flash_sale_are_no_overload()
+    {
+        var sku = await _shop.NewProductAsync(stock: 30);
+
+        using var response = await _shop.Orders.PostAsync($"/products/{sku}/flash-sale?buyers=200", content: null);
+
+        var purchases = (await response.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<Purchase[]>())!;
+        Assert.Equal(30, purchases.Count(purchase => purchase.OrderId is not null));
+        Assert.Equal(170, purchases.Count(purchase => purchase.IsOutOfStock));
+    }
 
     private async Task AssertConservedAsync(string sku, int initial, IReadOnlyDictionary<OrderRequest, OrderAnswer> accepted)
     {
@@ -88,13 +102,13 @@ public sealed class ContentionTests(ShopFixture fixture) : IClassFixture<ShopFix
         await _shop.WaitForUnitsSoldAsync(sku, sold);
     }
 
-    private async Task AssertSoldOnceAsync(int buyers, int stock, bool retryOnOverload = false)
+    private async Task AssertSoldOnceAsync(int buyers, int stock)
     {
         var sku = await _shop.NewProductAsync(stock);
 
         var orders = Enumerable.Range(0, buyers)
             .Select(i => OrderRequest.For(sku, 1, $"buyer-{i}", $"buyer-{i}@{sku}.example.org"));
-        var accepted = await OrderAllAsync(orders, retryOnOverload);
+        var accepted = await OrderAllAsync(orders);
 
         Assert.Equal(stock, accepted.Count);
         Assert.Equal(stock, accepted.Values.Select(a => a.OrderId).Distinct().Count());
@@ -117,13 +131,11 @@ public sealed class ContentionTests(ShopFixture fixture) : IClassFixture<ShopFix
     /// <summary>
     /// Sends all orders concurrently. Each order must either be accepted, or be rejected because the product is out of stock.
     /// </summary>
-    private async Task<IReadOnlyDictionary<OrderRequest, OrderAnswer>> OrderAllAsync(
-        IEnumerable<OrderRequest> orders,
-        bool retryOnOverload = false)
+    private async Task<IReadOnlyDictionary<OrderRequest, OrderAnswer>> OrderAllAsync(IEnumerable<OrderRequest> orders)
     {
         var answers = await Task.WhenAll(orders.Select(async order =>
         {
-            using var response = retryOnOverload ? await PostUntilAdmittedAsync(order) : await _shop.PostOrderAsync(order);
+            using var response = await _shop.PostOrderAsync(order);
             if (response.StatusCode == HttpStatusCode.Created)
             {
                 return (order, answer: await response.Content.ReadFromJsonAsync<OrderAnswer>());
@@ -132,23 +144,5 @@ public sealed class ContentionTests(ShopFixture fixture) : IClassFixture<ShopFix
             return (order, null);
         }));
         return answers.Where(a => a.answer is not null).ToDictionary(a => a.order, a => a.answer!);
-    }
-
-    /// <summary>Repeats an order that is refused because of overload, which a shop that has just started may do.</summary>
-    private async Task<HttpResponseMessage> PostUntilAdmittedAsync(OrderRequest order)
-    {
-        using var timeout = new CancellationTokenSource(ShopSystem.LongBound);
-        while (true)
-        {
-            var response = await _shop.PostOrderAsync(order);
-            var body = await response.Content.ReadAsStringAsync();
-            if (timeout.IsCancellationRequested || !body.Contains("Too many orders are waiting", StringComparison.Ordinal))
-            {
-                return response;
-            }
-            var pause = response.Headers.RetryAfter!.Delta!.Value;
-            response.Dispose();
-            await Task.Delay(pause);
-        }
     }
 }

@@ -91,7 +91,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     {
         var sku = await _shop.NewProductAsync(stock: 5);
         await _shop.WaitUntilSettledAsync();
-        _shop.Memory.LoseNextReply<ReservationOverdue>();
+        _shop.Memory.LoseNextReply<AspireRedis.Inventory.Reservations.ReservedItems>();
 
         var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
 

@@ -6,6 +6,7 @@ using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
+using AspireRedis.Inventory.Reservations;
 using AspireRedis.LocalServers;
 using AspireRedis.Orders.Payments;
 using AspireRedis.Testing;
@@ -234,9 +235,27 @@ public sealed class ShopSystem : IAsyncDisposable
     /// <summary>Lets the time for an order's payment pass. Returns false if the order has no such timer.</summary>
     public Task<bool> TimeOutPaymentAsync(string orderId) => TimeOutAsync(Payments, orderId, $"payment-overdue:{orderId}");
 
-    /// <summary>Lets the time until a reservation's first reminder pass. Returns false if the reservation has no such timer.</summary>
-    public Task<bool> TimeOutReservationAsync(string orderId, string sku)
-        => TimeOutAsync(OverdueReservations, sku, $"reservation-overdue:{sku}/{orderId}");
+    /// <summary>Makes a reservation overdue. Returns false if it is not open.</summary>
+    public Task<bool> AgeReservationAsync(string orderId, string sku) => InventoryInstance.Get<IRedisStore>().TransactAsync(async tx =>
+    {
+        var id = ReservedItems.IdOf(sku, orderId);
+        if (await tx.GetAsync<ReservedItems>(id) is not { IsSold: false } items)
+        {
+            return false;
+        }
+        tx.Set(id, items with { OverdueAt = DateTimeOffset.UnixEpoch });
+        return true;
+    });
+
+    /// <summary>Makes a reservation overdue, and waits until its reminder is in the stream. Returns false if it is not open.</summary>
+    public async Task<bool> TimeOutReservationAsync(string orderId, string sku)
+    {
+        var isOpen = await AgeReservationAsync(orderId, sku);
+        var job = new Reminders(InventoryInstance.Get<IRedisStore>(), Partitions);
+        await job.RunAsync(new(Reminders.Job, null, DateTimeOffset.UnixEpoch), CancellationToken.None);
+        await TimeOutAsync(OverdueReservations, sku, $"reservation-overdue:{sku}/{orderId}");
+        return isOpen;
+    }
 
     /// <summary>Makes a timer due, and waits until its event is in the stream. Returns false if the timer does not exist.</summary>
     public async Task<bool> FireTimerAsync(string stream, string timer)

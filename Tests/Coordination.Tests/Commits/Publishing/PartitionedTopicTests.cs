@@ -47,7 +47,7 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
             && await client.GroupsOf(topic).DescribeAsync(topic.Name, "g") is { Pending: 0, DeadLetters: 10 }, "all events have ended");
         // These keys belong to the whole stream or record type.
         var keys = await KeysAsync(client);
-        string[] whole = ["events:n:partitions", "progress-events:n:partitions", "events:n:commits:g:0:numbered:partitions"];
+        string[] whole = ["events:n:partitions", "progress-events:n:partitions"];
         Assert.Superset(whole.ToHashSet(), keys);
         Assert.All(keys.Except(whole), key => Assert.Matches(@"^[^{]*\{numbers:[0-3]\}[^{]*$", key));
         Assert.Equal("events:n:{numbers:3}", topic.Keys.Last());

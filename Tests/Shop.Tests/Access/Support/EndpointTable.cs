@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 using AspireRedis.Harness;
-using AspireRedis.ServiceDefaults;
+using AspireRedis.WebDefaults;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Routing;
 

@@ -44,6 +44,9 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     /// <summary>Gets a value indicating whether this is a stream whose key has no hash tag.</summary>
     public bool UsesNameAsKey { get; private init; }
 
+    /// <summary>Gets or sets a value indicating whether no instance can have other partitions, so that no check is needed.</summary>
+    public bool IsFixed { get; set; }
+
     private string Key => $"{name}:partitions";
 
     /// <summary>
@@ -71,6 +74,19 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
 
     public int NumberOf(string key) => partitions?.NumberOf(key) ?? 0;
 
+    /// <summary>Returns the hash tag of one partition, or all of them for null.</summary>
+    public IReadOnlyList<string> TagsOf(int? partition)
+    {
+        if (partition is not { } number)
+        {
+            return Tags;
+        }
+
+        ArgumentOutOfRangeException.ThrowIfNegative(number, nameof(partition));
+        ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual(number, Tags.Count, nameof(partition));
+        return [Tags[number]];
+    }
+
     /// <summary>Compares the partitions with those in Redis.</summary>
     /// <param name="deployment">The deployment.</param>
     /// <param name="store">true to store the partitions if Redis has none yet.</param>
@@ -79,6 +95,11 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     /// <exception cref="RedisUnavailableException">No primary replied in time.</exception>
     public ValueTask EnsureAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
     {
+        if (IsFixed)
+        {
+            return ValueTask.CompletedTask;
+        }
+
         if (!_isStored)
         {
             return new ValueTask(CompareAsync(deployment, store, cancellationToken));

@@ -100,7 +100,7 @@ public interface IRedisStore
     ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Returns a page of the records in an index, from all partitions. They are sorted by the index's sort key, and
+    /// Returns a page of the records in an index. They are sorted by the index's sort key, and
     /// then by id.
     /// </summary>
     /// <remarks>
@@ -111,9 +111,10 @@ public interface IRedisStore
     /// <param name="cursor"><see cref="Page{T}.Next"/> of the previous page; null for the first page.</param>
     /// <param name="count">The maximum number of records, from 1 to 1,000.</param>
     /// <param name="descending">true to reverse the order.</param>
+    /// <param name="partition">The number of the only partition to read; null for all, which fails while any of their shards is down.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The ids and the records.</returns>
-    /// <exception cref="ArgumentException">The index is not declared, or the value, the cursor or the count is invalid.</exception>
+    /// <exception cref="ArgumentException">The index is not declared, or another argument is invalid.</exception>
     /// <exception cref="InvalidOperationException">The index is not built yet, or the caller is the function of a transaction.</exception>
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
     Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
@@ -122,6 +123,7 @@ public interface IRedisStore
         string? cursor = null,
         int count = 100,
         bool descending = false,
+        int? partition = null,
         CancellationToken cancellationToken = default)
         where T : class;
 

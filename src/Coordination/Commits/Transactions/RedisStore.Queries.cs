@@ -18,6 +18,7 @@ internal sealed partial class RedisStore
         string? cursor = null,
         int count = 100,
         bool descending = false,
+        int? partition = null,
         CancellationToken cancellationToken = default)
         where T : class
     {
@@ -27,10 +28,11 @@ internal sealed partial class RedisStore
         var declared = type.IndexOf(index, isUnique: false);
         var list = declared.GetListName(value, id: null, records.Json);
         var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
-        var catalogs = await ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
+        var tags = type.Layout.TagsOf(partition);
+        var catalogs = await ReadCatalogsAsync(type, tags, cancellationToken).ConfigureAwait(false);
         catalogs.ForEach(catalog => catalog.ThrowIfIncomplete(declared));
 
-        var keys = type.Layout.Tags.Select(tag => type.IndexKeyOf(list, tag)).ToList();
+        var keys = tags.Select(tag => type.IndexKeyOf(list, tag)).ToList();
         List<KeyValuePair<string, T>> items = [];
         List<string> unreadable = [];
         var hasMore = true;
@@ -58,10 +60,10 @@ internal sealed partial class RedisStore
         if (catalogs.Exists(catalog => catalog.IsProvisional))
         {
             // Older code may have removed a record from the index while the page was being read.
-            var current = await ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
+            var current = await ReadCatalogsAsync(type, tags, cancellationToken).ConfigureAwait(false);
             if (current.Zip(catalogs).Any(pair => pair.First.Version != pair.Second.Version))
             {
-                return await ListAsync<T>(index, value, cursor, count, descending, cancellationToken).ConfigureAwait(false);
+                return await ListAsync<T>(index, value, cursor, count, descending, partition, cancellationToken).ConfigureAwait(false);
             }
         }
 
@@ -118,11 +120,14 @@ internal sealed partial class RedisStore
     }
 
     /// <summary>Returns the catalog of each partition.</summary>
-    public async Task<List<TypeCatalog>> ReadCatalogsAsync(RecordType type, CancellationToken cancellationToken)
+    public Task<List<TypeCatalog>> ReadCatalogsAsync(RecordType type, CancellationToken cancellationToken)
+        => ReadCatalogsAsync(type, type.Layout.Tags, cancellationToken);
+
+    private async Task<List<TypeCatalog>> ReadCatalogsAsync(RecordType type, IEnumerable<string> tags, CancellationToken cancellationToken)
     {
         await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
 
-        var reads = type.Layout.Tags.Select(tag => storage.ReadAsync(TypeCatalog.KeyOf(type, tag), cancellationToken));
+        var reads = tags.Select(tag => storage.ReadAsync(TypeCatalog.KeyOf(type, tag), cancellationToken));
         var values = await Task.WhenAll(reads).ConfigureAwait(false);
         return [.. values.Select(stored => new TypeCatalog(type, stored))];
     }

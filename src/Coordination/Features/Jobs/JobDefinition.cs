@@ -14,7 +14,7 @@ internal sealed record JobDefinition(
         = new($"{Class}, {Class.Assembly.GetName().Name}", Cron, Options.TimeZone.Id);
 
     /// <summary>Gets the stream that has the <see cref="JobEvent"/> of each job with this name.</summary>
-    public EventStream Stream { get; } = new(StreamOf(Name), partitions: null);
+    public EventStream Stream { get; } = new(StreamOf(Name), partitions: null) { Layout = { IsFixed = true } };
 
     public static string StreamOf(string name) => $"recurring-job-queue:{name}";
 

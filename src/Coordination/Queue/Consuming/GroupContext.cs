@@ -21,7 +21,7 @@ internal sealed record GroupContext(
 
     public WorkPipeline Pipeline { get; init; } = WorkPipeline.Empty;
 
-    public CommitPartitions CommitPartitions { get; } = new(Store, Stream.Name, Options);
+    public CommitPartitions CommitPartitions { get; } = new(Store, Options);
 
     public GroupFailures Failures { get; } = new(Options.Group, Clock, Logger);
 

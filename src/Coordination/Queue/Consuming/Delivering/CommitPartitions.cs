@@ -9,19 +9,20 @@ internal sealed record CommitPartition(string Description, Func<Delivery, string
 
 /// <summary>
 /// Refuses a changed <see cref="CommitPartition"/>, because the instance would look for earlier marks in the wrong place. The
-/// first final commit stores the declaration in Redis. Safe for concurrent use.
+/// first final commit stores the declaration beside its partition of the stream, so that it needs no other shard.
+/// Safe for concurrent use.
 /// </summary>
-internal sealed class CommitPartitions(RedisStore store, string stream, ConsumerGroupOptions options)
+internal sealed class CommitPartitions(RedisStore store, ConsumerGroupOptions options)
 {
     private const string Remedy = "With another CommitIn, events could take effect twice. Restore the earlier "
         + "declaration. To change it, let the group catch up, and call IConsumerGroups.RestartAsync; see docs/explanation/once.md. Give a job a new name instead.";
 
-    private readonly ConcurrentDictionary<(EventType Type, long Generation), PartitionLayout> _layouts = [];
+    private readonly ConcurrentDictionary<(string Stream, EventType Type, long Generation), PartitionLayout> _layouts = [];
 
     /// <exception cref="CommitPartitionChangedException">A different declaration is stored in Redis.</exception>
-    public async Task CheckAsync(EventType type, long generation, bool isCommitting, CancellationToken cancellationToken)
+    public async Task CheckAsync(EventType type, EventContext context, bool isCommitting, CancellationToken cancellationToken)
     {
-        var layout = _layouts.GetOrAdd((type, generation), CreateLayout);
+        var layout = _layouts.GetOrAdd((context.Stream, type, context.Generation), CreateLayout);
         try
         {
             await store.Storage.EnsureAsync(layout, store: isCommitting, cancellationToken).ConfigureAwait(false);
@@ -32,10 +33,10 @@ internal sealed class CommitPartitions(RedisStore store, string stream, Consumer
         }
     }
 
-    private PartitionLayout CreateLayout((EventType Type, long Generation) key)
+    private PartitionLayout CreateLayout((string Stream, EventType Type, long Generation) key)
     {
         var declared = options.CommitPartitions.GetValueOrDefault(key.Type.Type);
-        var name = $"{stream}:commits:{StreamKeys.Escape(options.Group)}:{key.Generation}:{key.Type.Name}";
+        var name = $"{key.Stream}:commits:{StreamKeys.Escape(options.Group)}:{key.Generation}:{key.Type.Name}";
         return new PartitionLayout(name, partitions: null)
         {
             Description = declared?.Description ?? "the partition of each event",

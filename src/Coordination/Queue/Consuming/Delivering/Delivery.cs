@@ -182,7 +182,7 @@ internal sealed class Delivery : UnitOfWork
     {
         if (_queued.IsRepeated && Type is not null)
         {
-            await _group.CommitPartitions.CheckAsync(Type, Context.Generation, isCommitting: false, Token)
+            await _group.CommitPartitions.CheckAsync(Type, Context, isCommitting: false, Token)
                 .ConfigureAwait(false);
         }
 
@@ -254,7 +254,7 @@ internal sealed class Delivery : UnitOfWork
         }
 
         failure?.Throw();
-        await _group.CommitPartitions.CheckAsync(Type!, Context.Generation, isCommitting: true, CancellationToken.None)
+        await _group.CommitPartitions.CheckAsync(Type!, Context, isCommitting: true, CancellationToken.None)
             .ConfigureAwait(false);
         if (Mark.Partition != HashTag.Of(Context.Stream))
         {

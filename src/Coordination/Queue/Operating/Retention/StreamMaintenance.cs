@@ -71,10 +71,20 @@ internal sealed class StreamMaintenance(
             foreach (var stream in events.Streams.Where(stream => stream.IsOwned).Where(_stored.Add))
             {
                 // If this fails, the next round of trimming stores the retention period.
-                await TryAsync(() => retention.StoreAsync(stream, stopping), stream.Name, stopping).ConfigureAwait(false);
+                await TryAsync(() => StoreSettingsAsync(stream, stopping), stream.Name, stopping).ConfigureAwait(false);
             }
 
             await published.WaitAsync(stopping).ConfigureAwait(false);
+        }
+    }
+
+    private async Task StoreSettingsAsync(EventStream stream, CancellationToken stopping)
+    {
+        await retention.StoreAsync(stream, stopping).ConfigureAwait(false);
+        if (!stream.IsHandled)
+        {
+            // Otherwise, the first event would need the shard of this key, which may be down by then.
+            await stream.Layout.EnsureAsync(deployment, store: true, stopping).ConfigureAwait(false);
         }
     }
 
@@ -124,7 +134,7 @@ internal sealed class StreamMaintenance(
         if (stream.IsOwned)
         {
             // A failover or a restore may have lost the period.
-            await retention.StoreAsync(stream, stopping).ConfigureAwait(false);
+            await StoreSettingsAsync(stream, stopping).ConfigureAwait(false);
         }
 
         var isUsed = stream.IsOwned || stream.IsHandled;

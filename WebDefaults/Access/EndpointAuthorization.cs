@@ -1,7 +1,7 @@
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Authorization.Policy;
 
-namespace AspireRedis.ServiceDefaults;
+namespace AspireRedis.WebDefaults;
 
 /// <summary>Limits authorization to endpoints. Anyone may request static files, and unknown paths return status 404.</summary>
 internal sealed class EndpointAuthorization : IAuthorizationMiddlewareResultHandler

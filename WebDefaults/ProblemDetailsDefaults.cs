@@ -9,7 +9,7 @@ using Microsoft.AspNetCore.Diagnostics;
 using Microsoft.AspNetCore.Http.Metadata;
 using Polly;
 
-namespace AspireRedis.ServiceDefaults;
+namespace AspireRedis.WebDefaults;
 
 /// <summary>Adds problem details (RFC 9457) to every error response, to explain to the caller what to do.</summary>
 internal static class ProblemDetailsDefaults

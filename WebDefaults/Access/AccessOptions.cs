@@ -3,7 +3,7 @@ using System.Net.Http.Headers;
 using System.Security.Cryptography;
 using System.Text;
 
-namespace AspireRedis.ServiceDefaults;
+namespace AspireRedis.WebDefaults;
 
 /// <summary>
 /// The options in the configuration section <c>Authentication</c>. A service holds only the hashes of the keys that it never sends. It

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace AspireRedis.ServiceDefaults;
+namespace AspireRedis.WebDefaults;
 
 /// <summary>
 /// Distributes a limited number of slots, such as connections, among IP addresses. Each address may use up to a tenth of the slots that are

@@ -1,6 +1,6 @@
 using AspireRedis.Coordination;
 
-namespace AspireRedis.ServiceDefaults;
+namespace AspireRedis.WebDefaults;
 
 /// <summary>Logs all changes and reads of personal data by operators, and a limited number of refused requests.</summary>
 /// <remarks>Add it before the exception handler, because a failed request can change data.</remarks>

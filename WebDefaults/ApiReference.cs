@@ -3,7 +3,7 @@ using Microsoft.AspNetCore.OpenApi;
 using Microsoft.OpenApi;
 using Scalar.AspNetCore;
 
-namespace AspireRedis.ServiceDefaults;
+namespace AspireRedis.WebDefaults;
 
 /// <summary>Serves an API's OpenAPI description.</summary>
 public static class ApiReference

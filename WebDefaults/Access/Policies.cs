@@ -1,4 +1,4 @@
-namespace AspireRedis.ServiceDefaults;
+namespace AspireRedis.WebDefaults;
 
 /// <summary>Defines the policy names for <c>RequireAuthorization</c>. Only operators may use an endpoint without a policy.</summary>
 public static class Policies

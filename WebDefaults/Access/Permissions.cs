@@ -1,6 +1,6 @@
 using System.Security.Claims;
 
-namespace AspireRedis.ServiceDefaults;
+namespace AspireRedis.WebDefaults;
 
 /// <summary>Defines values for the claim <c>scope</c>. API keys also have one of these values.</summary>
 internal static class Permissions

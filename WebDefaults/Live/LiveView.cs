@@ -4,7 +4,7 @@ using System.Runtime.CompilerServices;
 using AspireRedis.Coordination;
 using OpenTelemetry;
 
-namespace AspireRedis.ServiceDefaults;
+namespace AspireRedis.WebDefaults;
 
 /// <summary>
 /// Reads a value again whenever a channel message announces a change. All browsers that watch the same value share one read. The view

@@ -1,0 +1,53 @@
+using AspireRedis.Contracts;
+using AspireRedis.Coordination;
+using AspireRedis.Inventory.Products;
+using AspireRedis.Inventory.Reservations;
+using AspireRedis.Inventory.Sales;
+using AspireRedis.WebDefaults;
+
+namespace AspireRedis.Inventory;
+
+internal static class Extensions
+{
+    public static void AddApplicationServices(this IHostApplicationBuilder builder)
+    {
+        builder.Services.AddLiveStreams();
+        builder.Services.AddOptions<ReservationOptions>()
+            .BindConfiguration("Reservations")
+            .ValidateDataAnnotations()
+            .ValidateOnStart();
+        builder.Services.AddSingleton<Stock>();
+        builder.Services.AddSingleton<CrossPartitionStock>();
+        builder.Services.AddSingleton<Quotas>();
+        builder.Services.AddSingleton<ProductFeed>();
+    }
+
+    /// <summary>Declares what this service stores in Redis, and which events it handles.</summary>
+    public static void AddRecordsAndHandlers(this IHostApplicationBuilder builder)
+    {
+        var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
+        var redis = builder.AddRedisCoordination().AddShopContracts(partitions);
+        redis.Partition(partitions.Products)
+            .Record<Product>(ProductExtensions.DeclareIndexes)
+            .Record<StockChange>()
+            .Record<ReservedItems>(Reminders.DeclareIndex)
+            .Record<UsedQuota>()
+            .Record<ProductSales>();
+
+        // The sales figures can be rebuilt from these events.
+        redis.ConfigureEvent<ItemsSold>(options => options.RetentionPeriod = TimeSpan.FromDays(400));
+        // Each overdue reservation produces an event every minute, so delete handled events soon to save memory.
+        redis.ConfigureEvent<ReservationOverdue>(options => options.RetentionPeriod = TimeSpan.FromMinutes(1));
+
+        redis.AddBatchHandler<OrderPaid, Settlement>("stock")
+            .AddHandler<ReservationPaid, Settlement>("stock")
+            .AddHandler<OrderEnded, Settlement>("stock")
+            .AddBatchHandler<ItemsSold, SalesProjection>(SalesProjection.Group);
+
+        redis.AddRecurringJob<Reminders>(Reminders.Job, "* * * * *", job => job.FreesMemory = true);
+        if (partitions.Products.Count > 1)
+        {
+            builder.Services.AddHostedService<RemindersFallback>();
+        }
+    }
+}

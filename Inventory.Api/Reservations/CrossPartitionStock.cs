@@ -1,0 +1,50 @@
+using AspireRedis.Contracts;
+using AspireRedis.Coordination;
+
+namespace AspireRedis.Inventory.Reservations;
+
+/// <summary>Reserves products that are in different partitions, so that no single transaction can change them all.</summary>
+internal sealed class CrossPartitionStock(Stock stock, IRedisStore store, ILeaseProvider leases, ShopPartitions partitions)
+{
+    public bool IsNeededFor(IEnumerable<ReservationLine> lines) => lines.DistinctBy(PartitionOf).Count() > 1;
+
+    /// <inheritdoc cref="Stock.ReserveAsync"/>
+    /// <remarks>If this process dies halfway, the <see cref="Reminders"/> free the items.</remarks>
+    public async Task<Offer[]> ReserveAsync(Buyer buyer, IReadOnlyList<ReservationLine> lines, CancellationToken cancellationToken)
+    {
+        var waiting = new LeaseOptions { WaitTimeout = Stock.LockTimeout };
+        await using var held = await leases.AcquireAsync(stock.LocksOf(lines), waiting, cancellationToken);
+
+        var offers = await InEachPartitionAsync(stock.CheckAsync);
+        if (offers.Any(offer => offer.IsRefused))
+        {
+            return offers;
+        }
+        return await InEachPartitionAsync(CheckAndSetAsideAsync);
+
+        async Task<Offer[]> InEachPartitionAsync(Func<IRedisTransaction, Buyer, IEnumerable<ReservationLine>, Task<Offer[]>> stepAsync)
+        {
+            List<Task<Offer[]>> transactions = [];
+            foreach (var group in lines.GroupBy(PartitionOf))
+            {
+                var fenced = new TransactionOptions { Leases = stock.LocksOf(group).ConvertAll(name => held[name]) };
+                // A cancellation must not leave the items of only some partitions reserved.
+                transactions.Add(store.TransactAsync(tx => stepAsync(tx, buyer, group), fenced, CancellationToken.None));
+            }
+            var results = await Task.WhenAll(transactions);
+            return [.. results.SelectMany(result => result)];
+        }
+    }
+
+    private async Task<Offer[]> CheckAndSetAsideAsync(IRedisTransaction tx, Buyer buyer, IEnumerable<ReservationLine> lines)
+    {
+        var offers = await stock.CheckAsync(tx, buyer, lines);
+        if (!offers.Any(offer => offer.IsRefused))
+        {
+            await stock.SetAsideAsync(tx, buyer, offers);
+        }
+        return offers;
+    }
+
+    private int PartitionOf(ReservationLine line) => partitions.Products.NumberOf(line.Sku);
+}

@@ -1,0 +1,77 @@
+using AspireRedis.Contracts;
+using AspireRedis.Coordination;
+using AspireRedis.Orders.Payments;
+using AspireRedis.Orders.Placing;
+using AspireRedis.Orders.Viewing;
+using AspireRedis.ServiceDefaults;
+using AspireRedis.WebDefaults;
+using OpenTelemetry.Trace;
+
+namespace AspireRedis.Orders;
+
+internal static class Extensions
+{
+    public static void AddApplicationServices(this IHostApplicationBuilder builder)
+    {
+        builder.Services.AddHttpForwarder();
+        builder.Services.AddLiveStreams();
+        builder.Services.AddOptions<OrderOptions>()
+            .BindConfiguration("Orders")
+            .ValidateDataAnnotations()
+            .ValidateOnStart();
+        builder.Services.AddServiceClient(InventoryClient.Service).AddServiceKey();
+        builder.Services.AddServiceClient(InventoryClient.Service, ShopPage.Client).AddServiceKey();
+
+        builder.Services.AddSingleton<InventoryClient>();
+        builder.Services.AddSingleton<OrderStore>();
+        builder.Services.AddSingleton<OrderLimiter>();
+        builder.Services.AddSingleton<OrderPlacement>();
+        builder.Services.AddSingleton<OrderFeed>();
+        builder.Services.AddSingleton<SystemView>();
+        builder.Services.AddSingleton<FlashSale>();
+        builder.Services.AddSingleton<IPaymentGateway, SimulatedPaymentGateway>();
+
+        builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(Tracing.Source.Name));
+        builder.Services.AddHealthChecks()
+            .AddCheck<InventoryClient>(InventoryClient.Service)
+            .AddCheck<OrderLimiter>("order-queue");
+    }
+
+    /// <summary>Declares what this service stores in Redis, and which events it handles.</summary>
+    public static void AddRecordsAndHandlers(this IHostApplicationBuilder builder)
+    {
+        var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
+        var redis = builder.AddRedisCoordination().AddShopContracts(partitions);
+        redis.Partition(partitions.Orders)
+            .Record<Order>(OrderStore.DeclareIndexes)
+            .Record<SimulatedPayment>()
+            .Event<PaymentResult>(result => result.OrderId, UsePaymentsStream)
+            .Event<PaymentOverdue>(overdue => overdue.OrderId, UsePaymentsStream)
+            .Event<RefundRequested>(refund => refund.OrderId, UsePaymentsStream);
+
+        // A stream with a retention period is prepared at the start, so that its first event needs no other shard.
+        redis.ConfigureEvent<OrderEnded>(options => options.RetentionPeriod = TimeSpan.FromHours(1));
+
+        redis.AddHandler<OrderPlaced, PaymentHandler>("payments", group =>
+        {
+            // If the payment gateway is unavailable, this group retries for more than two days.
+            group.MaxDeliveries = 10_000;
+            group.MaxRetryDelay = TimeSpan.FromSeconds(30);
+            group.SkippedEvents.Add("payment-overdue");
+        });
+        redis.AddHandler<PaymentResult, PaymentHandler>("payments");
+        redis.AddHandler<RefundRequested, PaymentHandler>("payments");
+
+        redis.AddHandler<ReservationOverdue, TimeoutHandler>("timeouts", group =>
+        {
+            group.CommitIn<ReservationOverdue>(partitions.Orders, overdue => overdue.OrderId);
+            group.SkippedEvents.UnionWith(["payment-result", "refund-requested"]);
+        });
+        redis.AddHandler<PaymentOverdue, TimeoutHandler>("timeouts");
+
+        redis.AddRecurringJob<DeleteOldOrders>("delete-old-orders", "* * * * *", job => job.FreesMemory = true);
+        builder.Services.AddHostedService<MailGroupCreator>();
+    }
+
+    private static void UsePaymentsStream(EventOptions options) => options.Stream = "events:payments";
+}
