@@ -113,7 +113,7 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
         var held = await other.Leases.AcquireAsync(RecordType.LockOf($"{_name}:{{default}}:a"), new LeaseOptions { Ttl = s_patience });
         var options = new TransactionOptions { Locks = [held.Resource], Timeout = s_patience };
         var network = new TaskCompletionSource();
-        _ = proxy.Delay("\r\nholds\r\n", network.Task);
+        _ = proxy.Delay("holds", network.Task);
         var failing = host.Store.TransactAsync(async tx =>
         {
             await tx.CreditAsync("a", 100);

@@ -105,11 +105,13 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
     public async Task Commit_that_fails_with_a_conflict_leaves_no_keys_in_Redis()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var commit = new Commit { Reads = { [_name] = "another version" } };
+        var encoded = new CommitEncoder(_name, [new CommitCall(commit, leases: [], channelPrefix: null)], channelPrefix: null);
 
         var failed = await client.Deployment.EvaluateAsync(
-            RedisScript.Load<RedisStorage>("commit"), [_name, _name], [0, 60_000, 1, 3, "unchanged", 1, ""]);
+            RedisScript.Load<RedisStorage>("commit"), [.. encoded.Keys], [0, 60_000, .. encoded.Arguments]);
 
-        Assert.Equal("", (string?)failed);
+        Assert.Equal("1", (string?)failed);
         Assert.False(await client.Database.KeyExistsAsync(_name));
     }
 
@@ -202,7 +204,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         await using var other = await StartAsync(redis.ConnectionString);
         await host.Store.TransactAsync(tx => CreditAsync(tx, "loaded"));
         var (network, name) = (new TaskCompletionSource(), $"lock:{_name}");
-        var sent = proxy.Delay(hasWaited ? "\r\nholds\r\n" : "schema_version", network.Task);
+        var sent = proxy.Delay(hasWaited ? "holds" : "schema_version", network.Task);
         using var cancellation = new CancellationTokenSource();
         var earlier = hasWaited ? await other.Leases.AcquireAsync(name) : null;
         var call = host.Store.TransactAsync(tx => CreditAsync(tx, "a"), new TransactionOptions { Locks = [name] }, cancellation.Token);
@@ -211,7 +213,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
             await Eventually.TrueAsync(() => other.Database.KeyExistsAsync(LeaseKeys.Of(name).Queue), "the transaction waits");
             await earlier.DisposeAsync();
         }
-        await sent;
+        await sent.WaitAsync(Eventually.DefaultBound);
         await cancellation.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => call);
         // Stands for the expiry of the lock.

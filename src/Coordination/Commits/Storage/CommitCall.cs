@@ -3,7 +3,10 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Encodes one commit as the keys and arguments of <c>commit.lua</c>, and receives its result.</summary>
+/// <summary>A condition or a change in <c>commit.lua</c>.</summary>
+internal readonly record struct CommitOperation(string Name, string[] Keys, RedisValue[] Arguments);
+
+/// <summary>Translates one commit into the operations of <c>commit.lua</c>, and receives its result.</summary>
 internal sealed class CommitCall
 {
     private const int BytesPerArgument = 16;
@@ -16,10 +19,10 @@ internal sealed class CommitCall
         Commit = commit;
         _channelPrefix = channelPrefix;
 
-        // The checks come first and in this order, because the reply contains only their numbers.
+        // The checks must keep this order, because the reply contains only their numbers.
         foreach (var lease in leases)
         {
-            Add("holds", lease.Key, lease.Holder);
+            AddCondition("holds", [lease.Key], lease.Holder);
         }
 
         foreach (var (key, version) in commit.Reads)
@@ -30,8 +33,9 @@ internal sealed class CommitCall
         foreach (var name in commit.FreeLocks)
         {
             var keys = LeaseKeys.Of(name);
-            Add("free", keys.Lease);
-            Keys.Add(keys.Queue);
+            string[] lockKeys = [keys.Lease!, keys.Queue!];
+            AddCondition("free", lockKeys);
+            Locks.AddRange(lockKeys);
         }
 
         foreach (var change in commit.Writes.Values.Concat(commit.Changes))
@@ -42,9 +46,15 @@ internal sealed class CommitCall
 
     public Commit Commit { get; }
 
-    public List<RedisKey> Keys { get; } = [];
+    public List<CommitOperation> Conditions { get; } = [];
 
-    public List<RedisValue> Arguments { get; } = new(32);
+    public List<CommitOperation> Changes { get; } = [];
+
+    /// <summary>Gets the keys of the checked records that the script may read together with those of other commits.</summary>
+    public List<string> SmallRecords { get; } = [];
+
+    /// <summary>Gets the keys of the locks that must be free, and of their queues.</summary>
+    public List<string> Locks { get; } = [];
 
     /// <summary>Gets the approximate size of the keys and arguments.</summary>
     public long Bytes { get; private set; }
@@ -52,17 +62,17 @@ internal sealed class CommitCall
     // Callers continue on the thread pool, so that they cannot delay each other.
     public TaskCompletionSource<string> Result { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    private void Add(string operation, string? key, params ReadOnlySpan<RedisValue> arguments)
-    {
-        if (key is not null)
-        {
-            Keys.Add(key);
-        }
+    private void AddCondition(string name, string[] keys, params RedisValue[] arguments)
+        => AddTo(Conditions, new CommitOperation(name, keys, arguments));
 
-        Arguments.AddRange(operation, arguments.Length);
-        Arguments.AddRange(arguments);
-        Bytes += key?.Length ?? 0;
-        foreach (var argument in arguments)
+    private void Add(string name, string? key, params RedisValue[] arguments)
+        => AddTo(Changes, new CommitOperation(name, key is null ? [] : [key], arguments));
+
+    private void AddTo(List<CommitOperation> operations, CommitOperation operation)
+    {
+        operations.Add(operation);
+        Bytes += operation.Keys is [var key, ..] ? key.Length : 0;
+        foreach (var argument in operation.Arguments)
         {
             Bytes += BytesPerArgument + argument.Length();
         }
@@ -74,18 +84,21 @@ internal sealed class CommitCall
     {
         if (HashField.Parse(key) is { } field)
         {
-            Add("unchanged-field", field.Key, field.Name, version);
+            AddCondition("unchanged-field", [field.Key], field.Name, version);
         }
         else if (MarkKey.Parse(key) is { } mark)
         {
-            Add("unchanged-mark", mark.Key, version, mark.Hash);
-            Keys.AddRange(mark.Archives.Select(archive => (RedisKey)archive));
+            AddCondition("unchanged-mark", [mark.Key, .. mark.Archives], version, mark.Hash);
         }
         else
         {
-            // One command reads the records of all commits in a call, but it copies their whole values.
-            var isSmallRecord = Commit.ReadBytes <= MaxPrefetchedBytes && Commit.Records.Contains(key);
-            Add(isSmallRecord ? "unchanged-record" : "unchanged", key, version);
+            AddCondition("unchanged", [key], version);
+        }
+
+        // One command reads the records of all commits in a call, but it copies their whole values.
+        if (Commit.ReadBytes <= MaxPrefetchedBytes && Commit.Records.Contains(key))
+        {
+            SmallRecords.Add(key);
         }
     }
 
@@ -138,7 +151,6 @@ internal sealed class CommitCall
                 break;
             case Change.Append append:
                 Add("XADD", append.Key, ["*", .. append.Fields]);
-                Add("wake", key: null, ChannelOf(append.Key));
                 break;
             case Change.Schedule timer:
                 AddTimer(timer);
@@ -169,9 +181,7 @@ internal sealed class CommitCall
     {
         var schedule = StreamKeys.ScheduleOf(timer.Key);
         var due = timer.Delay is { } delay ? ToMilliseconds(delay) : timer.DueAt.ToUnixTimeMilliseconds();
-        Add("due", schedule[0]!, timer.Timer, due, timer.Delay is not null, ChannelOf(timer.Key));
+        Add("due", schedule[0]!, timer.Timer, due, timer.Delay is not null, timer.Key);
         Add("timer", schedule[1]!, [timer.Timer, .. timer.Fields]);
     }
-
-    private string ChannelOf(string stream) => _channelPrefix + StreamKeys.ChannelOf(stream);
 }

@@ -123,17 +123,11 @@ internal sealed class CommitSender
             // A receipt must outlive the retries of its call, even if the instance is paused between two of them.
             var lifetime = _writer.RetryTimeout + TimeSpan.FromHours(1);
             var sequence = needsReceipt ? ++receipt.Sequence : 0;
-            List<RedisKey> keys = [$"{_deployment.UserKeys.ReceiptPrefix}{first.Partition}:{receipt.Id}"];
-            List<RedisValue> arguments = [sequence, (long)lifetime.TotalMilliseconds];
-            foreach (var call in calls)
-            {
-                keys.AddRange(call.Keys);
-                arguments.AddRange(call.Keys.Count, call.Arguments.Count);
-                arguments.AddRange(call.Arguments);
-            }
-
+            var receiptKey = $"{_deployment.UserKeys.ReceiptPrefix}{first.Partition}:{receipt.Id}";
+            var encoded = new CommitEncoder(receiptKey, calls, _deployment.ChannelPrefix);
+            RedisValue[] arguments = [sequence, (long)lifetime.TotalMilliseconds, .. encoded.Arguments];
             var reply = await _writer
-                .EvaluateAsync(script, [.. keys], [.. arguments], durability, CancellationToken.None)
+                .EvaluateAsync(script, [.. encoded.Keys], arguments, durability, CancellationToken.None)
                 .ConfigureAwait(false);
             return (string)reply!;
         }
