@@ -1,6 +1,4 @@
 using System.Diagnostics;
-using System.Security.Cryptography;
-using System.Text;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Options;
@@ -16,6 +14,7 @@ internal sealed class MailHandler(
     MimeMessageFactory factory,
     IMailTransport transport,
     IRedisStore store,
+    Pseudonyms pseudonyms,
     IOptions<MailOptions> options,
     TimeProvider clock,
     ILogger<MailHandler> logger) : IEventHandler<EmailRequested>
@@ -56,13 +55,12 @@ internal sealed class MailHandler(
         }
     }
 
-    private static string MailboxIdOf(string address)
+    private static string MailboxOf(string address)
     {
         // Many providers deliver 'j.doe+1@' and 'jdoe@' to the same mailbox.
         var parts = address.Split('@', 2);
         var name = parts[0].Split('+')[0].Replace(".", "", StringComparison.Ordinal);
-        var mailbox = $"{name}@{parts[1]}".ToUpperInvariant();
-        return Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(mailbox)));
+        return $"{name}@{parts[1]}".ToUpperInvariant();
     }
 
     /// <summary>Returns false if the recipient does not exist.</summary>
@@ -94,10 +92,10 @@ internal sealed class MailHandler(
         tx.Send(new OrderChanged(email.OrderId));
     }
 
-    private Task<bool> ClaimMailboxAsync(string address, string orderId, CancellationToken cancellationToken)
+    private async Task<bool> ClaimMailboxAsync(string address, string orderId, CancellationToken cancellationToken)
     {
-        var id = MailboxIdOf(address);
-        return store.TransactAsync(async tx =>
+        var id = await pseudonyms.OfAsync(MailboxOf(address), cancellationToken);
+        return await store.TransactAsync(async tx =>
         {
             var earlier = await tx.GetAsync<NotifiedMailbox>(id);
             if (earlier is not null)

@@ -56,7 +56,11 @@ internal sealed partial class SmtpTransport(IOptions<MailOptions> options) : IMa
         {
             throw NotSent($"could not negotiate TLS (Mail:Smtp:Security is {_options.Security})");
         }
-        catch (Exception e) when (e is SocketException or IOException or ProtocolException or NotSupportedException)
+        catch (ProtocolException)
+        {
+            throw NotSent("closed the connection, or sent an invalid reply");
+        }
+        catch (Exception e) when (e is SocketException or IOException or NotSupportedException)
         {
             throw NotSent($"failed: {e.Message.TrimEnd('.')}");
         }

@@ -25,11 +25,11 @@ public static class WebDefaultsExtensions
         app.Use(SetSecurityHeaders);
         app.Use(RefuseEndlessHead);
         app.UseRequestTimeouts();
+        app.UseAccessControl();
         if (app.Services.GetService<RegionMonitor>() is { } region)
         {
             app.Use((context, next) => RefuseChangesInStandbyAsync(region, context, next));
         }
-        app.UseAccessControl();
     }
 
     /// <summary>Handles HEAD as GET, because <c>MapGet</c> does not accept it. Kestrel omits the body.</summary>
@@ -78,7 +78,8 @@ public static class WebDefaultsExtensions
     /// </summary>
     private static async Task RefuseChangesInStandbyAsync(RegionMonitor region, HttpContext context, RequestDelegate next)
     {
-        if (!context.Request.IsRead() && await region.CurrentForWriteAsync(context.RequestAborted) is { IsStandby: true } state)
+        var isChange = !context.Request.IsRead() && context.GetEndpoint()?.Metadata.GetMetadata<IHttpMethodMetadata>() is not null;
+        if (isChange && await region.CurrentForWriteAsync(context.RequestAborted) is { IsStandby: true } state)
         {
             throw new RegionNotActiveException(state.Region, state.ActiveRegion, state.Epoch);
         }

@@ -52,6 +52,7 @@ internal static class PlaceOrderEndpoint
         HttpContext http,
         IIdempotentRequest request,
         OrderPlacement placement,
+        Pseudonyms pseudonyms,
         IRedisStore store)
     {
         // If a token expires between two attempts, the second must not place the order again as a guest.
@@ -76,7 +77,8 @@ internal static class PlaceOrderEndpoint
             await store.TransactAsync(tx => tx.GetAsync<Order>("any"), options);
         }
 
-        var order = new NewOrder(request.Id, body, Holder: http.CallerId(), options.Durability);
+        var holder = await pseudonyms.OfAsync(http.CallerName(), http.RequestAborted);
+        var order = new NewOrder(request.Id, body, holder, options.Durability);
         return await placement.PlaceAsync(order, async change => await request.CommitAsync(change, options));
     }
 

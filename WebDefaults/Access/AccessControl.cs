@@ -1,7 +1,5 @@
 using System.Net;
 using System.Security.Claims;
-using System.Security.Cryptography;
-using System.Text;
 using Microsoft.AspNetCore.Authentication.JwtBearer;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.Extensions.Options;
@@ -25,14 +23,12 @@ public static class AccessControlExtensions
     public static RouteHandlerBuilder HasPersonalData(this RouteHandlerBuilder endpoint)
         => endpoint.WithMetadata(new AuditLog.PersonalData());
 
-    /// <summary>Returns an id for the signed-in customer or, for any other caller, for the network address. It reveals neither.</summary>
-    public static string CallerId(this HttpContext context)
+    /// <summary>Returns a text that names the signed-in customer or, for any other caller, the network address.</summary>
+    public static string CallerName(this HttpContext context)
     {
         var customer = context.User.CustomerId();
         var address = context.Connection.RemoteIpAddress ?? IPAddress.None;
-        var caller = customer is null ? $"address {AddressShares.NetworkOf(address)}" : $"customer {customer}";
-        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(caller));
-        return Convert.ToHexStringLower(hash, 0, 12);
+        return customer is null ? $"address {AddressShares.NetworkOf(address)}" : $"customer {customer}";
     }
 
     internal static void AddAccessControl(this IHostApplicationBuilder builder)

@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Diagnostics;
 
 namespace AspireRedis.WebDefaults;
 
@@ -41,7 +42,12 @@ internal sealed class AuditLog : IMiddleware
         }
     }
 
-    private static bool HasPersonalData(HttpContext context) => context.GetEndpoint()?.Metadata.GetMetadata<PersonalData>() is not null;
+    private static bool HasPersonalData(HttpContext context)
+    {
+        // The exception handler removes the endpoint from the request.
+        var endpoint = context.GetEndpoint() ?? context.Features.Get<IExceptionHandlerFeature>()?.Endpoint;
+        return endpoint?.Metadata.GetMetadata<PersonalData>() is not null;
+    }
 
     private static string TargetOf(HttpContext context)
     {

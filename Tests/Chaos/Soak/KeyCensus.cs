@@ -32,6 +32,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("customer's orders", false, $"index:order:{Tag}:of-customer/.+"),
         new("notified mailbox", false, $"notified-mailbox:{Tag}:[0-9a-f]+"),
         new("abandoned lines of a caller", false, $"used-quota:{Tag}:[^/]+/abandoned/.+"),
+        new("key for pseudonyms", false, $"(caller|mailbox)-key:{Tag}:current"),
         new("product", false, $"(product|product-sales|stock-change):{Tag}:.+"),
         new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:(by-[a-z]+|paid|unpaid|is-offered/.+)|[^{{]+:(partitions|retention)"),
         new("recurring job", false, $"(job|(index:)?recurring-job-[a-z]+):{Tag}[:/](delete-old-orders|reminders).*"),

@@ -58,6 +58,22 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Failed_read_of_personal_data_is_audited()
+    {
+        var log = new LogLines();
+        await using var app = Build(
+            routes => routes.MapGet("/customers", string () => throw new IOException()).HasPersonalData(),
+            services => services.AddLogging(logging => logging.AddProvider(log)));
+        await app.StartAsync();
+        using var client = app.GetTestClient();
+        client.DefaultRequestHeaders.Authorization = new("Bearer", ShopKeys.Operator);
+
+        using var response = await client.GetAsync("/customers");
+
+        await Eventually.TrueAsync(() => log.Lines.Any(line => line.Category == "AspireRedis.Audit"), "the read is logged");
+    }
+
+    [Fact]
     public async Task Endpoint_without_a_policy_is_for_operators_only()
     {
         Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/no-policy", null));

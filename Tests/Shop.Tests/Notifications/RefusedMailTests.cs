@@ -57,6 +57,19 @@ public sealed class RefusedMailTests : IAsyncLifetime
         Assert.Empty(_redis.DeadLetters());
     }
 
+    [Fact]
+    public async Task Lost_connection_does_not_put_the_last_reply_into_the_log()
+    {
+        await using var smtp = new RefusingSmtpServer("250 2.1.5 <secret@example.org>... Recipient ok");
+        await using var worker = await StartWorkerAsync(smtp);
+
+        await RequestAsync(worker, "secret@example.org");
+
+        await _redis.WaitUntilIdleAsync();
+        Assert.Contains("closed the connection", worker.Running.Output, StringComparison.Ordinal);
+        Assert.DoesNotContain("secret@", worker.Running.Output, StringComparison.Ordinal);
+    }
+
     /// <summary>Requests an email about a new order, and returns the order ID.</summary>
     private static async Task<string> RequestAsync(ServiceInstance worker, string address)
     {

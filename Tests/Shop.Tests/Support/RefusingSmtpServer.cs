@@ -5,7 +5,7 @@ using System.Text;
 
 namespace AspireRedis.Shop.Tests.Support;
 
-/// <summary>A mail server that rejects every recipient with the same reply.</summary>
+/// <summary>A mail server that gives each recipient the same reply, and disconnects before the text of an email.</summary>
 internal sealed class RefusingSmtpServer : IAsyncDisposable
 {
     private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
@@ -65,7 +65,11 @@ internal sealed class RefusingSmtpServer : IAsyncDisposable
                 {
                     _attempts.AddOrUpdate(line.Split(['<', '>'])[1], 1, (_, attempts) => attempts + 1);
                 }
-                await SayAsync(verb switch { "RCPT" => _reply, "QUIT" => "221 bye", "DATA" => "503 no recipient", _ => "250 fine" });
+                if (verb == "DATA")
+                {
+                    return;
+                }
+                await SayAsync(verb switch { "RCPT" => _reply, "QUIT" => "221 bye", _ => "250 fine" });
                 if (verb == "QUIT")
                 {
                     return;

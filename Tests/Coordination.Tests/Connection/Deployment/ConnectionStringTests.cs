@@ -38,6 +38,8 @@ public sealed class ConnectionStringTests(RedisFixture redis) : IClassFixture<Re
     [InlineData("redis://:hidden@a,redis://b", "must have the same")]
     [InlineData(":hidden@host:6379", "invalid host name")]
     [InlineData("host/hidden", "invalid host name")]
+    [InlineData("host,password=a,hidden=c", "after the password")]
+    [InlineData("host,password=hidden,sslHost=name", "Add 'ssl=true'")]
     public void Invalid_address_error_gives_the_reason_and_omits_the_password(string text, string reason)
     {
         var e = Assert.Throws<ArgumentException>(() => RedisConnectionString.Parse(text));

@@ -44,7 +44,7 @@ public static class RedisConnectionString
         IsOfCluster(connectionString, out var others);
         var tls = TakeTls(others, out var rest);
         var url = TakeUrls(rest, out rest);
-        var options = ConfigurationOptions.Parse(rest);
+        var options = ParseOptions(rest);
 
         // Without this check, the client would try to resolve the name until a command times out.
         var hostNames = options.EndPoints.OfType<DnsEndPoint>();
@@ -71,7 +71,32 @@ public static class RedisConnectionString
             Apply(tls, options);
         }
 
+        if (!options.Ssl && !string.IsNullOrEmpty(NodeTls.ConfiguredHost(options)))
+        {
+            throw new ArgumentException("The connection string has sslHost, but would send its password without TLS. Add 'ssl=true'.");
+        }
+
         return options;
+    }
+
+    private static ConfigurationOptions ParseOptions(string text)
+    {
+        try
+        {
+            return ConfigurationOptions.Parse(text);
+        }
+        catch (ArgumentException e) when (FollowsPassword(text, e.ParamName))
+        {
+            throw new ArgumentException(
+                "The option after the password is invalid. If the password has a comma, use a URL, and write the comma as %2C.");
+        }
+    }
+
+    private static bool FollowsPassword(string text, string? option)
+    {
+        var names = text.Split(',').Where(part => part.Contains('=', StringComparison.Ordinal)).Select(part => part.Split('=')[0].Trim());
+        var previous = names.TakeWhile(name => !name.Equals(option, StringComparison.OrdinalIgnoreCase)).LastOrDefault();
+        return option is not null && previous?.EndsWith("password", StringComparison.OrdinalIgnoreCase) == true;
     }
 
     /// <summary>
