@@ -18,7 +18,7 @@ public static class HttpClientExtensions
     /// <summary>Adds a named client for one of the shop's other services.</summary>
     /// <param name="services">The services.</param>
     /// <param name="service">The name of the other service in service discovery.</param>
-    /// <param name="name">The name of the client; null for that of the service. Clients share no connections or circuit breakers.</param>
+    /// <param name="name">The name of the client; null for the service's name. Clients share no connections or circuit breakers.</param>
     public static IHttpClientBuilder AddServiceClient(this IServiceCollection services, string service, string? name = null)
     {
         var http = services.AddHttpClient(name ?? service, client => client.BaseAddress = new Uri($"https+http://{service}"));

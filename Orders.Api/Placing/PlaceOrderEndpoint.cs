@@ -107,7 +107,7 @@ internal static class PlaceOrderEndpoint
     /// <summary>Gives each customer separate idempotency keys. Guests share theirs, so the library requires random keys.</summary>
     private static async ValueTask<string?> IdentifyAsync(HttpContext http)
     {
-        // A customer whose token has expired must get status 401 from the endpoint, even with a short key.
+        // A customer whose token has expired must get status 401 from the endpoint, even with a short idempotency key.
         var authentication = await http.AuthenticateAsync();
         return authentication.Failure is null ? http.User.CustomerId() : Guid.NewGuid().ToString();
     }

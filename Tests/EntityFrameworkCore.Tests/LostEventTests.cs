@@ -93,6 +93,40 @@ public sealed class LostEventTests() : SqlTestBase(TestDatabase.Sqlite())
         await AssertNoAlarmAsync(notes: 1);
     }
 
+    [Fact]
+    public async Task Event_that_is_cleared_before_any_save_raises_no_alarm()
+    {
+        await HandleAsync(async (ledger, _) =>
+        {
+            Publish(ledger);
+            ledger.ChangeTracker.Clear();
+            ledger.Add(new Note());
+            await ledger.SaveChangesAsync();
+        });
+
+        await AssertNoAlarmAsync(notes: 1);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Context_that_outlives_the_work_raises_an_alarm_only_if_it_never_saves(bool saves)
+    {
+        Ledger background = null!;
+        await HandleAsync(async (_, billing) =>
+        {
+            await SaveNoteAsync(billing);
+            background = _app.Open();
+            Publish(background);
+        });
+        await AssertNoAlarmAsync(notes: 1);
+
+        await (saves ? background.SaveChangesAsync() : Task.CompletedTask);
+        await background.DisposeAsync();
+
+        await (saves ? AssertNoAlarmAsync(notes: 1) : AssertAlarmAsync("Billing saved data"));
+    }
+
     private static void Publish(DbContext ledger) => ledger.Publish(new Said("unsaved"), isRepeatable: true);
 
     private static Task<int> SaveNoteAsync(Billing billing)

@@ -237,6 +237,22 @@ public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(T
     }
 
     [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Save_outside_the_transaction_of_a_final_commit_logs_one_warning()
+    {
+        App app = null!;
+        app = await StartAsync(new App
+        {
+            Handle = (_, context, ledger) => context.CommitAsync(ledger, () => app.SaveAsync(other => other.Add(new Note()))),
+        });
+
+        await app.PublishAsync(1);
+        await app.PublishAsync(2);
+
+        await app.Redis.WaitUntilIdleAsync();
+        Assert.Contains("outside its transaction", Assert.Single(app.Problems), StringComparison.Ordinal);
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
     public async Task Relay_refuses_a_context_that_is_created_with_a_transaction()
     {
         Action<Ledger>? prepare = null;

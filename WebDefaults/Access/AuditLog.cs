@@ -3,7 +3,7 @@ using Microsoft.AspNetCore.Diagnostics;
 
 namespace AspireRedis.WebDefaults;
 
-/// <summary>Logs all changes and reads of personal data by operators, and a limited number of refused requests.</summary>
+/// <summary>Logs operators' changes, their reads of personal data, and a limited number of refused requests.</summary>
 /// <remarks>Add it before the exception handler, because a failed request can change data.</remarks>
 internal sealed class AuditLog : IMiddleware
 {

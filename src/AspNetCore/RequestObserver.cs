@@ -12,7 +12,7 @@ internal sealed class RequestObserver(IWorkObserver? observer = null) : IStartup
     {
         if (observer is not null)
         {
-            app.Use((context, rest) => observer.ObserveAsync(() => RunAsync(context, rest)));
+            app.Use((context, rest) => observer.ObserveAsync(context.RequestServices, () => RunAsync(context, rest)));
         }
 
         next(app);

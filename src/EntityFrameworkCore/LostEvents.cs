@@ -24,7 +24,7 @@ internal sealed class LostEvents(Outbox outbox)
             ? "Call SaveChanges after Publish. An interceptor must publish in SavingChanges, not in SavedChanges."
             : "Publish on the context that saves the data. Each context needs an event bus of its own.";
         var text = $"Events were lost: {string.Join(" and ", writers.Select(writer => writer.Name))} saved data, but "
-            + $"{outbox.ContextType.Name} did not save {rows.Length} of its events. One was for {rows[0].Stream}. {remedy}";
+            + $"{outbox.ContextType.Name} still had unsaved events ({rows.Length}). One was for {rows[0].Stream}. {remedy}";
         outbox.Logger.LogError("{Problem}", text);
         _latest = new Alarm(text, outbox.Now);
         Volatile.Write(ref _untaken, text);

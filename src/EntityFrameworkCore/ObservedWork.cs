@@ -23,6 +23,7 @@ internal sealed class ObservedWork
     private readonly HashSet<Type> _writers = [];
     private readonly Dictionary<OutboxEvent, Unsaved> _unsaved = [];
     private volatile bool _hasEnded;
+    private bool _hasSucceeded;
 
     /// <summary>Gets the work that the calling code belongs to; null if there is none.</summary>
     public static ObservedWork? Current => s_current.Value is { _hasEnded: false } work && !Outbox.IsInOwnWork ? work : null;
@@ -36,13 +37,13 @@ internal sealed class ObservedWork
     }
 
     /// <summary>Notes a new event. If it was added inside a transaction, it is lost only if that commits.</summary>
-    public void NoteEvent(OutboxEvent row, Outbox outbox, TransactionOutcome? transaction)
+    public void NoteEvent(OutboxEvent row, PendingEvents owner, TransactionOutcome? transaction)
     {
         lock (_lock)
         {
             if (_unsaved.Count < MaxUnsaved)
             {
-                _unsaved[row] = new Unsaved(outbox, transaction);
+                _unsaved[row] = new Unsaved(owner, transaction);
             }
         }
     }
@@ -59,27 +60,66 @@ internal sealed class ObservedWork
         }
     }
 
-    private void ReportLostEvents()
+    /// <summary>Forgets events that the application has removed from their context before it saved any data.</summary>
+    public void NoteWithdrawn(OutboxEvent[] rows)
     {
         lock (_lock)
         {
             if (_writers.Count == 0)
             {
-                return;
+                Forget(rows.Where(row => _unsaved.GetValueOrDefault(row)?.Transaction is not { Writers.Count: > 0 }));
+            }
+        }
+    }
+
+    /// <summary>Notes events that can no longer be saved.</summary>
+    public void NoteDiscarded(OutboxEvent[] rows)
+    {
+        lock (_lock)
+        {
+            foreach (var row in rows)
+            {
+                _unsaved.GetValueOrDefault(row)?.IsDiscarded = true;
             }
 
-            var lost = _unsaved.Where(pair => pair.Value.Transaction is not { IsCommitted: false });
-            foreach (var rows in lost.GroupBy(pair => pair.Value.Outbox, pair => pair.Key))
+            ReportLostEvents();
+        }
+    }
+
+    private void NoteSuccess(IServiceProvider scope)
+    {
+        lock (_lock)
+        {
+            // The contexts of the scope end with the work. Another one may belong to a background task, which can still save.
+            foreach (var unsaved in _unsaved.Values.Where(unsaved => !unsaved.IsDiscarded))
             {
-                rows.Key.LostEvents.Report([.. rows], _writers);
+                unsaved.IsDiscarded = scope.GetService(unsaved.Owner.Outbox.ContextType) == unsaved.Owner.Context;
             }
+
+            _hasSucceeded = true;
+            ReportLostEvents();
+        }
+    }
+
+    private void ReportLostEvents()
+    {
+        if (!_hasSucceeded || _writers.Count == 0)
+        {
+            return;
+        }
+
+        var lost = _unsaved.Where(pair => pair.Value is { IsDiscarded: true, Transaction: not { IsCommitted: false } }).ToList();
+        foreach (var rows in lost.GroupBy(pair => pair.Value.Owner.Outbox, pair => pair.Key))
+        {
+            rows.Key.LostEvents.Report([.. rows], _writers);
+            Forget(rows);
         }
     }
 
     /// <inheritdoc/>
     internal sealed class Observer : IWorkObserver
     {
-        public async Task ObserveAsync(Func<Task<bool>> workAsync)
+        public async Task ObserveAsync(IServiceProvider scope, Func<Task<bool>> workAsync)
         {
             var work = new ObservedWork();
             s_current.Value = work;
@@ -87,7 +127,7 @@ internal sealed class ObservedWork
             {
                 if (await workAsync().ConfigureAwait(false))
                 {
-                    work.ReportLostEvents();
+                    work.NoteSuccess(scope);
                 }
             }
             finally
@@ -97,5 +137,8 @@ internal sealed class ObservedWork
         }
     }
 
-    private sealed record Unsaved(Outbox Outbox, TransactionOutcome? Transaction);
+    private sealed record Unsaved(PendingEvents Owner, TransactionOutcome? Transaction)
+    {
+        public bool IsDiscarded { get; set; }
+    }
 }

@@ -49,6 +49,9 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     /// <remarks>It outlives the relay's lease. Otherwise, each new relay would repeat rows that cannot be deleted.</remarks>
     public List<RelayBatch> Batches { get; } = [];
 
+    /// <summary>Gets the contexts that <see cref="SqlCommit.WarnIfSavedOutside"/> has reported.</summary>
+    public ConcurrentDictionary<Type, bool> OutsideWriters { get; } = [];
+
     public RelayedTable Table => field ??= new RelayedTable(this);
 
     public LostEvents LostEvents => LazyInitializer.EnsureInitialized(ref field, () => new LostEvents(this));

@@ -280,7 +280,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         // An ambient transaction does not commit with an unsaved event.
         if (AmbientTransaction is null)
         {
-            _work?.NoteEvent(row, Outbox, ConnectionEvents.OpenTransactionOf(_database));
+            _work?.NoteEvent(row, this, ConnectionEvents.OpenTransactionOf(_database));
         }
     }
 
@@ -335,7 +335,9 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         }
 
         _rows.RemoveAll(finished.Contains);
-        ReportDiscarded([.. finished.Where(_unsaved.Contains)]);
+        var removed = finished.Where(_unsaved.Contains).ToArray();
+        _work?.NoteWithdrawn(removed);
+        ReportDiscarded(removed);
     }
 
     private void ReportDiscarded(OutboxEvent[] rows)
@@ -346,6 +348,7 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         }
 
         _unsaved.ExceptWith(rows);
+        _work?.NoteDiscarded(rows);
         var isLossCertain = _followsCommittedData;
         _followsCommittedData = false;
         if (isLossCertain && _work is null)

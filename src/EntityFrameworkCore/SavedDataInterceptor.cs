@@ -47,6 +47,7 @@ internal sealed class SavedDataInterceptor : DbCommandInterceptor, ISaveChangesI
             return;
         }
 
+        SqlCommit.WarnIfSavedOutside(database);
         var writer = database.GetType();
         if (ConnectionEvents.OpenTransactionOf(database) is { } transaction)
         {

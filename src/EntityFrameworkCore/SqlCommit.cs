@@ -3,6 +3,7 @@ using System.Data.Common;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Common;
 using Microsoft.EntityFrameworkCore;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.EntityFrameworkCore;
 
@@ -52,6 +53,26 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
         }
 
         return other.Database.CurrentTransaction is not null || (commit._stage == Stage.Beginning && commit.Context == other);
+    }
+
+    /// <summary>Logs a warning if a context has saved during a final commit, but outside its transaction.</summary>
+    /// <remarks>This may be intended, as in a call to another module, so it is logged only once for each pair of contexts.</remarks>
+    public static void WarnIfSavedOutside(DbContext other)
+    {
+        if (s_current.Value is not { _stage: Stage.Changing } commit || !other.Database.IsRelational() || Includes(other))
+        {
+            return;
+        }
+
+        var outbox = commit._events.Outbox;
+        if (outbox.OutsideWriters.TryAdd(other.GetType(), true))
+        {
+            outbox.Logger.LogWarning(
+                "{Writer} has saved data during a final commit of {Context}, but outside its transaction. A retry saves that data again. "
+                    + "Pass the handler's own context to CommitAsync.",
+                other.GetType().Name,
+                commit.Context.GetType().Name);
+        }
     }
 
     /// <summary>Throws if the application's function tries to commit the transaction itself.</summary>

@@ -5,7 +5,7 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Coordination.Tests.Registration;
 
-/// <summary>Uses ids that look like parts of the library's keys for records, locks, tenants, jobs and processes together.</summary>
+/// <summary>Gives records, locks, tenants, jobs and processes the same ids, which resemble parts of the library's keys.</summary>
 public sealed class HostileIdTests
 {
     private static readonly string[] s_parts =

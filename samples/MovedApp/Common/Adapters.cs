@@ -29,13 +29,16 @@ internal sealed class InboxHandler<TDb, TEvent, THandler>(TDb db, THandler handl
 
 internal static class Subscriptions
 {
-    public static void AddSubscription<TDb, TEvent, THandler>(this RedisCoordinationBuilder redis, string group)
+    public static void AddSubscription<TDb, TEvent, THandler>(
+        this RedisCoordinationBuilder redis,
+        string group,
+        Action<ConsumerGroupOptions>? configure = null)
         where TDb : DbContext
         where TEvent : class
         where THandler : class, IIntegrationEventHandler<TEvent>
     {
         redis.Services.AddScoped<THandler>();
-        redis.AddHandler<TEvent, InboxHandler<TDb, TEvent, THandler>>(group);
+        redis.AddHandler<TEvent, InboxHandler<TDb, TEvent, THandler>>(group, configure);
     }
 }
 #endregion

@@ -24,7 +24,7 @@ internal static class OrdersModule
         var types = typeof(OrderPlaced).Assembly.GetTypes();
         foreach (var type in types.Where(type => type.IsSubclassOf(typeof(IntegrationEvent)) && !type.IsAbstract))
         {
-            subscribe.MakeGenericMethod(typeof(OrdersDb), type, typeof(AuditLog)).Invoke(null, [redis, "audit"]);
+            subscribe.MakeGenericMethod(typeof(OrdersDb), type, typeof(AuditLog)).Invoke(null, [redis, "audit", null]);
         }
         #endregion
 

@@ -64,7 +64,7 @@ internal sealed class FieldMask(ISet<string> names, ErrorMask errors)
         });
     }
 
-    /// <summary>Returns a text without the hidden values of a record.</summary>
+    /// <summary>Removes the values of a record's hidden fields from a text.</summary>
     public string? Redact(string? text, StoredEvent record)
     {
         var secrets = new Secrets();

@@ -8,6 +8,6 @@ namespace AspireRedis.Coordination;
 public interface IHeaderSource
 {
     /// <summary>Adds headers. The method can run several times for one event. If it throws, the call that publishes throws.</summary>
-    /// <param name="headers">The headers of the earlier sources. A header that the caller passes replaces one with the same name.</param>
+    /// <param name="headers">The collection to add to. A header that the caller passes replaces one with the same name.</param>
     void AddHeaders(IDictionary<string, string> headers);
 }

@@ -82,7 +82,7 @@ internal sealed class PlainBinding(string eventType, JsonTypeInfo json)
             return "it must be one name";
         }
 
-        // A converter of the application may expect another format.
+        // A converter of the application defines its own format.
         var hasConverter = property.CustomConverter is not null || property.Options.Converters.Any(other => other.CanConvert(type));
         return hasConverter ? null : FindAmbiguity(type, text);
     }

@@ -79,7 +79,7 @@ internal sealed class LeaseFinder(RedisDeployment deployment, WaiterCounter coun
                 repeatable: true,
                 cancellationToken).ConfigureAwait(false);
 
-            // This also omits the waiter that has just been handed the lease, whose id begins with a star.
+            // This also omits the waiter that has just been handed the lease, because a star marks that waiter.
             var waiters = queue.Select(waiter => waiter.ToString()).Where(LeaseWaiters.IsOwnerId);
             return new BusyLease(status, [.. waiters]);
         }

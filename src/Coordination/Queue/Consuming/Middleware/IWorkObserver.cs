@@ -4,5 +4,5 @@ namespace AspireRedis.Coordination.Queue;
 internal interface IWorkObserver
 {
     /// <summary>Runs the work. It has failed if it throws or returns false.</summary>
-    Task ObserveAsync(Func<Task<bool>> workAsync);
+    Task ObserveAsync(IServiceProvider scope, Func<Task<bool>> workAsync);
 }

@@ -24,7 +24,7 @@ internal sealed class WorkPipeline(MiddlewareRegistration[] middleware, IWorkObs
             return InvokeAsync(0, scope, context, workAsync);
         }
 
-        return observer.ObserveAsync(async () =>
+        return observer.ObserveAsync(scope, async () =>
         {
             await InvokeAsync(0, scope, context, workAsync).ConfigureAwait(false);
             return true;
