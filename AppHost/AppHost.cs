@@ -1,5 +1,6 @@
 using AspireRedis.AppHost;
 
+LocalRun.PrintStartErrorsOnOneLine();
 var builder = DistributedApplication.CreateBuilder(LocalRun.ParseOptions(args));
 
 // A primary, two replicas and three Sentinels, unless appsettings.json selects another topology.
@@ -31,6 +32,7 @@ builder.AddDotnetProject("notifications-worker", "../Notifications.Worker/Notifi
 builder.AddStandbyServicesIfEnabled(redis, keys);
 builder.AddProjectDefaults(keys);
 builder.AddDemoCommands(keys);
+builder.AddSampleProducts(keys);
 builder.AddLocalRun(redis, keys);
 
 builder.Build().Run();

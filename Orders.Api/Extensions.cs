@@ -51,28 +51,42 @@ internal static class Extensions
             .Event<PaymentOverdue>(overdue => overdue.OrderId, UsePaymentsStream)
             .Event<RefundRequested>(refund => refund.OrderId, UsePaymentsStream);
 
-        // A stream with a retention period is prepared at the start, so that its first event needs no other shard.
+        // This event is rare. With this option, its stream is set up at the start, and not during the outage of a shard.
         redis.ConfigureEvent<OrderEnded>(options => options.RetentionPeriod = TimeSpan.FromHours(1));
 
-        redis.AddHandler<OrderPlaced, PaymentHandler>("payments", group =>
+        // Both groups read the stream events:payments, and each skips the other's events.
+        AddPaymentsGroup(redis);
+        AddTimeoutsGroup(redis, partitions);
+        redis.AddRecurringJob<DeleteOldOrders>("delete-old-orders", "* * * * *", job => job.FreesMemory = true);
+        builder.Services.AddHostedService<MailGroupCreator>();
+    }
+
+    private static void AddPaymentsGroup(RedisCoordinationBuilder redis)
+    {
+        redis.AddHandler<OrderPlaced, PaymentHandler>("payments", ConfigureGroup);
+        redis.AddHandler<PaymentResult, PaymentHandler>("payments");
+        redis.AddHandler<RefundRequested, PaymentHandler>("payments");
+
+        static void ConfigureGroup(ConsumerGroupOptions group)
         {
             // If the payment gateway is unavailable, this group retries for more than two days.
             group.MaxDeliveries = 10_000;
             group.MaxRetryDelay = TimeSpan.FromSeconds(30);
             group.SkippedEvents.Add("payment-overdue");
-        });
-        redis.AddHandler<PaymentResult, PaymentHandler>("payments");
-        redis.AddHandler<RefundRequested, PaymentHandler>("payments");
+        }
+    }
 
-        redis.AddHandler<ReservationOverdue, TimeoutHandler>("timeouts", group =>
-        {
-            group.CommitIn<ReservationOverdue>(partitions.Orders, overdue => overdue.OrderId);
-            group.SkippedEvents.UnionWith(["payment-result", "refund-requested"]);
-        });
+    private static void AddTimeoutsGroup(RedisCoordinationBuilder redis, ShopPartitions partitions)
+    {
+        redis.AddHandler<ReservationOverdue, TimeoutHandler>("timeouts", ConfigureGroup);
         redis.AddHandler<PaymentOverdue, TimeoutHandler>("timeouts");
 
-        redis.AddRecurringJob<DeleteOldOrders>("delete-old-orders", "* * * * *", job => job.FreesMemory = true);
-        builder.Services.AddHostedService<MailGroupCreator>();
+        void ConfigureGroup(ConsumerGroupOptions group)
+        {
+            // The event comes from the partition of a product, but its handler changes an order.
+            group.CommitIn<ReservationOverdue>(partitions.Orders, overdue => overdue.OrderId);
+            group.SkippedEvents.UnionWith(["payment-result", "refund-requested"]);
+        }
     }
 
     private static void UsePaymentsStream(EventOptions options) => options.Stream = "events:payments";

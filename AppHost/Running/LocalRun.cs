@@ -1,6 +1,5 @@
 using System.Net.NetworkInformation;
 using System.Reflection;
-using System.Runtime.CompilerServices;
 using Aspire.Hosting.Dotnet;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
@@ -27,7 +26,16 @@ internal static class LocalRun
     public static bool HasDashboard(this IDistributedApplicationBuilder builder)
         => builder.Services.Any(service => service.ImplementationInstance is DistributedApplicationOptions { DisableDashboard: false });
 
-    /// <summary>Avoids ports that are taken. Once the shop runs, stores its first products and prints its addresses.</summary>
+    /// <summary>Stores a few products once the shop runs, unless it already has some.</summary>
+    public static void AddSampleProducts(this IDistributedApplicationBuilder builder, ShopKeys keys)
+    {
+        if (s_isProgram && builder.ExecutionContext.IsRunMode)
+        {
+            new Shop(builder).SeedIfEmpty(keys);
+        }
+    }
+
+    /// <summary>Avoids ports that are taken, puts the emails into <c>.run/mail</c>, and prints the shop's addresses.</summary>
     public static void AddLocalRun(
         this IDistributedApplicationBuilder builder,
         IResourceBuilder<IResourceWithConnectionString> redis,
@@ -35,15 +43,14 @@ internal static class LocalRun
     {
         var isLocalRun = s_isProgram && builder.ExecutionContext.IsRunMode;
         // ./run has already acquired the lock, and prints the addresses itself.
-        var isAlone = isLocalRun && !builder.Configuration.GetValue<bool>("Run:IsLocked");
+        var isWithoutRunScript = isLocalRun && !builder.Configuration.GetValue<bool>("Run:IsLocked");
         if (isLocalRun)
         {
             builder.Configuration["Run:Directory"] ??= Path.GetFullPath("../.run", builder.AppHostDirectory);
             builder.AvoidTakenDashboardPorts();
             builder.AvoidTakenPorts();
-            new Shop(builder).SeedIfEmpty(keys);
         }
-        if (isAlone)
+        if (isWithoutRunScript)
         {
             // The services keep the lock alive until the process ends.
             builder.Services.AddKeyedSingleton("run-lock", Lock(builder.Configuration["Run:Directory"]!));
@@ -56,14 +63,13 @@ internal static class LocalRun
                 builder.CreateResourceBuilder(project).WithEnvironment("Mail__PickupFolder", mail.FullName);
             }
             builder.Services.AddHostedService(
-                services => ActivatorUtilities.CreateInstance<EndpointsFile>(services, directory, redis, keys, isAlone));
+                services => ActivatorUtilities.CreateInstance<EndpointsFile>(services, directory, redis, keys, isWithoutRunScript));
         }
         builder.Services.AddHostedService<ServicesStopFirst>();
     }
 
     /// <summary>Replaces the stack trace of a wrong setting or a second start with its message.</summary>
-    [ModuleInitializer]
-    internal static void PrintStartErrorsOnOneLine()
+    public static void PrintStartErrorsOnOneLine()
     {
         if (!s_isProgram)
         {

@@ -10,21 +10,21 @@ internal sealed class CrossPartitionStock(Stock stock, IRedisStore store, ILease
 
     /// <inheritdoc cref="Stock.ReserveAsync"/>
     /// <remarks>If this process dies halfway, the <see cref="Reminders"/> free the items.</remarks>
-    public async Task<Offer[]> ReserveAsync(Buyer buyer, IReadOnlyList<ReservationLine> lines, CancellationToken cancellationToken)
+    public async Task<LineCheck[]> ReserveAsync(Buyer buyer, IReadOnlyList<ReservationLine> lines, CancellationToken cancellationToken)
     {
         var waiting = new LeaseOptions { WaitTimeout = Stock.LockTimeout };
         await using var held = await leases.AcquireAsync(stock.LocksOf(lines), waiting, cancellationToken);
 
-        var offers = await InEachPartitionAsync(stock.CheckAsync);
-        if (offers.Any(offer => offer.IsRefused))
+        var checks = await InEachPartitionAsync(stock.CheckAsync);
+        if (checks.Any(check => check.IsRefused))
         {
-            return offers;
+            return checks;
         }
         return await InEachPartitionAsync(CheckAndSetAsideAsync);
 
-        async Task<Offer[]> InEachPartitionAsync(Func<IRedisTransaction, Buyer, IEnumerable<ReservationLine>, Task<Offer[]>> stepAsync)
+        async Task<LineCheck[]> InEachPartitionAsync(Func<IRedisTransaction, Buyer, IEnumerable<ReservationLine>, Task<LineCheck[]>> stepAsync)
         {
-            List<Task<Offer[]>> transactions = [];
+            List<Task<LineCheck[]>> transactions = [];
             foreach (var group in lines.GroupBy(PartitionOf))
             {
                 var fenced = new TransactionOptions { Leases = stock.LocksOf(group).ConvertAll(name => held[name]) };
@@ -36,14 +36,14 @@ internal sealed class CrossPartitionStock(Stock stock, IRedisStore store, ILease
         }
     }
 
-    private async Task<Offer[]> CheckAndSetAsideAsync(IRedisTransaction tx, Buyer buyer, IEnumerable<ReservationLine> lines)
+    private async Task<LineCheck[]> CheckAndSetAsideAsync(IRedisTransaction tx, Buyer buyer, IEnumerable<ReservationLine> lines)
     {
-        var offers = await stock.CheckAsync(tx, buyer, lines);
-        if (!offers.Any(offer => offer.IsRefused))
+        var checks = await stock.CheckAsync(tx, buyer, lines);
+        if (!checks.Any(check => check.IsRefused))
         {
-            await stock.SetAsideAsync(tx, buyer, offers);
+            await stock.SetAsideAsync(tx, buyer, checks);
         }
-        return offers;
+        return checks;
     }
 
     private int PartitionOf(ReservationLine line) => partitions.Products.NumberOf(line.Sku);

@@ -8,8 +8,8 @@ namespace AspireRedis.Inventory.Reservations;
 /// <summary>The order for which items are reserved.</summary>
 /// <param name="OrderId">The order id.</param>
 /// <param name="Holder">The customer or network address whose quotas apply.</param>
-/// <param name="AbandonedLines">The number of order lines that the holder has left unpaid today.</param>
-internal sealed record Buyer(string OrderId, string Holder, Task<long> AbandonedLines);
+/// <param name="AbandonedLinesTask">The number of order lines that the holder has left unpaid today.</param>
+internal sealed record Buyer(string OrderId, string Holder, Task<long> AbandonedLinesTask);
 
 /// <summary>
 /// The used part of a quota. The record <c>SKU/HOLDER</c> counts the items that are reserved but not paid. The record
@@ -61,7 +61,7 @@ internal sealed class Quotas(IRedisStore store, IOptions<ReservationOptions> opt
     public async Task<Refusal?> CheckAsync(Buyer buyer, Product product, long unpaid)
     {
         var limits = options.Value;
-        if (await buyer.AbandonedLines >= limits.MaxAbandonedLines)
+        if (await buyer.AbandonedLinesTask >= limits.MaxAbandonedLines)
         {
             return Refusal.TooManyUnpaidOrders;
         }

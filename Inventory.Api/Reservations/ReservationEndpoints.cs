@@ -40,16 +40,16 @@ internal static class ReservationEndpoints
             ? await crossPartition.ReserveAsync(buyer, request.Lines, cancellationToken)
             : await stock.ReserveAsync(buyer, request.Lines, cancellationToken);
 
-        var offers = request.Lines
-            .SelectMany(line => unordered.Where(offer => offer.Line == line))
+        var checks = request.Lines
+            .SelectMany(line => unordered.Where(check => check.Line == line))
             .ToList();
-        var refused = offers.Find(offer => offer.IsRefused);
+        var refused = checks.Find(check => check.IsRefused);
         if (refused is not null)
         {
-            return Explain(refused, offers);
+            return Explain(refused, checks);
         }
-        var lines = offers
-            .Select(offer => new OrderedLine(offer.Line.Sku, offer.Line.Quantity, offer.UnitPrice))
+        var lines = checks
+            .Select(check => new OrderedLine(check.Line.Sku, check.Line.Quantity, check.UnitPrice))
             .ToList();
         return TypedResults.Ok(new Reservation(orderId, lines));
     }
@@ -65,13 +65,13 @@ internal static class ReservationEndpoints
         return index < 0 ? null : lines[index].Sku;
     }
 
-    private static ProblemHttpResult Explain(Offer refused, List<Offer> offers)
+    private static ProblemHttpResult Explain(LineCheck refused, List<LineCheck> checks)
     {
         var sku = refused.Line.Sku;
         return refused.Refusal switch
         {
             Refusal.UnknownSku => ProductEndpoints.UnknownSku(sku),
-            Refusal.PriceChanged => PriceChanged(refused, offers),
+            Refusal.PriceChanged => PriceChanged(refused, checks),
             Refusal.OutOfStock => Conflict(
                 ProblemTypes.OutOfStock,
                 "Out of stock",
@@ -91,15 +91,15 @@ internal static class ReservationEndpoints
         };
     }
 
-    private static ProblemHttpResult PriceChanged(Offer first, List<Offer> offers)
+    private static ProblemHttpResult PriceChanged(LineCheck first, List<LineCheck> checks)
     {
         var detail = string.Create(
             CultureInfo.InvariantCulture,
             $"The price of '{first.Line.Sku}' is now {first.UnitPrice:0.00}.");
         var problem = Conflict(ProblemTypes.PriceChanged, "Price changed", detail);
-        problem.ProblemDetails.Extensions["prices"] = offers
-            .Where(offer => offer.Refusal == Refusal.PriceChanged)
-            .ToDictionary(offer => offer.Line.Sku, offer => offer.UnitPrice);
+        problem.ProblemDetails.Extensions["prices"] = checks
+            .Where(check => check.Refusal == Refusal.PriceChanged)
+            .ToDictionary(check => check.Line.Sku, check => check.UnitPrice);
         return problem;
     }
 

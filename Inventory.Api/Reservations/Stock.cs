@@ -17,22 +17,22 @@ internal sealed class Stock(
     public static readonly TimeSpan LockTimeout = TimeSpan.FromSeconds(6);
 
     /// <summary>Reserves all items, or none if a line is refused. Repeating the call has no further effect.</summary>
-    public Task<Offer[]> ReserveAsync(Buyer buyer, IReadOnlyList<ReservationLine> lines, CancellationToken cancellationToken)
+    public Task<LineCheck[]> ReserveAsync(Buyer buyer, IReadOnlyList<ReservationLine> lines, CancellationToken cancellationToken)
     {
         // 1. Lock the products. Buyers get a lock in the order of their arrival.
         var locked = new TransactionOptions { Locks = LocksOf(lines), Timeout = LockTimeout };
         return store.TransactAsync(async tx =>
         {
             // 2. Check the stock.
-            var offers = await CheckAsync(tx, buyer, lines);
-            if (offers.Any(offer => offer.IsRefused))
+            var checks = await CheckAsync(tx, buyer, lines);
+            if (checks.Any(check => check.IsRefused))
             {
-                return offers;
+                return checks;
             }
 
             // 3. Reserve the items. Redis refuses the commit if another buyer has taken a lock in the meantime.
-            await SetAsideAsync(tx, buyer, offers);
-            return offers;
+            await SetAsideAsync(tx, buyer, checks);
+            return checks;
         }, locked, cancellationToken);
     }
 
@@ -41,28 +41,28 @@ internal sealed class Stock(
         return [.. lines.Select(line => partitions.StockLockOf(line.Sku))];
     }
 
-    public Task<Offer[]> CheckAsync(IRedisTransaction tx, Buyer buyer, IEnumerable<ReservationLine> lines)
+    public Task<LineCheck[]> CheckAsync(IRedisTransaction tx, Buyer buyer, IEnumerable<ReservationLine> lines)
     {
         return Task.WhenAll(lines.Select(line => CheckLineAsync(tx, buyer, line)));
     }
 
-    public async Task SetAsideAsync(IRedisTransaction tx, Buyer buyer, Offer[] offers)
+    public async Task SetAsideAsync(IRedisTransaction tx, Buyer buyer, LineCheck[] checks)
     {
         var overdueAt = clock.GetUtcNow() + options.Value.UnplacedOrderTimeout;
-        foreach (var offer in offers)
+        foreach (var check in checks)
         {
-            if (offer.Product is not { } product)
+            if (check.ProductToReserve is not { } product)
             {
                 continue;
             }
-            var items = new ReservedItems(offer.Line.Quantity, offer.UnitPrice, buyer.Holder, overdueAt);
+            var items = new ReservedItems(check.Line.Quantity, check.UnitPrice, buyer.Holder, overdueAt);
             tx.Set(ReservedItems.IdOf(product.Sku, buyer.OrderId), items);
             tx.Save(product with { Reserved = product.Reserved + items.Quantity });
             await Quotas.AddUnpaidAsync(tx, product.Sku, buyer.Holder, items.Quantity);
         }
     }
 
-    private async Task<Offer> CheckLineAsync(IRedisTransaction tx, Buyer buyer, ReservationLine line)
+    private async Task<LineCheck> CheckLineAsync(IRedisTransaction tx, Buyer buyer, ReservationLine line)
     {
         // Reads that start together share a round trip.
         var readingProduct = tx.GetAsync<Product>(line.Sku);
@@ -71,24 +71,25 @@ internal sealed class Stock(
         var product = await readingProduct;
         var earlier = await readingEarlier;
 
+        // A repeated request finds its earlier reservation.
         if (earlier is not null)
         {
             var differs = earlier.Quantity != line.Quantity;
-            return new Offer(line, earlier.UnitPrice, differs ? Refusal.Differs : null);
+            return new LineCheck(line, earlier.UnitPrice, differs ? Refusal.QuantityDiffers : null);
         }
         if (product is null || product.IsWithdrawn)
         {
-            return new Offer(line, UnitPrice: 0, Refusal.UnknownSku);
+            return new LineCheck(line, UnitPrice: 0, Refusal.UnknownSku);
         }
         if (line.ExpectedPrice is not null && line.ExpectedPrice != product.Price)
         {
-            return new Offer(line, product.Price, Refusal.PriceChanged);
+            return new LineCheck(line, product.Price, Refusal.PriceChanged);
         }
         if (line.Quantity > product.Available)
         {
-            return new Offer(line, product.Price, Refusal.OutOfStock);
+            return new LineCheck(line, product.Price, Refusal.OutOfStock);
         }
         var refusal = await quotas.CheckAsync(buyer, product, unpaid + line.Quantity);
-        return new Offer(line, product.Price, refusal) { Product = product };
+        return new LineCheck(line, product.Price, refusal) { ProductToReserve = product };
     }
 }

@@ -6,8 +6,14 @@ namespace AspireRedis.Orders.Placing;
 
 /// <summary>Limits the number of orders that this instance places at once. Further orders wait in the order of their arrival.</summary>
 /// <remarks>
+/// <para>
 /// Without a limit, too many requests would slow each other down until all of them time out, and their retries would keep the
 /// service overloaded. The two waiting times are from Ben Maurer, "Fail at Scale" (ACM Queue, 2015).
+/// </para>
+/// <para>
+/// Overload slows all orders down. So an order that is slow while another is quick must be stalled, by a lock or a lost shard.
+/// It needs no processor, and continues without its permits.
+/// </para>
 /// </remarks>
 internal sealed class OrderLimiter : IHealthCheck, IDisposable
 {
@@ -21,6 +27,7 @@ internal sealed class OrderLimiter : IHealthCheck, IDisposable
     private readonly ConcurrencyLimiter _all;
     private readonly PartitionedRateLimiter<string> _byProduct;
     private TaskCompletionSource _nextQuickOrder = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private long _admittedAt;
     private long _refusedAt;
 
     public OrderLimiter(IOptions<OrderOptions> options, TimeProvider clock)
@@ -31,6 +38,7 @@ internal sealed class OrderLimiter : IHealthCheck, IDisposable
         // The orders for a locked product leave an eighth of the permits to the other products.
         var ofProduct = new ConcurrencyLimiterOptions { PermitLimit = Math.Max(1, permits * 7 / 8), QueueLimit = all.QueueLimit };
         _clock = clock;
+        _admittedAt = clock.GetTimestamp();
         _all = new ConcurrencyLimiter(all);
         _byProduct = PartitionedRateLimiter.Create((string sku) => RateLimitPartition.GetConcurrencyLimiter(sku, _ => ofProduct));
     }
@@ -42,7 +50,7 @@ internal sealed class OrderLimiter : IHealthCheck, IDisposable
 
     /// <summary>Runs an order when it has its permits. Returns false if the order is refused instead.</summary>
     /// <param name="skus">The products of the order.</param>
-    /// <param name="placeAsync">Places the order, and returns true if it has succeeded.</param>
+    /// <param name="placeAsync">Places the order, and returns true if it has created a new one.</param>
     /// <param name="cancellationToken">The token that ends the wait.</param>
     public async Task<bool> TryRunAsync(IEnumerable<string> skus, Func<Task<bool>> placeAsync, CancellationToken cancellationToken)
     {
@@ -55,13 +63,21 @@ internal sealed class OrderLimiter : IHealthCheck, IDisposable
                 _refusedAt = _clock.GetTimestamp();
                 return false;
             }
+            _admittedAt = _clock.GetTimestamp();
+            var anotherWasQuick = _nextQuickOrder.Task;
             order = placeAsync();
-            await WaitUntilDoneOrOvertakenAsync(order);
+            if (await IsPlacedQuicklyAsync(order))
+            {
+                ReleaseStalledOrders();
+            }
+            await Task.WhenAny(order, anotherWasQuick);
         }
         finally
         {
             permits.ForEach(permit => permit.Dispose());
         }
+
+        // A stalled order is still running here.
         await order;
         return true;
     }
@@ -88,17 +104,7 @@ internal sealed class OrderLimiter : IHealthCheck, IDisposable
         using var waiting = CancellationTokenSource.CreateLinkedTokenSource(aborted, timeout.Token);
         try
         {
-            // Sorting keeps two orders from waiting for each other.
-            foreach (var sku in skus.Distinct().Order(StringComparer.Ordinal))
-            {
-                permits.Add(await _byProduct.AcquireAsync(sku, cancellationToken: waiting.Token));
-                if (!permits[^1].IsAcquired)
-                {
-                    return false;
-                }
-            }
-            permits.Add(await _all.AcquireAsync(cancellationToken: waiting.Token));
-            return permits[^1].IsAcquired;
+            return await TryAcquireProductsAsync(skus, permits, waiting.Token) && await TryAcquireCommonAsync(permits, waiting.Token);
         }
         catch (OperationCanceledException) when (!aborted.IsCancellationRequested)
         {
@@ -106,27 +112,39 @@ internal sealed class OrderLimiter : IHealthCheck, IDisposable
         }
     }
 
-    /// <summary>
-    /// Overload slows all orders down. So if a quick order overtakes a slow one, the slow one is waiting for a lock or a lost shard,
-    /// and no longer needs its permits.
-    /// </summary>
-    private async Task WaitUntilDoneOrOvertakenAsync(Task<bool> order)
+    /// <summary>Waits only for the busiest product, so that a basket holds no permit of its other products meanwhile.</summary>
+    private async Task<bool> TryAcquireProductsAsync(IEnumerable<string> skus, List<RateLimitLease> permits, CancellationToken waiting)
     {
-        var overtaken = _nextQuickOrder.Task;
-        Task running = order.WaitAsync(s_slowAfter, _clock);
-        await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!running.IsCompletedSuccessfully)
+        var busiestFirst = skus.Distinct().OrderBy(sku => _byProduct.GetStatistics(sku)!.CurrentAvailablePermits).ToList();
+        if (busiestFirst.Count == 0)
         {
-            await Task.WhenAny(order, overtaken);
-            return;
+            return true;
         }
+        var permit = await _byProduct.AcquireAsync(busiestFirst[0], cancellationToken: waiting);
+        permits.Add(permit);
+        permits.AddRange(busiestFirst.Skip(1).Select(sku => _byProduct.AttemptAcquire(sku)));
+        return permit.IsAcquired;
+    }
 
-        // An invalid order is quick even under overload.
-        var isPlaced = await order;
-        if (isPlaced)
-        {
-            var next = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            Interlocked.Exchange(ref _nextQuickOrder, next).SetResult();
-        }
+    private async Task<bool> TryAcquireCommonAsync(List<RateLimitLease> permits, CancellationToken waiting)
+    {
+        // Stalled orders may hold all permits. Only another order can reveal that, so one may pass the queue now and then.
+        var isProbe = _clock.GetElapsedTime(_admittedAt) >= s_slowAfter;
+        var permit = isProbe ? _all.AttemptAcquire() : await _all.AcquireAsync(cancellationToken: waiting);
+        permits.Add(permit);
+        return permit.IsAcquired || isProbe;
+    }
+
+    private async Task<bool> IsPlacedQuicklyAsync(Task<bool> order)
+    {
+        Task inTime = order.WaitAsync(s_slowAfter, _clock);
+        await inTime.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return inTime.IsCompletedSuccessfully && await order;
+    }
+
+    private void ReleaseStalledOrders()
+    {
+        var next = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Interlocked.Exchange(ref _nextQuickOrder, next).SetResult();
     }
 }

@@ -3,7 +3,6 @@ using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.WebDefaults;
 using Microsoft.AspNetCore.Authentication;
-using Microsoft.AspNetCore.Http.Metadata;
 using Microsoft.AspNetCore.Mvc;
 
 namespace AspireRedis.Orders.Placing;
@@ -20,6 +19,7 @@ internal static class PlaceOrderEndpoint
         routes.MapPost("/orders", PlaceAsync)
             .AllowAnonymous()
             .RequireRateLimiting("orders")
+            .WithMetadata(new UsesOrderLimiter())
             .RequireIdempotencyKey(key =>
             {
                 key.IsOptional = true;
@@ -50,7 +50,7 @@ internal static class PlaceOrderEndpoint
         [AllowedValues(null, "region", ErrorMessage = "Durability must be 'region' if it is present.")]
         string? durability,
         HttpContext http,
-        IIdempotentRequest request,
+        IIdempotentRequest idempotency,
         OrderPlacement placement,
         Pseudonyms pseudonyms,
         IRedisStore store)
@@ -72,20 +72,22 @@ internal static class PlaceOrderEndpoint
         var options = new TransactionOptions();
         if (durability is not null)
         {
-            // Without a standby region, this read fails before the request has reserved anything.
+            await RequireStandbyAsync(store);
             options.Durability = Durability.Region;
-            await store.TransactAsync(tx => tx.GetAsync<Order>("any"), options);
         }
 
         var holder = await pseudonyms.OfAsync(http.CallerName(), http.RequestAborted);
-        var order = new NewOrder(request.Id, body, holder, options.Durability);
-        return await placement.PlaceAsync(order, async change => await request.CommitAsync(change, options));
+        var order = new NewOrder(idempotency.Id, body, holder, options.Durability);
+        return await placement.PlaceAsync(order, async change => await idempotency.CommitAsync(change, options));
     }
 
-    private static bool IsOrder(HttpContext http)
+    /// <summary>Throws if the standby region cannot confirm a commit. Any transaction shows that, even one that only reads.</summary>
+    private static async Task RequireStandbyAsync(IRedisStore store)
     {
-        return http.GetEndpoint()?.Metadata.GetMetadata<IAcceptsMetadata>()?.RequestType == typeof(PlaceOrderRequest);
+        await store.TransactAsync(tx => tx.GetAsync<Order>("none"), new() { Durability = Durability.Region });
     }
+
+    private static bool IsOrder(HttpContext http) => http.GetEndpoint()?.Metadata.GetMetadata<UsesOrderLimiter>() is not null;
 
     private static async Task LimitAsync(HttpContext http, RequestDelegate next)
     {
@@ -100,15 +102,26 @@ internal static class PlaceOrderEndpoint
         async Task<bool> RunEndpointAsync()
         {
             await next(http);
-            return http.Response.StatusCode == StatusCodes.Status201Created;
+
+            // A refusal or a replayed response is quick even under overload.
+            var isReplayed = http.Response.Headers.ContainsKey("Idempotent-Replayed");
+            return http.Response.StatusCode == StatusCodes.Status201Created && !isReplayed;
         }
     }
 
     /// <summary>Gives each customer separate idempotency keys. Guests share theirs, so the library requires random keys.</summary>
     private static async ValueTask<string?> IdentifyAsync(HttpContext http)
     {
-        // A customer whose token has expired must get status 401 from the endpoint, even with a short idempotency key.
         var authentication = await http.AuthenticateAsync();
-        return authentication.Failure is null ? http.User.CustomerId() : Guid.NewGuid().ToString();
+        if (authentication.Failure is null)
+        {
+            return http.User.CustomerId();
+        }
+
+        // An expired token must get 401 from the endpoint. As a guest, its customer could get 400 for a short idempotency key.
+        var throwawayCaller = Guid.NewGuid().ToString();
+        return throwawayCaller;
     }
+
+    private sealed class UsesOrderLimiter;
 }

@@ -72,7 +72,7 @@ public sealed record PlaceOrderRequest(
 
 /// <summary>The response for a placed order.</summary>
 /// <param name="OrderId">The order ID.</param>
-/// <param name="Status">Always <c>placed</c>, so that a repeated request receives the same response.</param>
+/// <param name="Status"><c>placed</c>, unless the request was repeated after its idempotency key had expired.</param>
 /// <param name="Total">The order total.</param>
 /// <param name="Durability">The durability level that the order has reached: <c>memory</c>, <c>replica</c> or <c>region</c>.</param>
 public sealed record PlacedOrder(string OrderId, OrderStatus Status, decimal Total, string Durability);

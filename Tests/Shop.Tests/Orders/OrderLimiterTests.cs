@@ -71,6 +71,26 @@ public sealed class OrderLimiterTests : IDisposable
     }
 
     [Fact]
+    public async Task Order_passes_after_half_a_second_even_if_only_orders_for_a_lost_shard_came_before()
+    {
+        Stall(300, number => $"lost-{number}");
+
+        _clock.Advance(TimeSpan.FromSeconds(0.5));
+
+        Assert.True(await PlaceQuicklyAsync());
+    }
+
+    [Fact]
+    public async Task Baskets_that_wait_for_a_locked_product_do_not_delay_their_other_products()
+    {
+        Stall(100, _ => "sofa");
+        var baskets = Enumerable.Range(0, 100).Select(_ => PlaceAsync(_pause.Task, "lamp", "sofa")).ToList();
+
+        Assert.True(await PlaceQuicklyAsync());
+        Assert.DoesNotContain(baskets, basket => basket.IsCompleted);
+    }
+
+    [Fact]
     public async Task Lasting_overload_is_refused_after_ten_seconds_and_then_after_one()
     {
         Stall(_options.MaxConcurrency - 1, number => $"sku-{number}");
@@ -82,6 +102,7 @@ public sealed class OrderLimiterTests : IDisposable
             var waiting = PlaceQuicklyAsync();
             _clock.Advance(TimeSpan.FromSeconds(seconds));
             Assert.False(await waiting);
+            Stall(1, _ => "probe");
         }
 
         Assert.Equal(HealthStatus.Degraded, await HealthAsync());

@@ -95,7 +95,7 @@ internal sealed class CommitCall
             AddCondition("unchanged", [key], version);
         }
 
-        // One command reads the records of all commits in a call, but it copies their whole values.
+        // One MGET can check many records. It reads whole values instead of versions, so it is used only for small ones.
         if (Commit.ReadBytes <= MaxPrefetchedBytes && Commit.Records.Contains(key))
         {
             SmallRecords.Add(key);

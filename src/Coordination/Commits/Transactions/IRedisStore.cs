@@ -111,7 +111,7 @@ public interface IRedisStore
     /// <param name="cursor"><see cref="Page{T}.Next"/> of the previous page; null for the first page.</param>
     /// <param name="count">The maximum number of records, from 1 to 1,000.</param>
     /// <param name="descending">true to reverse the order.</param>
-    /// <param name="partition">The number of the only partition to read; null for all, which fails while any of their shards is down.</param>
+    /// <param name="partition">The number of one partition to read; null to read all, which needs all shards.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The ids and the records.</returns>
     /// <exception cref="ArgumentException">The index is not declared, or another argument is invalid.</exception>

@@ -9,7 +9,7 @@ internal sealed record CommitPartition(string Description, Func<Delivery, string
 
 /// <summary>
 /// Refuses a changed <see cref="CommitPartition"/>, because the instance would look for earlier marks in the wrong place. The
-/// first final commit stores the declaration beside its partition of the stream, so that it needs no other shard.
+/// first final commit in each partition of the stream stores the declaration there, so the check needs no other shard.
 /// Safe for concurrent use.
 /// </summary>
 internal sealed class CommitPartitions(RedisStore store, ConsumerGroupOptions options)

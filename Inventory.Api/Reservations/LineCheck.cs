@@ -7,7 +7,7 @@ namespace AspireRedis.Inventory.Reservations;
 internal enum Refusal
 {
     UnknownSku,
-    Differs,
+    QuantityDiffers,
     PriceChanged,
     OutOfStock,
     TooManyUnpaidItems,
@@ -15,10 +15,10 @@ internal enum Refusal
 }
 
 /// <summary>The outcome for one line, and the price of one item.</summary>
-internal sealed record Offer(ReservationLine Line, decimal UnitPrice, Refusal? Refusal = null)
+internal sealed record LineCheck(ReservationLine Line, decimal UnitPrice, Refusal? Refusal = null)
 {
     /// <summary>Gets the product whose stock has yet to be reserved; null if an earlier request has done so.</summary>
-    public Product? Product { get; init; }
+    public Product? ProductToReserve { get; init; }
 
     public bool IsRefused => Refusal is not null;
 }
