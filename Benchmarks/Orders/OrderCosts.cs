@@ -11,18 +11,25 @@ namespace AspireRedis.Benchmarks.Orders;
 internal sealed record OrderCosts(
     double Cpu, long Commands, long Memory, IReadOnlyDictionary<string, (long Calls, long Microseconds)> ByCommand)
 {
+    /// <summary>Gets the bytes that one primary has received.</summary>
+    public long InputBytes { get; private init; }
+
     public static async Task<OrderCosts> ReadAsync(IServer server)
     {
         var commands = (await server.InfoAsync("commandstats")).SelectMany(g => g)
             .ToDictionary(p => p.Key["cmdstat_".Length..], p => (Calls: Field(p.Value, "calls"), Microseconds: Field(p.Value, "usec")));
         var cpu = (await server.InfoAsync("cpu")).SelectMany(g => g).ToDictionary(p => p.Key, p => p.Value);
         var memory = (await server.InfoAsync("memory")).SelectMany(g => g).ToDictionary(p => p.Key, p => p.Value);
+        var stats = (await server.InfoAsync("stats")).SelectMany(g => g).ToDictionary(p => p.Key, p => p.Value);
         return new OrderCosts(
             double.Parse(cpu["used_cpu_user"], CultureInfo.InvariantCulture) + double.Parse(cpu["used_cpu_sys"], CultureInfo.InvariantCulture),
             // Leaves out the INFO commands of this benchmark.
             commands.Where(c => !c.Key.StartsWith("info", StringComparison.Ordinal)).Sum(c => c.Value.Calls),
             // Leaves out the buffers for replicas and clients, which have limits of their own.
-            Bytes("used_memory") - Bytes("mem_total_replication_buffers") - Bytes("mem_clients_normal"), commands);
+            Bytes("used_memory") - Bytes("mem_total_replication_buffers") - Bytes("mem_clients_normal"), commands)
+        {
+            InputBytes = long.Parse(stats["total_net_input_bytes"], CultureInfo.InvariantCulture),
+        };
 
         long Bytes(string name) => long.Parse(memory[name], CultureInfo.InvariantCulture);
     }

@@ -16,6 +16,9 @@ internal sealed record OrderRound(IReadOnlyList<double> Times, double PerSecond,
     /// <summary>The number of products that are ordered in turns.</summary>
     public const int Products = 20;
 
+    /// <summary>Gets the bytes that the primary has received.</summary>
+    public double RedisInputBytes { get; init; }
+
     /// <summary>Lets customers order for a given time, and waits until the shop has sent all mails.</summary>
     /// <param name="system">The services.</param>
     /// <param name="url">The endpoint for orders, either of the shop or of a service that sends no mails.</param>
@@ -35,6 +38,9 @@ internal sealed record OrderRound(IReadOnlyList<double> Times, double PerSecond,
         double orders = times.Count;
         return new OrderRound(times, orders / elapsed.TotalSeconds, (after.Cpu - before.Cpu) / orders * 1e6,
             (after.Commands - before.Commands) / orders, (after.Memory - before.Memory) / orders, after.Profile(before, times.Count),
-            [.. system.ServiceCosts().Zip(services, (now, then) => (now.Name, (now.Seconds - then.Seconds) / orders * 1e6))]);
+            [.. system.ServiceCosts().Zip(services, (now, then) => (now.Name, (now.Seconds - then.Seconds) / orders * 1e6))])
+        {
+            RedisInputBytes = (after.InputBytes - before.InputBytes) / orders,
+        };
     }
 }

@@ -9,16 +9,21 @@ internal static class Inventory
     {
         options.Listen("sales");
         options.HandleInBatches<OrderPlaced>(typeof(SalesHandler));
-        options.AddServiceClient(settings, "OrdersUrl");
+        options.Services.AddServiceClient(settings, "OrdersUrl");
         options.Services.AddHostedService<ReservationReaper>();
     }
 
-    public static void Map(WebApplication app) => app.MapPost("/reservations/{orderId}", ReserveAsync).RequireServiceKey(app.Configuration);
+    public static void Map(WebApplication app)
+    {
+        app.MapPost("/reservations/{orderId}", ReserveAsync).RequireServiceKey(app.Configuration);
+        app.MapPut("/products/{sku}", AddProductAsync).RequireServiceKey(app.Configuration);
+        app.MapGet("/products/{sku}", GetProductAsync);
+    }
 
     public static Task FinishAsync(this NpgsqlDataSource db, Guid[] orderIds, string outcome)
         => db.QueryAsync(_ => true, "select finish($1, $2)", orderIds, outcome);
 
-    /// <summary>Inventory has only three statements, so it saves the cost of EF Core.</summary>
+    /// <summary>Inventory has few statements, so it saves the cost of EF Core.</summary>
     public static async Task<List<T>> QueryAsync<T>(
         this NpgsqlDataSource db, Func<NpgsqlDataReader, T> read, string sql, params object[] values)
     {
@@ -33,6 +38,16 @@ internal static class Inventory
         // Waits for the commit, and throws if it fails.
         await reader.NextResultAsync();
         return rows;
+    }
+
+    private static async Task AddProductAsync(string sku, Product product, NpgsqlDataSource db)
+        => await db.QueryAsync(_ => true, "insert into products values ($1, $2, $3)", sku, product.Price, product.OnHand);
+
+    private static async Task<Product> GetProductAsync(string sku, NpgsqlDataSource db)
+    {
+        var rows = await db.QueryAsync(row => new Product(row.GetDecimal(0), row.GetInt64(1), row.GetInt64(2), row.GetInt64(3)),
+            "select price, on_hand, reserved, sold from products where sku = $1", sku);
+        return rows.Single();
     }
 
     private static async Task<IResult> ReserveAsync(Guid orderId, WantedLine[] lines, NpgsqlDataSource db)

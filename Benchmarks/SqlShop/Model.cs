@@ -21,6 +21,8 @@ public sealed record WantedLine(
     [property: Range(1, 1000)] int Quantity,
     decimal? ExpectedPrice = null);
 
+public sealed record Product(decimal Price, long OnHand, long Reserved = 0, long Sold = 0);
+
 public sealed record OrderLine(string Sku, int Quantity, decimal Price);
 
 public sealed record OrderPlaced(Guid OrderId, string UserId, decimal Total, IReadOnlyList<OrderLine> Lines);

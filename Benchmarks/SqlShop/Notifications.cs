@@ -23,22 +23,9 @@ public static class MailHandler
         var ids = message.Emails.Select(email => email.OrderId).ToArray();
         var addresses = await db.Orders.Where(o => ids.Contains(o.Id) && o.MailedAt == null).Select(o => new { o.Id, o.Email })
             .ToDictionaryAsync(o => o.Id, o => o.Email);
-        var (sent, failures) = (new ConcurrentQueue<Guid>(), new ConcurrentQueue<Exception>());
-        await Parallel.ForEachAsync(message.Emails.Where(email => addresses.ContainsKey(email.OrderId)),
-            new ParallelOptions { MaxDegreeOfParallelism = 32 }, async (email, _) =>
-            {
-                try
-                {
-                    await folder.SendAsync(email, addresses[email.OrderId]);
-                    sent.Enqueue(email.OrderId);
-                }
-                catch (Exception e)
-                {
-                    failures.Enqueue(e);
-                }
-            });
-        await db.Database.ExecuteSqlAsync($"update orders set mailed_at = now() where id = any ({sent.ToArray()})");
-        if (!failures.IsEmpty)
+        var (sent, failures) = await folder.SendAllAsync(message, addresses);
+        await db.Database.ExecuteSqlAsync($"update orders set mailed_at = now() where id = any ({sent})");
+        if (failures.Length > 0)
         {
             // The message is handled again, but without the emails that were sent.
             throw new AggregateException(failures);
@@ -51,7 +38,27 @@ public sealed class PickupFolder(string folder)
 {
     private readonly FormatOptions _format = new() { NewLineFormat = NewLineFormat.Dos, EnsureNewLine = true };
 
-    public async Task SendAsync(Email email, string address)
+    /// <summary>Sends the emails of the orders that have an address.</summary>
+    public async Task<(Guid[] Sent, Exception[] Failures)> SendAllAsync(EmailsRequested message, Dictionary<Guid, string> addresses)
+    {
+        var (sent, failures) = (new ConcurrentQueue<Guid>(), new ConcurrentQueue<Exception>());
+        await Parallel.ForEachAsync(message.Emails.Where(email => addresses.ContainsKey(email.OrderId)),
+            new ParallelOptions { MaxDegreeOfParallelism = 32 }, async (email, _) =>
+            {
+                try
+                {
+                    await SendAsync(email, addresses[email.OrderId]);
+                    sent.Enqueue(email.OrderId);
+                }
+                catch (Exception e)
+                {
+                    failures.Enqueue(e);
+                }
+            });
+        return ([.. sent], [.. failures]);
+    }
+
+    private async Task SendAsync(Email email, string address)
     {
         var id = $"{email.OrderId:N}";
         using var mail = new MimeMessage

@@ -21,8 +21,13 @@ internal static class Orders
         options.PublishMessage<OrderRejected>().ToPostgresqlQueue("sales");
         options.PublishMessage<EmailsRequested>().ToPostgresqlQueue("mails");
         options.HandleInBatches<OrderPlaced>(typeof(PaymentHandler));
-        options.AddServiceClient(settings, "InventoryUrl");
-        options.Services.AddRateLimiter(limits => limits.AddTokenBucketLimiter("orders",
+        AddHttpServices(options.Services, settings);
+    }
+
+    public static void AddHttpServices(IServiceCollection services, IConfiguration settings)
+    {
+        services.AddServiceClient(settings, "InventoryUrl");
+        services.AddRateLimiter(limits => limits.AddTokenBucketLimiter("orders",
             bucket => (bucket.TokenLimit, bucket.TokensPerPeriod, bucket.ReplenishmentPeriod)
                 = (1_000_000, 1_000_000, TimeSpan.FromSeconds(1))));
     }
@@ -34,29 +39,43 @@ internal static class Orders
         app.MapPut("/orders/{id}/closure", CloseAsync).RequireServiceKey(app.Configuration);
     }
 
+    // Requests with the same key get the same order ID, so the primary key allows only one order.
+    public static (Guid Id, Guid? Hash) Identify(PlaceOrder request, string? key)
+        => key is null ? (Guid.CreateVersion7(), null) : (Hash(new[] { request.UserId, key }), Hash(request));
+
+    public static async Task<(Order? Order, ProblemDetails? Refusal)> ReserveAsync(
+        HttpClient inventory, PlaceOrder request, Guid id, Guid? hash)
+    {
+        using var body = new ByteArrayContent(JsonSerializer.SerializeToUtf8Bytes(request.Lines, JsonSerializerOptions.Web));
+        body.Headers.ContentType = new("application/json");
+        using var reserved = await inventory.PostAsync($"/reservations/{id}", body);
+        if ((int)reserved.StatusCode is 409 or 422)
+        {
+            return (null, await reserved.Content.ReadFromJsonAsync<ProblemDetails>());
+        }
+        var lines = (await reserved.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<OrderLine[]>())!;
+        var total = lines.Sum(line => line.Quantity * line.Price);
+        return (new Order(id, "placed", request.UserId, request.Email, lines, total, hash), null);
+    }
+
     private static async Task<IResult> PlaceAsync(
         PlaceOrder request, [FromHeader(Name = "Idempotency-Key")] string? key, HttpClient inventory, IDbContextOutbox<ShopDb> outbox)
     {
-        // Requests with the same key get the same order ID, so the primary key allows only one order.
-        var (id, hash) = key is null ? (Guid.CreateVersion7(), (Guid?)null) : (Hash(new[] { request.UserId, key }), Hash(request));
+        var (id, hash) = Identify(request, key);
         var db = outbox.DbContext;
         if (key is not null && await db.Orders.FindAsync(id) is { } earlier)
         {
             return Answer(earlier, hash);
         }
 
-        using var body = new ByteArrayContent(JsonSerializer.SerializeToUtf8Bytes(request.Lines, JsonSerializerOptions.Web));
-        body.Headers.ContentType = new("application/json");
-        using var reserved = await inventory.PostAsync($"/reservations/{id}", body);
-        if ((int)reserved.StatusCode is 409 or 422)
+        var (order, refusal) = await ReserveAsync(inventory, request, id, hash);
+        if (order is null)
         {
-            return Results.Problem((await reserved.Content.ReadFromJsonAsync<ProblemDetails>())!);
+            return Results.Problem(refusal!);
         }
-        var lines = (await reserved.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<OrderLine[]>())!;
 
-        var order = new Order(id, "placed", request.UserId, request.Email, lines, lines.Sum(line => line.Quantity * line.Price), hash);
         db.Orders.Add(order);
-        await outbox.PublishAsync(new OrderPlaced(id, order.UserId, order.Total, lines));
+        await outbox.PublishAsync(new OrderPlaced(id, order.UserId, order.Total, order.Lines));
         try
         {
             await db.SaveChangesAsync();
@@ -77,7 +96,7 @@ internal static class Orders
         return await db.Orders.AnyAsync(o => o.Id == id && (o.Status == "closed" || o.Status == "rejected"));
     }
 
-    private static IResult Answer(Order order, Guid? hash)
+    public static IResult Answer(Order order, Guid? hash)
         => order.Status == "closed" ? Results.Problem("The reservation has ended. Order again with a new key.", statusCode: 409)
             : order.RequestHash != hash ? Results.Problem("This key was already used for another order.", statusCode: 422)
             : Results.Created($"/orders/{order.Id:N}", new { OrderId = $"{order.Id:N}", Status = "placed", order.Total });
@@ -105,6 +124,6 @@ public static class PaymentHandler
         ];
     }
 
-    private static Email EmailOf(Order order) => new(order.Id, $"Your order {order.Id:N} is {order.Status}",
+    public static Email EmailOf(Order order) => new(order.Id, $"Your order {order.Id:N} is {order.Status}",
         string.Concat(order.Lines.Select(line => $"{line.Quantity} x {line.Sku} at {line.Price}\n")) + $"\nTotal: {order.Total}\n");
 }

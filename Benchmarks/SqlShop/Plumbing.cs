@@ -7,27 +7,27 @@ namespace SqlShop;
 
 internal static class Plumbing
 {
-    // The same as the Redis shop's Consumer:BatchDelay.
-    private static readonly TimeSpan s_delay = TimeSpan.FromMilliseconds(100);
+    // The twin has the same delay, and so have the payments and emails of the whole shop.
+    public static readonly TimeSpan BatchDelay = TimeSpan.FromMilliseconds(100);
 
     public static void Listen(this WolverineOptions options, string queue)
-        => options.ListenToPostgresqlQueue(queue).PollingInterval(s_delay).MaximumMessagesToReceive(500).UseDurableInbox();
+        => options.ListenToPostgresqlQueue(queue).PollingInterval(BatchDelay).MaximumMessagesToReceive(500).UseDurableInbox();
 
     public static void HandleInBatches<TMessage>(this WolverineOptions options, Type handler)
     {
         options.Discovery.IncludeType(handler);
-        options.BatchMessagesOf<TMessage>(batch => (batch.BatchSize, batch.TriggerTime) = (100, s_delay));
+        options.BatchMessagesOf<TMessage>(batch => (batch.BatchSize, batch.TriggerTime) = (100, BatchDelay));
     }
 
     /// <summary>Adds the HTTP client for the other service, with retries and timeouts.</summary>
-    public static void AddServiceClient(this WolverineOptions options, IConfiguration settings, string urlSetting)
+    public static void AddServiceClient(this IServiceCollection services, IConfiguration settings, string urlSetting)
     {
-        options.Services.AddHttpClient(urlSetting, http =>
+        services.AddHttpClient(urlSetting, http =>
         {
             http.BaseAddress = new Uri(settings[urlSetting]!);
             http.DefaultRequestHeaders.Authorization = new("Bearer", settings["ServiceKey"]);
         }).RemoveAllLoggers().AddStandardResilienceHandler();
-        options.Services.AddSingleton(services => services.GetRequiredService<IHttpClientFactory>().CreateClient(urlSetting));
+        services.AddSingleton(provider => provider.GetRequiredService<IHttpClientFactory>().CreateClient(urlSetting));
     }
 
     public static void RequireServiceKey(this RouteHandlerBuilder endpoint, IConfiguration settings)

@@ -1,9 +1,11 @@
 // The shop without Redis. Usage: SqlShop inventory|orders|notifications|chain|outbox|processes --urls URL
-// The roles outbox-redis and processes-redis are our sides. They are here so that both sides share their host and their data.
+// The roles with the suffix -redis do the same work with our library. They are here so that both sides
+// share their host and their data.
 // Settings: ConnectionStrings:shop, ServiceKey, InventoryUrl, OrdersUrl, PickupFolder.
 using Microsoft.EntityFrameworkCore;
 using Npgsql;
 using SqlShop;
+using SqlShop.Twin;
 using Wolverine;
 using Wolverine.EntityFrameworkCore;
 using Wolverine.ErrorHandling;
@@ -15,6 +17,9 @@ var role = args[0];
     "inventory" => (Inventory.Configure, Inventory.Map),
     "orders" => (Orders.Configure, Orders.Map),
     "notifications" => (Notifications.Configure, _ => { }),
+    "inventory-redis" => ((_, _) => { }, TwinInventory.Map),
+    "orders-redis" => ((_, _) => { }, TwinOrders.Map),
+    "notifications-redis" => ((_, _) => { }, _ => { }),
     "chain" => (Chain.Configure, Chain.Map),
     "outbox" => (Outbox.ConfigureWolverine, Outbox.MapWolverine),
     "outbox-redis" => ((_, _) => { }, Outbox.MapRedis),
@@ -38,6 +43,10 @@ if (role == "outbox-redis")
 else if (role == "processes-redis")
 {
     Processes.ConfigureRedis(builder.Services);
+}
+else if (role.EndsWith("-redis", StringComparison.Ordinal))
+{
+    TwinShop.Configure(role, builder.Services, builder.Configuration);
 }
 else
 {
