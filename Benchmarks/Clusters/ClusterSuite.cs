@@ -51,20 +51,22 @@ internal sealed class ClusterSuite : ISuite
         ];
         measurements.AddRange(await OrdersAsync(rounds, TimeSpan.FromSeconds(quick ? 4 : 10)));
         var others = new List<double>();
-        var killed = new List<double>();
-        var frozen = new List<double>();
+        List<(double Ours, double Peer)> killed = [];
+        List<(double Ours, double Peer)> frozen = [];
         for (var round = 0; round < rounds; round++)
         {
-            killed.Add((await FailOverAsync(
-                cluster, many, round, others, primary => cluster[primary].Kill(), primary => cluster[primary].StartAsync())).Excess);
-            frozen.Add((await FailOverAsync(cluster, many, round + 1, others, primary => cluster[primary].Freeze(), async primary =>
+            killed.Add(await FailOverAsync(
+                cluster, many, round, others, primary => cluster[primary].Kill(), primary => cluster[primary].StartAsync()));
+            frozen.Add(await FailOverAsync(cluster, many, round + 1, others, primary => cluster[primary].Freeze(), async primary =>
             {
                 await Task.Delay(s_frozen - s_calm);
                 cluster[primary].Thaw();
-            })).Excess);
+            }));
         }
-        measurements.Add(new("cluster.blackout_excess.p50.ms", Statistics.Median(killed), "ms", "at most 120"));
-        measurements.Add(new("cluster.frozen_excess.p50.ms", Statistics.Median(frozen), "ms", "at most 150"));
+        measurements.Add(new("cluster.blackout_excess.p50.ms", Statistics.Median(killed.Select(time => time.Ours)), "ms", "at most 120"));
+        measurements.Add(new("cluster.blackout_excess.peer.p50.ms", Statistics.Median(killed.Select(time => time.Peer)), "ms", ""));
+        measurements.Add(new("cluster.frozen_excess.p50.ms", Statistics.Median(frozen.Select(time => time.Ours)), "ms", "at most 150"));
+        measurements.Add(new("cluster.frozen_excess.peer.p50.ms", Statistics.Median(frozen.Select(time => time.Peer)), "ms", ""));
         measurements.Add(new("cluster.other_shards.max.ms", others.Max(), "ms", "at most 80"));
         measurements.AddRange(await SwitchOverAsync(cluster, writer, rounds));
         measurements.AddRange(await ReshardAsync(cluster, writer));
@@ -166,10 +168,10 @@ internal sealed class ClusterSuite : ISuite
     }
 
     /// <summary>
-    /// Returns the outage in milliseconds: the time from the loss of a primary to the next successful write. Also returns how much of this
-    /// time passed after the new primary started to accept writes.
+    /// Returns the milliseconds from the promotion of a replica to the next successful write: for our routing, and for the cluster mode
+    /// of StackExchange.Redis in the same failover. The latter checks the topology each second, instead of its default of each minute.
     /// </summary>
-    private static async Task<(double Blackout, double Excess)> FailOverAsync(
+    private static async Task<(double Ours, double Peer)> FailOverAsync(
         LocalCluster cluster, RedisDeployment deployment, int shard, List<double> others, Action<RedisNode> hurt,
         Func<RedisNode, Task> healAsync)
     {
@@ -178,6 +180,8 @@ internal sealed class ClusterSuite : ISuite
         var primary = await cluster.PrimaryOfAsync(slot);
         var replica = cluster.Topology.Nodes.First(
             n => n != primary && RedisClusterTopology.ShardOf(n) == RedisClusterTopology.ShardOf(primary));
+        await using var peer = await ConnectionMultiplexer.ConnectAsync($"{cluster.Topology.PlainConnectionString},configCheckSeconds=1");
+        await using var ofPeer = WriteLoad.Start(PerSecond, id => peer.GetDatabase().SetAddAsync(key, id));
         await using var load = WriteLoad.Start(PerSecond, id => deployment.EvaluateAsync(Scripts.Add, [key], [id]));
         await using var beside = WriteLoad.Start(PerSecond / 4, id => deployment.EvaluateAsync(Scripts.Add, [other], [id]));
         await Task.Delay(s_calm);
@@ -188,6 +192,8 @@ internal sealed class ClusterSuite : ISuite
         await Task.Delay(s_calm);
         await load.StopAsync();
         await beside.StopAsync();
+        var firstOfPeer = await ofPeer.FirstSuccessAsync(accepts, 3 * s_bound);
+        await ofPeer.StopAsync();
         await healAsync(primary);
         await cluster.WaitUntilCompleteAsync();
         others.Add(beside.Samples.Max(s => s.Milliseconds));
@@ -195,7 +201,9 @@ internal sealed class ClusterSuite : ISuite
             Stopwatch.GetElapsedTime(accepts, first.Ended).TotalMilliseconds);
         Console.WriteLine($"  {primary.Name} lost: a write after {blackout:0} ms, {excess:0} ms after {replica.Name} accepts, "
             + $"{load.Samples.Count(s => s.Failed)} failed; another shard's longest {others[^1]:0} ms");
-        return (blackout, excess);
+        var peerExcess = Stopwatch.GetElapsedTime(accepts, firstOfPeer.Ended).TotalMilliseconds;
+        Console.WriteLine($"    StackExchange.Redis: {peerExcess:0} ms after the promotion, {ofPeer.Samples.Count(s => s.Failed)} failed");
+        return (excess, peerExcess);
     }
 
     /// <summary>Returns the time at which a node starts to accept writes.</summary>

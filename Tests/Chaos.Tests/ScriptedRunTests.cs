@@ -149,11 +149,8 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
         var root = Environment.GetEnvironmentVariable("REDIS_TEMP_DIRECTORY");
         var path = root is null ? directory.Path : Directory.CreateDirectory(Path.Combine(root, $"chaos-{Guid.NewGuid():N}")).FullName;
         var topology = partitions > 1 ? ShopTopology.Cluster : ShopTopology.Sentinel;
-
-        // At the default rate, the shop on a cluster uses two cores fully, which leaves no capacity for the backlog of a fault.
-        var rate = topology == ShopTopology.Cluster ? Customers.DefaultRate / 2 : Customers.DefaultRate;
         var result = await ChaosRun.RunAsync(
-            plan, Seed, rate, durability, partitions, topology, path, new Silent(), CancellationToken.None, fsync: fsync);
+            plan, Seed, Customers.DefaultRate, durability, partitions, topology, path, new Silent(), CancellationToken.None, fsync: fsync);
         using var table = new StringWriter();
         Report.ResultTable.Write(table, result);
         output.WriteLine(table.ToString());

@@ -45,7 +45,8 @@ static Task<int> RunAsync(ChaosOptions options) => KeptDirectory.RunAsync("aspir
     }
     Console.WriteLine();
     Console.WriteLine(result.Violations.Count == 0
-        ? $"No violations with {result.Faults.Count} faults, {result.Acknowledgements.Count} acknowledged orders."
+        ? $"No violations with {result.Faults.Count} faults, {result.Acknowledgements.Count} acknowledged orders. "
+            + $"The longest time without an order was {result.Faults.Max(fault => fault.Silence).TotalSeconds:0.0} s."
         : $"{result.Violations.Count} violations. To repeat the faults, use --seed {options.Seed}. Data and logs are kept in {directory}");
     return result.Violations.Count == 0;
 });

@@ -1,9 +1,7 @@
-using System.Diagnostics;
 using System.Text.RegularExpressions;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Playwright;
-using StackExchange.Redis;
 using Xunit.Abstractions;
 using static AspireRedis.Pages.Tests.Support.PageHost;
 using static Microsoft.Playwright.Assertions;
@@ -16,7 +14,8 @@ namespace AspireRedis.Pages.Tests;
 public sealed class ScaleTests(ClusterFixture redis, Chromium chromium, ITestOutputHelper output)
     : IClassFixture<ClusterFixture>, IClassFixture<Chromium>
 {
-    private static readonly TimeSpan s_limit = TimeSpan.FromMilliseconds(10);
+    // Redis runs no other command meanwhile. It reads this many entries in a few milliseconds.
+    private const int MaxEntriesPerCall = 2_500;
 
     // Adds 2,500 events, 250 dead letters, 250 timers and 250 other keys.
     private static readonly RedisScript s_fill = RedisScript.FromText("fill", """
@@ -37,18 +36,12 @@ public sealed class ScaleTests(ClusterFixture redis, Chromium chromium, ITestOut
         """);
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Operator_page_sends_no_slow_Redis_command_and_its_search_can_be_cancelled()
+    public async Task Operator_page_reads_few_entries_in_each_call_and_its_search_can_be_cancelled()
     {
         await using var host = await StartAsync(redis.ConnectionString);
         await FillAsync(host);
-        await using var admin = await ConnectionMultiplexer.ConnectAsync(AdminOptions());
-        var servers = admin.GetServers().Where(server => !server.IsReplica).ToList();
-        await Task.WhenAll(servers.SelectMany(server => new[]
-        {
-            server.ConfigSetAsync("slowlog-log-slower-than", 100), server.ConfigSetAsync("slowlog-max-len", 100_000),
-        }));
 
-        await MeasureAsync("Opening each view", servers, async () =>
+        await MeasureAsync("Opening each view", async () =>
         {
             await using var tab = await OpenPage.SignInAsync(chromium, host);
             await tab.ShowsAsync("100,000 dead letters");
@@ -68,7 +61,7 @@ public sealed class ScaleTests(ClusterFixture redis, Chromium chromium, ITestOut
                 await tab.ShowsAsync(text);
             }
         });
-        await MeasureAsync("Searching everything", servers, async () =>
+        await MeasureAsync("Searching everything", async () =>
         {
             await using var tab = await OpenPage.SignInAsync(chromium, host);
             await tab.Page.GotoAsync($"{host.Url}operations/#events?group=archive&search=orderId%3Dorder-399-2499");
@@ -100,69 +93,13 @@ public sealed class ScaleTests(ClusterFixture redis, Chromium chromium, ITestOut
         Assert.True(await groups.DescribeAsync(Mails, "archive") is { Lag: 980_000, Pending: 10_000, DeadLetters: 100_000 });
     }
 
-    private ConfigurationOptions AdminOptions()
+    private async Task MeasureAsync(string what, Func<Task> workAsync)
     {
-        var options = ConfigurationOptions.Parse(redis.ConnectionString, ignoreUnknown: true);
-        options.AllowAdmin = true;
-        return options;
-    }
-
-    /// <summary>
-    /// The slow log includes the time for which a busy machine suspends Redis, and among thousands of commands, some are suspended in
-    /// both runs. A command therefore counts as slow only if it is also slow when it is repeated without the browser.
-    /// </summary>
-    private async Task MeasureAsync(string what, List<IServer> servers, Func<Task> workAsync)
-    {
-        var first = await FindSlowCommandsAsync(servers, workAsync);
-        var second = await FindSlowCommandsAsync(servers, workAsync);
-        var suspects = first.IntersectBy(second.Select(command => command.Text), command => command.Text).ToList();
-        output.WriteLine($"{what}: {first.Count} and {second.Count} commands were slow, {suspects.Count} of them in both runs.");
-        foreach (var suspect in suspects)
-        {
-            var fastest = await RepeatAsync(suspect);
-            var result = $"{what}: {suspect.Text} takes {fastest.TotalMilliseconds:0.0} ms.";
-            output.WriteLine(result);
-            Assert.True(fastest <= s_limit, result);
-        }
-    }
-
-    private static async Task<List<LoggedCommand>> FindSlowCommandsAsync(List<IServer> servers, Func<Task> workAsync)
-    {
-        await Task.WhenAll(servers.Select(server => server.SlowlogResetAsync()));
+        var monitors = await Task.WhenAll(redis.Cluster.Topology.Primaries.Select(node => ReadMonitor.StartAsync(node.Port)));
         await workAsync();
 
-        List<LoggedCommand> log = [];
-        foreach (var server in servers)
-        {
-            var entries = await server.SlowlogGetAsync(100_000);
-            log.AddRange(entries.Select(entry => new LoggedCommand(server, entry)));
-        }
-
-        log.RemoveAll(command => command.Text.StartsWith("SLOWLOG", StringComparison.OrdinalIgnoreCase));
-        Assert.NotEmpty(log);
-        return [.. log.GroupBy(command => command.Text)
-            .Where(same => same.All(command => command.Entry.Duration > s_limit))
-            .Select(same => same.First())];
-    }
-
-    /// <summary>Sends a command 20 times, and returns the shortest round trip.</summary>
-    private static async Task<TimeSpan> RepeatAsync(LoggedCommand command)
-    {
-        var name = command.Entry.Arguments[0].ToString();
-        object[] arguments = [.. command.Entry.Arguments.Skip(1)];
-        List<TimeSpan> times = [];
-        for (var i = 0; i < 20; i++)
-        {
-            var started = Stopwatch.GetTimestamp();
-            await command.Server.ExecuteAsync(database: 0, name, arguments);
-            times.Add(Stopwatch.GetElapsedTime(started));
-        }
-
-        return times.Min();
-    }
-
-    private sealed record LoggedCommand(IServer Server, CommandTrace Entry)
-    {
-        public string Text { get; } = string.Join(' ', Entry.Arguments);
+        var largest = (await Task.WhenAll(monitors.Select(monitor => monitor.StopAsync()))).MaxBy(call => call.Entries);
+        output.WriteLine($"{what}: {largest}");
+        Assert.True(largest.Entries is > 10 and <= MaxEntriesPerCall, $"{what}: {largest}");
     }
 }

@@ -71,15 +71,13 @@ internal sealed class BadDayRun(LocalRedis redis, LocalShop shop, MailServer mai
         var buying = customers.RunAsync(closing.Token);
         var pages = Task.WhenAll(shop.Orders.Select(orders => KeepPageOpenAsync(orders, closing.Token)));
         await Task.Delay(s_sample, stopping);
-        Console.WriteLine($"With {usualRate} customers per second, the median order takes {await MeasureLatencyAsync():0} ms.");
+        var usualLatency = await MeasureLatencyAsync();
+        Console.WriteLine($"With {usualRate} customers per second, the median order takes {usualLatency:0} ms.");
 
         Console.WriteLine("The mail server goes down.");
         mail.Stop();
         await UpdateServicesAsync();
-
-        // All programs share one machine, so the failing emails and the new processes cost the orders some time.
-        var usualLatency = await MeasureLatencyAsync();
-        Console.WriteLine($"Before the overload, the median order takes {usualLatency:0} ms.");
+        Console.WriteLine($"Before the overload, the median order takes {await MeasureLatencyAsync():0} ms.");
         await OverloadAsync(customers, capacity);
 
         customers.Rate = usualRate;
@@ -94,7 +92,8 @@ internal sealed class BadDayRun(LocalRedis redis, LocalShop shop, MailServer mai
         await Task.WhenAll(buying, pages);
         await CheckResultAsync();
         _findings.Take(20).ToList().ForEach(Console.WriteLine);
-        Console.WriteLine(_findings.Count == 0 ? "The day has done no harm." : $"{_findings.Count} findings.");
+        var summary = $"No harm to {_history.Acknowledged} orders, with up to {(int)(3 * capacity)} customers per second.";
+        Console.WriteLine(_findings.Count == 0 ? summary : $"{_findings.Count} findings.");
         return _findings.Count == 0;
     }
 

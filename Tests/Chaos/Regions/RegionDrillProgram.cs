@@ -16,6 +16,7 @@ internal static class RegionDrillProgram
                 Console.Error.WriteLine($"Backup of {options.BackupOrders} orders, seed {options.Seed}; data and logs in {directory}");
                 var backup = await BackupDrill.RunAsync(options, directory, Console.Error, stopping);
                 await WriteAsync(options, backup.Json(), stopping);
+                Console.Error.WriteLine($"{backup.Orders} orders were restored in {backup.RestoreS:0.0} s, with {backup.Violations.Count} violations.");
                 return backup.IsGood;
             }
             if (options.Faults > 0)
@@ -23,11 +24,14 @@ internal static class RegionDrillProgram
                 Console.Error.WriteLine($"{options.Faults} faults, seed {options.Seed}, {options.Rate} customers per second; data and logs in {directory}");
                 var faults = await RegionFaultDrill.RunAsync(options, directory, Console.Error, stopping);
                 await WriteAsync(options, faults.Json(options), stopping);
+                Console.Error.WriteLine($"{faults.Acknowledged} orders, {faults.Violations.Count} violations. "
+                    + $"Lost regions had not replicated {faults.Faults.Sum(fault => fault.Lost)} orders.");
                 return Judged(faults.IsGood);
             }
             Console.Error.WriteLine($"{options.Switches} switches, {options.Promotions} losses, seed {options.Seed}, {options.Rate} customers per second; data and logs in {directory}");
             var result = await RegionDrill.RunAsync(options, directory, Console.Error, stopping);
             await WriteAsync(options, result.Json(options), stopping);
+            Console.Error.WriteLine(result.Summarize());
             return Judged(result.IsGood);
 
             bool Judged(bool isGood)

@@ -40,6 +40,14 @@ internal sealed partial record RegionDrillResult(
     public bool IsGood => Violations.Count == 0 && Losses.All(l => l is { LostBeyondLag: 0, LostInBoth: 0, StaleAccepted: 0, IsBack: true })
         && Switches.All(s => s is { Lost: 0, Failed: 0 });
 
+    public string Summarize()
+    {
+        var slowestOrder = Switches.Select(s => s.LongestOrder.TotalSeconds).DefaultIfEmpty().Max();
+        var longestTakeover = Losses.Max(loss => loss.Rto?.TotalSeconds) ?? 0;
+        return $"{Acknowledged} orders. Switches: {Switches.Sum(s => s.Failed)} failed requests, slowest order {slowestOrder:0.0} s. "
+            + $"Lost regions: takeover within {longestTakeover:0.0} s, {Losses.Sum(loss => loss.LostOrders)} orders not replicated.";
+    }
+
     public string Json(RegionDrillOptions options)
     {
         var automatic = Losses.Where(l => l.IsAutomatic).Select(l => l.Rto?.TotalSeconds).OfType<double>().Order().ToList();

@@ -40,8 +40,9 @@ internal sealed record SoakResult(
         {
             output.WriteLine($"{count,10} x {kind}");
         }
+        var heaps = Trends.Where(trend => trend.Quantity == Quantity.LiveHeap).Select(heap => $"{heap.Of} {heap.First:0.0} to {heap.Last:0.0}");
         output.WriteLine(string.Create(CultureInfo.InvariantCulture,
-            $"\n{Chaos.Acknowledgements.Count} orders, {OrdersPerSecond:0.0} per second, with {Chaos.Faults.Count} faults"));
+            $"\n{Chaos.Acknowledgements.Count} orders, {OrdersPerSecond:0.0} per second, with {Chaos.Faults.Count} faults. Live heap in MiB: {string.Join(", ", heaps)}."));
         foreach (var finding in Findings)
         {
             output.WriteLine($"PROBLEM  {finding}");

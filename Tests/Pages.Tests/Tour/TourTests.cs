@@ -105,7 +105,8 @@ public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : ICl
         Assert.Contains("succeeded", await outcome.InnerTextAsync(), StringComparison.Ordinal);
         await dashboard.CloseAsync();
 
-        // The dashboard loses a click on a row that it is drawing again.
+        // Aspire's dashboard loses a click on a row that it is drawing again, and has no signal for that. Only the opening of its menu
+        // is repeated. Our command runs once, and must succeed.
         async Task OpenMenuAsync()
         {
             const int Patience = 5000;
@@ -149,12 +150,6 @@ public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : ICl
     private async Task AssertIdleAsync(RunningShop shop, int maxRate)
     {
         var rate = await shop.MeasureCommandRateAsync();
-        if (rate > maxRate)
-        {
-            // The first sample includes the work after the start, such as the first run of each job.
-            rate = await shop.MeasureCommandRateAsync();
-        }
-
         output.WriteLine($"The idle shop sends {rate:0} commands per second.");
         Assert.InRange(rate, 1, maxRate);
     }

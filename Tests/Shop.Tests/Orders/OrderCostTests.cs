@@ -52,7 +52,8 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
     [Fact]
     public async Task Single_order_uses_a_bounded_number_of_commands()
     {
-        // Concurrent orders share commands. How many depends on the speed of the machine, so a benchmark measures that.
+        // Concurrent orders share commands. How many depends on the speed of the machine, so orders.sql.c16.redis_commands
+        // in the benchmark measures that. A single order pays for each call of each consumer alone, and needs about 280 commands.
         var sku = await _shop.NewProductAsync(stock: 100);
         await PlaceManyAsync(sku, 1);
         Dictionary<string, double> fewest = [];
@@ -72,26 +73,30 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         string[] sentByTest = ["info", "xinfo|groups", "xpending", "xrevrange"];
         var ofOrder = fewest.Where(command => !sentByTest.Contains(command.Key)).ToDictionary();
         output.WriteLine($"{ofOrder.Values.Sum()} commands: {string.Join(' ', ofOrder.Where(command => command.Value > 0))}");
-        Assert.InRange(ofOrder.Values.Sum(), 1, 320);
+        Assert.InRange(ofOrder.Values.Sum(), 1, 290);
     }
 
     [Fact]
-    public async Task Paid_order_uses_2000_bytes_after_an_hour_and_1100_bytes_permanently()
+    public async Task Paid_order_uses_2000_bytes_after_an_hour_and_900_bytes_permanently()
     {
         const int Count = 200;
         var sku = await _shop.NewProductAsync(stock: 1000);
         await PlaceManyAsync(sku, 1);
         var before = await MeasureAsync();
 
-        await PlaceManyAsync(sku, Count);
+        // Each batch of paid orders leaves one sales event. With a backlog, their number does not depend on the speed of the machine.
+        var groups = _shop.InventoryInstance.Get<IConsumerGroups>();
+        await groups.PauseAsync("events:order-paid", "stock");
+        await OrderAsync(sku, Count);
+        await groups.ResumeAsync("events:order-paid", "stock");
+        await _shop.WaitUntilSettledAsync();
 
         var after = await MeasureAsync();
         var added = after.ToDictionary(kind => kind.Key, kind => (kind.Value - before.GetValueOrDefault(kind.Key)) / Count);
         output.WriteLine(string.Join('\n', added.Where(kind => kind.Value > 0).Select(kind => $"{kind.Key}: {kind.Value}")));
         Assert.InRange(added.Where(kind => kind.Key.Lifetime > s_hour).Sum(kind => kind.Value), 1, 2000);
         var permanent = added.Where(kind => kind.Key.Lifetime > TimeSpan.FromDays(1)).ToList();
-        Assert.InRange(permanent.Sum(kind => kind.Value), 1, 1100);
-        // A faster machine settles more orders with one sales event, so the tighter limit leaves those events out.
+        Assert.InRange(permanent.Sum(kind => kind.Value), 1, 900);
         Assert.InRange(permanent.Where(kind => kind.Key.Name != ShopSystem.Sales).Sum(kind => kind.Value), 1, 830);
     }
 
@@ -142,9 +147,14 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
     /// <summary>Places orders, four at a time and each for a new customer, and waits until all their events are handled.</summary>
     private async Task PlaceManyAsync(string sku, int count)
     {
-        await Parallel.ForAsync(0, count, new ParallelOptions { MaxDegreeOfParallelism = 4 }, async (i, _) =>
-            await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: $"{sku}-{count}-{i}"), Guid.NewGuid().ToString()));
+        await OrderAsync(sku, count);
         await _shop.WaitUntilSettledAsync();
+    }
+
+    private Task OrderAsync(string sku, int count)
+    {
+        return Parallel.ForAsync(0, count, new ParallelOptions { MaxDegreeOfParallelism = 4 }, async (i, _) =>
+            await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: $"{sku}-{count}-{i}"), Guid.NewGuid().ToString()));
     }
 
     /// <summary>Places an order. Returns the names of the commands that the services have sent for it.</summary>

@@ -11,8 +11,8 @@ namespace AspireRedis.Pages.Tests.Tour;
 internal sealed class RunningShop : IAsyncDisposable
 {
     private static readonly TimeSpan s_startBound = TimeSpan.FromMinutes(5);
-    // An idle consumer calls Redis once in this time. A shorter sample would include either all of these calls or none.
-    private static readonly TimeSpan s_idlePeriod = TimeSpan.FromSeconds(30);
+    // Each job runs once in this time, and each idle consumer calls Redis twice. A shorter sample would depend on when it begins.
+    private static readonly TimeSpan s_idlePeriod = TimeSpan.FromMinutes(1);
 
     private readonly TemporaryDirectory _directory = new();
     private readonly ServiceProcess _appHost;
@@ -97,7 +97,7 @@ internal sealed class RunningShop : IAsyncDisposable
         foreach (var server in await ListServersAsync())
         {
             var log = await AskAsync(server, "--json", "ACL", "LOG", "128");
-            problems.AddRange(FindRefusals(log));
+            problems.AddRange(FindRefusals(log, hasRegions: File.Exists(RegionsFile)));
         }
 
         var (exitCode, report) = await RunToolAsync("doctor");
@@ -110,7 +110,7 @@ internal sealed class RunningShop : IAsyncDisposable
     }
 
     /// <summary>Returns the unexpected entries in the output of <c>redis-cli --json ACL LOG</c>.</summary>
-    public static IEnumerable<string> FindRefusals(string json)
+    public static IEnumerable<string> FindRefusals(string json, bool hasRegions = false)
     {
         foreach (var entry in JsonDocument.Parse(json).RootElement.EnumerateArray())
         {
@@ -118,8 +118,9 @@ internal sealed class RunningShop : IAsyncDisposable
             var reason = $"{entry.GetProperty("reason")}";
             var subject = $"{entry.GetProperty("object")}";
 
-            // docs/reference/regions.md explains why these logins from the other region fail.
-            var isFromOtherRegion = reason == "auth" && user is "sentinel" or "ctl" or "region-standby";
+            // Each region has its own passwords. The active region's Sentinels must not reconfigure the standby. In a switch,
+            // a server gets its new primary and its new password in two steps.
+            var isFromOtherRegion = hasRegions && reason == "auth" && user is "sentinel" or "region-standby";
             if (!isFromOtherRegion && !RefusedCommands.IsDispensable(subject))
             {
                 yield return $"ACL LOG: {user}, {reason} {subject}, from {entry.GetProperty("client-info")}";
