@@ -1,3 +1,4 @@
+using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
@@ -12,13 +13,9 @@ internal static class HealthExtensions
 
     public static void AddDefaultHealthChecks(this IHostApplicationBuilder builder)
     {
-        builder.Services.AddHealthChecks();
+        builder.Services.AddHealthChecks().LogChanges();
         builder.Services.AddSingleton<Draining>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<Draining>());
-
-        // Anyone can request /health, so HealthLog logs a limited number of failed checks instead.
-        builder.Logging.AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None);
-        builder.Services.AddSingleton<HealthLog>();
     }
 
     /// <summary>Orchestrators call these endpoints in every environment. The requests do not create spans or metrics.</summary>
@@ -48,7 +45,6 @@ internal static class HealthExtensions
     private static async Task WriteReportAsync(HttpContext context, HealthReport report, string detailsPolicy)
     {
         var services = context.RequestServices;
-        services.GetRequiredService<HealthLog>().LogFailedChecks(report);
         var access = await services.GetRequiredService<IAuthorizationService>().AuthorizeAsync(context.User, detailsPolicy);
         var checks = access.Succeeded ? report.Entries.ToDictionary(entry => entry.Key, entry => Describe(entry.Value)) : null;
         await context.Response.WriteAsJsonAsync(new { Status = $"{report.Status}", Checks = checks });

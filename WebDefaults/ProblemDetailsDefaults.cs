@@ -20,6 +20,7 @@ internal static class ProblemDetailsDefaults
     {
         builder.Services.AddSingleton<FailureLog>();
         builder.Services.AddProblemDetails(options => options.CustomizeProblemDetails = Customize);
+        builder.Services.AddExceptionHandler<RedisExceptionHandler>();
         // Without this, the response to a request with invalid parameters would be status 400 without an explanation.
         builder.Services.Configure<RouteHandlerOptions>(options => options.ThrowOnBadRequest = true);
         builder.Services.ConfigureHttpJsonOptions(options =>
@@ -45,19 +46,9 @@ internal static class ProblemDetailsDefaults
     }
 
     /// <summary>Returns an explanation if the same request may succeed later; otherwise, null.</summary>
-    internal static string? ExplainUnavailability(Exception exception) => exception switch
+    /// <remarks><see cref="RedisExceptionHandler"/> explains the failures of Redis.</remarks>
+    private static string? ExplainUnavailability(Exception exception) => exception switch
     {
-        CoordinationException { Outcome: WriteOutcome.NotDurable }
-            => "The change was made, but a failover could still undo it. Repeat the request to find out whether the change is permanent.",
-        CoordinationException { Outcome: WriteOutcome.Unknown } => "Redis did not respond. The outcome is unknown. Try again.",
-        // A repeated request acquires a new lease.
-        LeaseNotAcquiredException or LeaseLostException => "Another request is changing the same resource. Try again.",
-        RegionNotActiveException { ActiveRegion: { } active } e when active != e.Region
-            => $"This region, {e.Region}, does not accept changes. The active region is {active}.",
-        RegionNotActiveException e => $"This region, {e.Region}, does not accept changes at the moment. Try again.",
-        // The request may have made other changes before this one.
-        CoordinationException { IsTransient: true } => "Redis did not accept a change. Try again.",
-        _ when RedisFailure.IsOutage(exception) => "Redis is unavailable or full. The outcome is unknown. Try again.",
         HttpRequestException or IOException or SocketException or ExecutionRejectedException
             or OperationCanceledException { InnerException: TimeoutException }
             or OperationCanceledException { CancellationToken.CanBeCanceled: false }

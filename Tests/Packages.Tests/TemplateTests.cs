@@ -60,6 +60,7 @@ public sealed class TemplateTests(PackedPackages packages)
         await File.WriteAllTextAsync(Path.Combine(tests, "RestartTests.cs"), RestartTest);
         var output = await DotNet.RunAsync(packages.Projects, "test", "my-cinema");
 
-        Assert.Matches(@"Failed:\s+0, Passed:\s+4,", output);
+        Assert.Matches(@"Failed:\s+0, Passed:\s+8,", output);
+        Assert.True(File.Exists(Path.Combine(folder, ".gitignore")));
     }
 }

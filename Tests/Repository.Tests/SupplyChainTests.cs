@@ -15,6 +15,7 @@ public sealed class SupplyChainTests
     [InlineData("src/Hosting/Containers/RedisImageTags.cs", "Tag = \"(.+)\"")]
     [InlineData("deploy/compose/compose.yaml", "REDIS_VERSION:-(.+)}")]
     [InlineData("deploy/compose/hosts.yaml", "REDIS_VERSION:-(.+)}")]
+    [InlineData("deploy/kubernetes/redis/kustomization.yaml", "newTag: \"(.+)\"")]
     public void Default_image_of_Redis_is_the_newest_one_that_the_tests_run(string file, string pattern)
         => Assert.Equal(Find("eng/container-engine", "^newest=(.+)"), Find(file, pattern).Distinct());
 

@@ -30,7 +30,8 @@ public static class RedisClientBuilderExtensions
     /// </item>
     /// <item>
     /// <c>redis-server</c> is degraded if a server has an unsafe setting or is short of resources, and unhealthy
-    /// if the library does not support it.
+    /// if the library does not support it. It is also degraded for an hour after Redis has lost commits, and while the
+    /// connection string names another address than at the start.
     /// </item>
     /// <item>
     /// <c>consumers</c> is degraded if a consumer group exceeds one of the <see cref="ConsumerHealthOptions"/>.

@@ -62,7 +62,7 @@ public sealed partial class DeploymentFileTests
     [Fact]
     public async Task Worker_in_Kubernetes_gets_neither_the_service_key_nor_the_operator_key()
     {
-        var manifests = await File.ReadAllTextAsync(Path.Combine(ComposeShop.Source, "..", "kubernetes", "shop.yaml"));
+        var manifests = await File.ReadAllTextAsync(Path.Combine(ComposeShop.Source, "..", "kubernetes", "shop", "shop.yaml"));
 
         var worker = manifests.Split("\n---").Single(part => part.Contains("image: notifications-worker", StringComparison.Ordinal));
 

@@ -104,11 +104,29 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
         Assert.Matches("\"checks\":{", await client.GetStringAsync("/health"));
     }
 
+    [Fact]
+    public async Task Lasting_finding_is_logged_once_and_not_at_each_probe()
+    {
+        var log = new LogLines();
+        await using var app = Build(_ => { }, services => services
+            .AddLogging(logging => logging.AddProvider(log).SetMinimumLevel(LogLevel.Warning))
+            .Configure<HealthCheckPublisherOptions>(options => options.Delay = TimeSpan.Zero)
+            .AddHealthChecks().AddCheck("slow", () => HealthCheckResult.Degraded()));
+        await app.StartAsync();
+        using var client = app.GetTestClient();
+        var findings = log.Lines.Where(line => line.Text.Contains("slow", StringComparison.Ordinal));
+        await Eventually.TrueAsync(() => findings.Any(), "the finding is logged");
+
+        await client.GetStringAsync("/health");
+        await client.GetStringAsync("/health");
+
+        Assert.Single(findings);
+    }
+
     [Theory]
     [InlineData("/closed", "refusals of anonymous callers")]
     [InlineData("/outage", "responses with status 503")]
     [InlineData("/bug", "responses with status 500")]
-    [InlineData("/health", "failed health checks")]
     public async Task Stranger_causes_ten_log_entries_a_minute_and_a_count_of_the_rest(string path, string subject)
     {
         var clock = new FakeTimeProvider();
@@ -122,8 +140,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
             },
             services => services
                 .AddSingleton<TimeProvider>(clock)
-                .AddLogging(logging => logging.AddProvider(log).AddFilter("Microsoft.AspNetCore", LogLevel.Warning))
-                .AddHealthChecks().AddCheck("slow", () => HealthCheckResult.Degraded()));
+                .AddLogging(logging => logging.AddProvider(log).AddFilter("Microsoft.AspNetCore", LogLevel.Warning)));
         await app.StartAsync();
         using var client = app.GetTestClient();
 

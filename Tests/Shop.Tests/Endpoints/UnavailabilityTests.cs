@@ -1,5 +1,7 @@
+using System.Net;
 using AspireRedis.Coordination;
-using AspireRedis.WebDefaults;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.TestHost;
 using StackExchange.Redis;
 
 namespace AspireRedis.Shop.Tests.Endpoints;
@@ -24,10 +26,28 @@ public sealed class UnavailabilityTests
 
     [Theory]
     [MemberData(nameof(TransientFailures))]
-    public void Transient_failure_response_explains_whether_the_request_was_applied(Exception failure, string expected)
-        => Assert.Contains(expected, ProblemDetailsDefaults.ExplainUnavailability(failure), StringComparison.Ordinal);
+    public async Task Transient_failure_response_explains_whether_the_request_was_applied(Exception failure, string expected)
+    {
+        using var response = await RespondToAsync(failure);
+
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, response.StatusCode);
+        Assert.Equal(TimeSpan.FromSeconds(1), response.Headers.RetryAfter?.Delta);
+        Assert.Contains(expected, await response.Content.ReadAsStringAsync(), StringComparison.Ordinal);
+    }
 
     [Fact]
-    public void Missing_permission_is_treated_as_a_bug_and_not_as_an_outage()
-        => Assert.Null(ProblemDetailsDefaults.ExplainUnavailability(new TransactionRejectedException(s_forbidden)));
+    public async Task Missing_permission_is_treated_as_a_bug_and_not_as_an_outage()
+    {
+        using var response = await RespondToAsync(new TransactionRejectedException(s_forbidden));
+
+        Assert.Equal(HttpStatusCode.InternalServerError, response.StatusCode);
+    }
+
+    private static async Task<HttpResponseMessage> RespondToAsync(Exception failure)
+    {
+        await using var app = ServiceDefaultsTests.Build(routes => routes.MapGet("/", _ => throw failure).AllowAnonymous());
+        await app.StartAsync();
+        using var client = app.GetTestClient();
+        return await client.GetAsync("/");
+    }
 }

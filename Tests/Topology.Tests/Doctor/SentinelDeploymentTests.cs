@@ -76,6 +76,8 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     [InlineData("quorum", "quorum", "1", "2")]
     [InlineData("few-sentinels", "quorum", "3", "2")]
     [InlineData("down-after", "down-after-milliseconds", "1500", "2000")]
+    [InlineData("slow-failover", "down-after-milliseconds", "10000", "2000")]
+    [InlineData("slow-failover", "failover-timeout", "180000", "5000")]
     public async Task Doctor_tool_reports_a_wrong_Sentinel_setting(
         string id, string setting, string value, string before)
     {

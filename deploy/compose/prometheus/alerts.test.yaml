@@ -7,6 +7,8 @@ tests:
     input_series:
       - {series: 'up{job="orders-api", instance="1"}', values: 0x21}
       - {series: 'up{job="orders-api", instance="2"}', values: 1x10 0x10}
+      - {series: 'up{job="inventory-api", instance="1"}', values: 1x10 stale}
+      - {series: redis_commits_lost_total, values: 0x10 1x10}
       - {series: 'redis_primary_available{instance="1"}', values: 0x21}
       - {series: 'redis_primary_available{instance="2"}', values: 1x10 0x10}
       - {series: redis_sentinel_quorum, values: 1x10 0x10}
@@ -33,7 +35,8 @@ tests:
           - {labels: '{alertname="RedisBackupOld"}', value: 1}
           - {labels: '{alertname="StreamLag"}', value: 3}
           - {labels: '{alertname="StreamDeadLetters"}', value: 1}
-          - {labels: '{alertname="ShopServiceMissing"}', value: 1}
+          - {labels: '{alertname="ShopServiceMissing"}', value: 2}
+          - {labels: '{alertname="RedisCommitsLost"}', value: 1}
 
   # Only a primary that has Sentinels, or had replicas, needs a replica.
   - interval: 1m

@@ -10,6 +10,13 @@ groups:
           summary: No service can reach a Redis primary.
           runbook: docs/guides/runbooks.md#no-primary
 
+      - alert: RedisCommitsLost
+        expr: sum without (job, instance) (increase(redis_commits_lost_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Redis has lost commits that it had acknowledged.
+          runbook: docs/guides/runbooks.md#lost-commits
+
       # A single server has neither Sentinels nor replicas, and does not raise this alert.
       - alert: RedisNoFailover
         expr: >
@@ -115,8 +122,11 @@ groups:
           summary: A witness cannot vote for {{ $labels.redis_region }}.
           runbook: docs/guides/runbooks.md#witness-missing
 
+      # The range also finds a service without pods, for which Kubernetes reports no target.
       - alert: ShopServiceMissing
-        expr: max by (job) (up{job=~"orders-api|inventory-api|notifications-worker|proxy"}) == 0
+        expr: >
+          count by (job) (last_over_time(up{job=~"orders-api|inventory-api|notifications-worker|proxy"}[1d]))
+          unless max by (job) (up) == 1
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -16,7 +16,9 @@ internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, 
     public HealthCheckResult Check()
     {
         var servers = redis.Readings.OrderBy(r => r.Key).Select(r => r.Value).ToList();
-        if (servers.Count == 0)
+        string?[] reported = [redis.Writer.Audit?.Problem, redis.Deployment.AddressWatch?.Problem];
+        var problems = reported.OfType<string>().ToList();
+        if (servers.Count == 0 && problems.Count == 0)
         {
             return HealthCheckResult.Healthy("No primary has been checked yet.");
         }
@@ -26,7 +28,6 @@ internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, 
             return HealthCheckResult.Unhealthy($"{unsupported.Node} is not supported. {unsupported.UnsupportedReason}");
         }
 
-        List<string> problems = [];
         List<ServerReading> recent = [];
         foreach (var server in servers)
         {

@@ -30,10 +30,9 @@ internal static class DeploymentFactory
         }
 
         var options = CreateOptions(provider, connectionName, text, map);
-        RedisConnectionString.FollowCredentials(
-            configuration,
-            () => RedisConnectionString.Find(key => configuration[key], connectionName, out _),
-            options);
+        var loggers = provider.GetRequiredService<ILoggerFactory>();
+        var watch = new AddressWatch(text, loggers.CreateLogger<AddressWatch>());
+        RedisConnectionString.FollowCredentials(configuration, FindForSameAddress, options);
 
         var isCluster = RedisConnectionString.IsOfCluster(text, out _);
         IWriteGuardProvider? guard = null;
@@ -43,8 +42,16 @@ internal static class DeploymentFactory
             ValidateRegion(guard, configuration[RegionName], isCluster);
         }
 
-        var loggers = provider.GetRequiredService<ILoggerFactory>();
-        return RedisDeployment.Open(options, loggers, guard?.Guard, isCluster);
+        var deployment = RedisDeployment.Open(options, loggers, guard?.Guard, isCluster);
+        deployment.AddressWatch = watch;
+        return deployment;
+
+        // The password of another server would break the connections to this one.
+        string? FindForSameAddress()
+        {
+            var current = RedisConnectionString.Find(key => configuration[key], connectionName, out _);
+            return current is not null && watch.Accepts(current) ? current : null;
+        }
     }
 
     private static ConfigurationOptions CreateOptions(

@@ -76,6 +76,7 @@ internal sealed class DeploymentRegistration(IServiceCollection services, Deploy
         => new(provider.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(id.Name));
 
     private RedisBackend CreateBackend(IServiceProvider provider) => new(
+        id,
         provider.GetRequiredKeyedService<RedisDeployment>(id.ServiceKey),
         provider.GetRequiredKeyedService<DeploymentTypes>(id.Name),
         provider.GetRequiredService<IOptions<DurableWriterOptions>>(),

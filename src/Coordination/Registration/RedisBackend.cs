@@ -13,13 +13,15 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
     private readonly RedisRateLimiters _rateLimiters;
 
     public RedisBackend(
+        DeploymentId id,
         RedisDeployment deployment,
         DeploymentTypes types,
         IOptions<DurableWriterOptions> writerOptions,
         TimeProvider clock,
         ILoggerFactory loggers)
     {
-        Writer = new DurableWriter(deployment, writerOptions);
+        var audit = new ReceiptAudit(deployment, id.ServiceKey, clock, loggers.CreateLogger<ReceiptAudit>());
+        Writer = new DurableWriter(deployment, writerOptions) { Audit = audit };
         _leases = new RedisLeaseProvider(deployment, Writer, clock, loggers.CreateLogger<RedisLeaseProvider>());
         _sharedLeases = new SharedLeaseProvider(deployment, clock, loggers.CreateLogger<SharedLeaseProvider>());
         _semaphores = new SemaphoreProvider(deployment, clock, loggers.CreateLogger<SemaphoreProvider>());

@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Authentication;
 using OpenTelemetry;
 using OpenTelemetry.Trace;
 
@@ -9,20 +10,43 @@ builder.AddRedisCoordination()
         .Step<ChargeDeposit>("deposit")
         .WaitFor<RentalApproved>("approval", TimeSpan.FromDays(2), (rental, approved) => rental with { Approver = approved.By }));
 
-// Sends traces, metrics and logs to the Aspire dashboard.
-builder.Services.AddOpenTelemetry()
-    .WithTracing(tracing => tracing.AddAspNetCoreInstrumentation())
-    .WithMetrics()
-    .WithLogging()
-    .UseOtlpExporter();
+// While Redis is unavailable, requests get status 503 with Retry-After.
+builder.Services.AddProblemDetails().AddExceptionHandler<RedisExceptionHandler>();
+builder.Services.AddHealthChecks().LogChanges();
+
+builder.Services.AddAuthentication().AddScheme<AuthenticationSchemeOptions, OperatorKeyHandler>("OperatorKey", null);
+builder.Services.AddAuthorizationBuilder().AddPolicy("operators", policy => policy.RequireRole(OperatorKeyHandler.Role));
+
+// Sends traces, metrics and logs to the Aspire dashboard, or to your collector.
+if (!string.IsNullOrEmpty(builder.Configuration["OTEL_EXPORTER_OTLP_ENDPOINT"]))
+{
+    builder.Services.AddOpenTelemetry()
+        .WithTracing(tracing => tracing.AddAspNetCoreInstrumentation())
+        .WithMetrics()
+        .WithLogging()
+        .UseOtlpExporter();
+}
 
 var app = builder.Build();
-app.MapHealthChecks("/health");
-if (app.Environment.IsDevelopment())
+app.UseExceptionHandler(new ExceptionHandlerOptions
 {
-    // In other environments, the page needs an authorization policy.
-    app.MapOperatorPage(configure: page => page.Records.UnionWith(["seat", "rental"]));
-}
+    // In development, ASP.NET Core reports an invalid request with an exception.
+    StatusCodeSelector = exception => exception is BadHttpRequestException bad ? bad.StatusCode : 500,
+});
+
+// /health shows whether the service can use Redis. /alive only shows that the process responds.
+app.MapHealthChecks("/health");
+app.MapHealthChecks("/alive", new() { Predicate = _ => false });
+
+app.MapOperatorPage(configure: page =>
+{
+    page.Records.UnionWith(["seat", "rental"]);
+    if (!app.Environment.IsDevelopment())
+    {
+        page.ActionPolicy = "operators";
+        page.AsksForToken = true;
+    }
+});
 
 // Exactly one buyer gets a seat, however many instances run. The record and the timer are committed together.
 app.MapPost("/seats/{id}/hold", (string id, string buyer, IRedisStore store) =>

@@ -1,6 +1,7 @@
 using System.Net.Sockets;
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -114,6 +115,29 @@ public sealed class ServerHealthTests
         Assert.Empty((object?[])(await own.Server.ExecuteAsync(default, "ACL", "LOG"))!);
         var commands = (string)(await own.Server.ExecuteAsync(default, "INFO", "commandstats"))!;
         Assert.Contains("cmdstat_eval:calls=1,", commands, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("other.example.org:6379")]
+    [InlineData("serviceName=other")]
+    [InlineData("defaultDatabase=1")]
+    public async Task Changed_address_degrades_health_until_the_change_is_undone(string change)
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var host = await TestHost.StartAsync(own.ConnectionString);
+        var configuration = (IConfigurationRoot)host.Get<IConfiguration>();
+
+        configuration["ConnectionStrings:redis"] = $"{own.ConnectionString},{change},password=secret";
+        configuration.Reload();
+        configuration.Reload();
+
+        await host.UntilHealthAsync("redis-server", HealthStatus.Degraded, change);
+        Assert.DoesNotContain("secret", Assert.Single(host.Log.Of(typeof(AddressWatch).FullName!)), StringComparison.Ordinal);
+        Assert.NotEqual("secret", host.Get<RedisDeployment>().Primaries[0].Options.Password);
+
+        configuration["ConnectionStrings:redis"] = own.ConnectionString;
+        configuration.Reload();
+        await host.UntilHealthAsync("redis-server", HealthStatus.Healthy);
     }
 
     private static async Task<IHost> StartAsync(string connectionString)

@@ -18,7 +18,10 @@ internal sealed class CommitSender
 
     // A receipt is a key in which Redis records a call's outcome, in case the reply is lost. Later calls reuse these idle keys, so their
     // number depends on the concurrency, not on the rate of commits.
-    private readonly ConcurrentStack<Receipt> _receipts = new();
+    private readonly ConcurrentStack<Receipt> _durableReceipts = new();
+
+    // Commits at level Memory use another connection. They could overwrite a durable receipt before ReceiptAudit has compared it.
+    private readonly ConcurrentStack<Receipt> _memoryReceipts = new();
 
     public CommitSender(RedisDeployment deployment, DurableWriter writer, DefaultDurability defaults)
     {
@@ -114,14 +117,17 @@ internal sealed class CommitSender
         var first = calls[0].Commit;
         var durability = first.Durability
             ?? await _defaults.ForAsync(first.Partition, CancellationToken.None).ConfigureAwait(false);
-        var needsReceipt = durability != Durability.Memory || calls.Exists(static call => call.Commit.HasChanges);
+        var isDurable = durability != Durability.Memory;
+        var hasChanges = calls.Exists(static call => call.Commit.HasChanges);
+        var needsReceipt = isDurable || hasChanges;
         var script = ScriptFor(calls, needsReceipt);
 
-        var receipt = _receipts.TryPop(out var free) ? free : new Receipt();
+        var receipts = isDurable ? _durableReceipts : _memoryReceipts;
+        var receipt = receipts.TryPop(out var free) ? free : new Receipt();
         try
         {
             // A receipt must outlive the retries of its call, even if the instance is paused between two of them.
-            var lifetime = _writer.RetryTimeout + TimeSpan.FromHours(1);
+            var lifetime = _writer.RetryTimeout + ReceiptAudit.ReceiptLifetime;
             var sequence = needsReceipt ? ++receipt.Sequence : 0;
             var receiptKey = $"{_deployment.UserKeys.ReceiptPrefix}{first.Partition}:{receipt.Id}";
             var encoded = new CommitEncoder(receiptKey, calls, _deployment.ChannelPrefix);
@@ -129,11 +135,16 @@ internal sealed class CommitSender
             var reply = await _writer
                 .EvaluateAsync(script, [.. encoded.Keys], arguments, durability, CancellationToken.None)
                 .ConfigureAwait(false);
+            if (isDurable && hasChanges)
+            {
+                _writer.Audit?.Remember(receiptKey, sequence);
+            }
+
             return (string)reply!;
         }
         finally
         {
-            _receipts.Push(receipt);
+            receipts.Push(receipt);
         }
     }
 

@@ -1,4 +1,5 @@
 using System.Net;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -32,6 +33,20 @@ internal sealed class DedicatedConnection : IAsyncDisposable
 
     /// <summary>Gets the database that sends commands through this connection.</summary>
     public IDatabase Database { get; }
+
+    /// <summary>Returns the node's role and replication state; null if the node does not report them.</summary>
+    public async Task<ReplicationInfo?> TryReadReplicationAsync()
+    {
+        var reading = Database.ExecuteAsync("INFO", "replication");
+        await ((Task)reading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!reading.IsCompletedSuccessfully)
+        {
+            return null;
+        }
+
+        var info = await reading.ConfigureAwait(false);
+        return ReplicationInfo.Parse((string?)info ?? "");
+    }
 
     /// <summary>
     /// Closes the connection immediately. Commands that are waiting for a reply fail, but may have been applied.

@@ -110,6 +110,9 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>Gets the guard that allows writes only in the active region; null if there are no regions.</summary>
     internal IWriteGuard? Guard => Topology.Any.Guard;
 
+    /// <summary>Gets or sets the object that reports a changed address; null if the address does not come from a configuration.</summary>
+    internal AddressWatch? AddressWatch { get; set; }
+
     /// <summary>Gets the topology that the options have selected. It owns the connections.</summary>
     internal DeploymentTopology Topology { get; }
 

@@ -53,6 +53,9 @@ internal sealed class DurableWriter : IAsyncDisposable
 
     internal RedisDeployment Deployment => _deployment;
 
+    /// <summary>Gets the audit that looks for lost commits; null if this writer sends no commits.</summary>
+    internal ReceiptAudit? Audit { get; init; }
+
     internal TimeSpan RetryTimeout => _options.RetryTimeout;
 
     internal TimeSpan AcknowledgeTimeout => _options.AcknowledgeTimeout;
@@ -134,7 +137,7 @@ internal sealed class DurableWriter : IAsyncDisposable
     }
 
     internal SharedWait WaitOf(RedisPrimary primary)
-        => _waits.GetOrAdd(primary, static (key, writer) => new SharedWait(key, writer._options, writer._stopped), this);
+        => _waits.GetOrAdd(primary, static (key, writer) => new SharedWait(key, writer._options, writer.Audit, writer._stopped), this);
 
     private IStandbyAcknowledger CreateStandby(RedisPrimary primary)
         => primary.Guard?.CreateAcknowledger(primary, _options.AcknowledgeTimeout)

@@ -1,6 +1,5 @@
 using System.Net;
 using AspireRedis.Coordination.Common;
-using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -21,6 +20,7 @@ internal sealed class SharedWait : IAsyncDisposable
 
     private readonly RedisPrimary _primary;
     private readonly DurableWriterOptions _options;
+    private readonly ReceiptAudit? _audit;
     private readonly CancellationToken _stopped;
     private readonly Batcher<RedisPrimary, WriteAttempt> _batcher;
     private readonly Task _observing;
@@ -29,17 +29,20 @@ internal sealed class SharedWait : IAsyncDisposable
     private readonly SemaphoreSlim _connectionLock = new(1);
 #pragma warning restore CA2213
     private WaitConnection? _connection;
+    private bool _isAudited;
     private (EndPoint Node, string History, ReplicaAckPolicy Policy)? _lastServer;
 
     /// <param name="primary">The primary that receives the writes.</param>
     /// <param name="options">The options of the <see cref="DurableWriter"/>.</param>
+    /// <param name="audit">Looks for lost commits on each new connection; null for no audit.</param>
     /// <param name="stopped">
     /// The token that is cancelled before <see cref="DisposeAsync"/> is called, so that queued writes fail.
     /// </param>
-    public SharedWait(RedisPrimary primary, DurableWriterOptions options, CancellationToken stopped)
+    public SharedWait(RedisPrimary primary, DurableWriterOptions options, ReceiptAudit? audit, CancellationToken stopped)
     {
         _primary = primary;
         _options = options;
+        _audit = audit;
         _stopped = stopped;
         _batcher = new(static _ => 0, batch => UseConnectionAsync(() => SendAndWaitAsync(batch))) { MaxItems = options.MaxBatch };
         _observing = Background.Start(() => Loop.EveryAsync(
@@ -178,6 +181,23 @@ internal sealed class SharedWait : IAsyncDisposable
         {
             await DisconnectAsync().ConfigureAwait(false);
         }
+
+        if (NeedsAudit())
+        {
+            // An idle instance would otherwise notice a loss only at its next write, when the receipts may have expired.
+            await DisconnectAsync().ConfigureAwait(false);
+            await ConnectAsync().ConfigureAwait(false);
+        }
+    }
+
+    private bool NeedsAudit()
+    {
+        if (_isAudited && _connection is { Dedicated.IsConnected: true } && _connection.Node.Equals(_primary.KnownEndPoint))
+        {
+            return false;
+        }
+
+        return _audit?.HasReceiptsOn(_primary) == true && _primary.Guard is not { IsStandby: true } && _primary.Connection.IsConnected;
     }
 
     private async ValueTask<WaitConnection> ConnectAsync()
@@ -209,6 +229,12 @@ internal sealed class SharedWait : IAsyncDisposable
                 policy,
                 _options.AcknowledgeTimeout,
                 capabilities.HasRole);
+            _isAudited = false;
+        }
+
+        if (!_isAudited && _audit is not null)
+        {
+            _isAudited = await _audit.TryCompareAsync(_primary, _connection.Dedicated).ConfigureAwait(false);
         }
 
         return _connection;
@@ -230,7 +256,7 @@ internal sealed class SharedWait : IAsyncDisposable
     private async Task<ReplicaAckPolicy> FindAckPolicyAsync(DedicatedConnection opened)
     {
         // Behind a single address, only the replication ID shows that another server has taken over.
-        var replication = _primary.Route is null ? await TryReadReplicationAsync(opened).ConfigureAwait(false) : null;
+        var replication = _primary.Route is null ? await opened.TryReadReplicationAsync().ConfigureAwait(false) : null;
         var history = replication?.Id ?? _lastServer?.History ?? "";
         if (_lastServer is not { } last || !last.Node.Equals(opened.Node))
         {
@@ -240,18 +266,5 @@ internal sealed class SharedWait : IAsyncDisposable
         last.Policy.OnReconnected(isPromoted: history != last.History && replication?.SecondId == last.History);
         _lastServer = (opened.Node, history, last.Policy);
         return last.Policy;
-    }
-
-    private static async Task<ReplicationInfo?> TryReadReplicationAsync(DedicatedConnection connection)
-    {
-        var reading = connection.Database.ExecuteAsync("INFO", "replication");
-        await ((Task)reading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!reading.IsCompletedSuccessfully)
-        {
-            return null;
-        }
-
-        var info = await reading.ConfigureAwait(false);
-        return ReplicationInfo.Parse((string?)info ?? "");
     }
 }

@@ -37,6 +37,9 @@ internal sealed record SentinelView(
     /// <summary>Gets the time after which the Sentinel considers an unresponsive primary down.</summary>
     public TimeSpan DownAfter { get; init; }
 
+    /// <summary>Gets the time limit of a failover. After a failed vote, the Sentinel waits twice this long.</summary>
+    public TimeSpan FailoverTimeout { get; init; }
+
     /// <summary>
     /// Gets the time since the primary last answered the Sentinel; null if the Sentinel considers the primary down, or
     /// is about to replace it.
@@ -121,6 +124,7 @@ internal sealed record SentinelView(
             SinceReply = TimeSinceReplyOf(current),
             Listed = [.. replicas.Concat(others).Select(node => (node.Address, node["flags"]))],
             DownAfter = TimeSpan.FromMilliseconds((int)master.Number("down-after-milliseconds")),
+            FailoverTimeout = TimeSpan.FromMilliseconds((int)(master.FindNumber("failover-timeout") ?? 0)),
         };
     }
 

@@ -9,6 +9,8 @@ namespace AspireRedis.Coordination;
 internal static class SentinelRules
 {
     private static readonly TimeSpan s_minDownAfter = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_maxDownAfter = RedisPrimary.DefaultRetryTimeout;
+    private static readonly TimeSpan s_maxFailoverTimeout = TimeSpan.FromSeconds(15);
 
     public static IReadOnlyList<ServerRule> All { get; } =
     [
@@ -34,6 +36,14 @@ internal static class SentinelRules
             Sentinels(
                 view => view.DownAfter < s_minDownAfter,
                 view => $"has down-after-milliseconds {view.DownAfter.TotalMilliseconds}")),
+        new(
+            "slow-failover",
+            "Requests fail if a failover takes more than 5 s. After a failed vote, the Sentinels wait twice the failover-timeout. "
+            + "Set down-after-milliseconds to 2000 and failover-timeout to 5000 on each Sentinel.",
+            Sentinels(
+                view => view.DownAfter > s_maxDownAfter || view.FailoverTimeout > s_maxFailoverTimeout,
+                view => $"has down-after-milliseconds {view.DownAfter.TotalMilliseconds} "
+                    + $"and failover-timeout {view.FailoverTimeout.TotalMilliseconds}")),
         new(
             "no-candidate",
             "Sentinel cannot promote any replica. Set replica-priority to 100 on the replicas that are in sync.",

@@ -24,19 +24,19 @@ spec:
             backend:
               service: {name: inventory-api, port: {name: http}}
 ---
-# The services trust forwarded client addresses, so only the shop's own pods and the ingress controller may connect to them.
+# The services trust forwarded client addresses, so only this namespace and those with the label below may connect to them.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: shop
 spec:
-  podSelector: {}
+  podSelector:
+    matchLabels: {app.kubernetes.io/part-of: shop}
   policyTypes: [Ingress]
   ingress:
     - from:
         - podSelector: {}
-        # Enter the namespace of your ingress controller.
         - namespaceSelector:
-            matchLabels: {kubernetes.io/metadata.name: ingress-nginx}
+            matchLabels: {shop-access: "true"}
       ports:
         - {port: 8080}

@@ -1,0 +1,45 @@
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination.Tests.AspNetCore.Health;
+
+[Trait("Speed", "Fast")]
+public sealed class HealthLogTests
+{
+    [Fact]
+    public async Task Lasting_finding_is_logged_once_even_if_its_figures_change()
+    {
+        var results = new Queue<HealthCheckResult>(
+        [
+            HealthCheckResult.Healthy(),
+            HealthCheckResult.Degraded("9 s late."),
+            HealthCheckResult.Degraded("39 s late."),
+            HealthCheckResult.Degraded("Paused."),
+            HealthCheckResult.Healthy(),
+            HealthCheckResult.Degraded("Paused."),
+            HealthCheckResult.Unhealthy("Paused."),
+        ]);
+        var log = new LogLines();
+        var services = new ServiceCollection().AddLogging(logging => logging.AddProvider(log));
+        services.AddHealthChecks().AddCheck("mail", () => results.Dequeue()).LogChanges();
+        await using var provider = services.BuildServiceProvider();
+
+        while (results.Count > 0)
+        {
+            var report = await provider.GetRequiredService<HealthCheckService>().CheckHealthAsync();
+            await provider.GetRequiredService<IHealthCheckPublisher>().PublishAsync(report, default);
+        }
+
+        string[] expected =
+        [
+            "Warning: Health check mail is Degraded: 9 s late.",
+            "Warning: Health check mail is Degraded: Paused.",
+            "Information: Health check mail is healthy again.",
+            "Warning: Health check mail is Degraded: Paused.",
+            "Error: Health check mail is Unhealthy: Paused.",
+        ];
+        Assert.Equal(expected, log.Lines.Select(line => $"{line.Level}: {line.Text}"));
+    }
+}

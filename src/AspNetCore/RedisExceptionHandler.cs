@@ -1,0 +1,56 @@
+using Microsoft.AspNetCore.Diagnostics;
+using Microsoft.AspNetCore.Http;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Answers with status 503 and <c>Retry-After</c> if Redis is unavailable or full, or if a lock is busy. The problem details explain
+/// whether the request's change was made. Other exceptions go to the next handler.
+/// </summary>
+/// <remarks>
+/// Register it with <c>AddProblemDetails().AddExceptionHandler&lt;RedisExceptionHandler&gt;()</c>, and call
+/// <c>UseExceptionHandler()</c>. Safe for concurrent use.
+/// </remarks>
+/// <param name="problems">The service that writes the problem details.</param>
+public sealed class RedisExceptionHandler(IProblemDetailsService problems) : IExceptionHandler
+{
+    /// <inheritdoc/>
+    public async ValueTask<bool> TryHandleAsync(HttpContext httpContext, Exception exception, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(httpContext);
+        if (Explain(exception) is not { } detail)
+        {
+            return false;
+        }
+
+        httpContext.Response.StatusCode = StatusCodes.Status503ServiceUnavailable;
+        httpContext.Response.Headers.RetryAfter = "1";
+        var problem = new ProblemDetailsContext
+        {
+            HttpContext = httpContext,
+            Exception = exception,
+            ProblemDetails = { Status = StatusCodes.Status503ServiceUnavailable, Detail = detail },
+        };
+
+        // A client that does not accept JSON gets only the status and the header.
+        await problems.TryWriteAsync(problem).ConfigureAwait(false);
+        return true;
+    }
+
+    /// <summary>Returns an explanation if the same request may succeed later; otherwise, null.</summary>
+    private static string? Explain(Exception exception) => exception switch
+    {
+        CoordinationException { Outcome: WriteOutcome.NotDurable }
+            => "The change was made, but a failover could still undo it. Repeat the request to find out whether the change is permanent.",
+        CoordinationException { Outcome: WriteOutcome.Unknown } => "Redis did not respond. The outcome is unknown. Try again.",
+        // A repeated request acquires a new lease.
+        LeaseNotAcquiredException or LeaseLostException => "Another request is changing the same resource. Try again.",
+        RegionNotActiveException { ActiveRegion: { } active } e when active != e.Region
+            => $"This region, {e.Region}, does not accept changes. The active region is {active}.",
+        RegionNotActiveException e => $"This region, {e.Region}, does not accept changes at the moment. Try again.",
+        // The request may have made other changes before this one.
+        CoordinationException { IsTransient: true } => "Redis did not accept a change. Try again.",
+        _ when RedisFailure.IsOutage(exception) => "Redis is unavailable or full. The outcome is unknown. Try again.",
+        _ => null,
+    };
+}
