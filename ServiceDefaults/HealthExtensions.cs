@@ -47,6 +47,9 @@ internal static class HealthExtensions
         var services = context.RequestServices;
         var access = await services.GetRequiredService<IAuthorizationService>().AuthorizeAsync(context.User, detailsPolicy);
         var checks = access.Succeeded ? report.Entries.ToDictionary(entry => entry.Key, entry => Describe(entry.Value)) : null;
+
+        // For a proxy that combines the health of several services without reading their reports.
+        context.Response.Headers["Health-Status"] = $"{report.Status}";
         await context.Response.WriteAsJsonAsync(new { Status = $"{report.Status}", Checks = checks });
     }
 

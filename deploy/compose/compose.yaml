@@ -15,6 +15,7 @@ x-service: &service
   cap_drop: [ALL]
   security_opt: [no-new-privileges]
   mem_limit: ${SERVICE_MEMORY:-512m}
+  pids_limit: 1000
   # A service finishes its requests before it stops.
   stop_grace_period: 40s
   depends_on:
@@ -158,6 +159,9 @@ services:
       secrets: {condition: service_completed_successfully}
     restart: unless-stopped
     logging: *logging
+    read_only: true
+    tmpfs: /tmp
+    security_opt: [no-new-privileges]
     mem_limit: 512m
     ports: ["127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"]
     networks: [web]

@@ -174,6 +174,17 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
+    public async Task Start_script_follows_no_link_that_a_hijacked_Redis_has_left()
+    {
+        await _shop.StartAsync();
+
+        await _shop.RunAsync("docker compose exec -T -u redis redis ln -sf /etc/planted /data/redis.conf && docker compose restart redis");
+
+        await _shop.UntilAsync("has_logged $NAME-1-redis-1 'Redis creates no links'");
+        Assert.DoesNotContain("planted", await _shop.RunAsync("docker diff $NAME-1-redis-1"), StringComparison.Ordinal);
+    }
+
+    [ComposeFact]
     public async Task Proxy_health_endpoint_reports_each_outage()
     {
         var health = $"DOMAIN=localhost:$PORT; ({Readme("see problems")} || true) | grep '^{{\"status\":\"";
@@ -184,6 +195,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
             await _shop.UntilAsync($"{health}Healthy'");
             await _shop.RunAsync($"docker compose kill {services}");
             await _shop.UntilAsync($"{health}Unhealthy'");
+            await _shop.RunAsync("refuses curl https://localhost:$PORT/health -H 'Caddy-Templates-Include: 1'");
             await _shop.RunAsync($"refuses curl https://localhost:$PORT/health; docker compose start {services}");
         }
 

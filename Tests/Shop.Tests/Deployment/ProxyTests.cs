@@ -56,13 +56,14 @@ public sealed class ProxyTests : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Worker_gets_no_key_except_the_metrics_key_and_no_file_of_the_proxy()
+    public async Task Worker_gets_no_key_except_the_metrics_key_and_cannot_run_a_template_in_the_proxy()
     {
         await _shop.StartAsync();
         await _shop.RunAsync("""
             docker compose rm --stop --force notifications
             cat >worker <<'END'
             :8080 {
+                header Health-Status Degraded
                 respond `{"status":"Healthy","key":"{header.Authorization}","files":"{{fileExists "."}}"}`
             }
             END
@@ -70,13 +71,15 @@ public sealed class ProxyTests : IAsyncLifetime
                 -v $PWD/worker:/etc/caddy/Caddyfile:ro caddy:2
             """);
 
-        foreach (var path in (string[])["health", "notifications-worker/health"])
+        const string Worker = "https://localhost:$PORT/notifications-worker/health";
+        await _shop.UntilAsync($"curl {Worker} -H \"$monitor\" | grep -Ff secrets/metrics-key");
+        foreach (var headers in (string[])["-H \"$auth\"", "-H \"$monitor\" -H \"$auth\""])
         {
-            await _shop.UntilAsync($"curl https://localhost:$PORT/{path} -H \"$monitor\" | grep -Ff secrets/metrics-key");
-            var response = await _shop.RunAsync($"curl -i https://localhost:$PORT/{path} -H \"$auth\"");
-            Assert.DoesNotMatch("Bearer|\"files\":\"true", response);
+            var response = await _shop.RunAsync($"curl -i {Worker} {headers}");
+            Assert.DoesNotContain("Bearer", response, StringComparison.Ordinal);
             Assert.Matches("(?i)content-security-policy: sandbox", response);
         }
+        await _shop.UntilAsync("""curl https://localhost:$PORT/health | grep -F '"notifications-worker":{"status":"Degraded"}'""");
         Assert.DoesNotMatch("ServiceKey|OperatorKey", await _shop.RunAsync("ls secrets/notifications-worker"));
     }
 
