@@ -1,5 +1,4 @@
 using AspireRedis.Contracts;
-using AspireRedis.Coordination;
 using AspireRedis.Inventory.Products;
 using AspireRedis.Inventory.Reservations;
 using AspireRedis.Inventory.Sales;

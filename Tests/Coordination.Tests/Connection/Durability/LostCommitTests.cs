@@ -46,8 +46,8 @@ public sealed class LostCommitTests
         await own.Server.ExecuteAsync(default, ["ACL", "SETUSER", "service", "on", ">secret", .. rules.Split(' ')]);
         await using var host = await StartHostAsync($"{own.ConnectionString},user=service,password=secret");
         await WriteAsync(host);
-        var receipt = Assert.Single((object?[])(await own.Server.ExecuteAsync(default, "KEYS", "commit:*"))!)!;
-        var older = await own.Server.ExecuteAsync(default, "GET", receipt);
+        var receipt = (string)Assert.Single((object?[])(await own.Server.ExecuteAsync(default, "KEYS", "commit:*"))!)!;
+        var older = (string?)await own.Server.ExecuteAsync(default, "GET", receipt);
         await WriteAsync(host);
 
         await own.Server.ExecuteAsync(default, "SET", receipt, older!);
@@ -101,7 +101,7 @@ public sealed class LostCommitTests
         await using var connection = await primary.OpenDedicatedAsync("test", Eventually.DefaultBound, Eventually.DefaultBound, default);
 
         await own.Server.ExecuteAsync(default, "FLUSHALL");
-        await own.Server.ExecuteAsync(default, "REPLICAOF", "127.0.0.1", PortAllocator.Next());
+        await own.Server.ExecuteAsync(default, "REPLICAOF", "127.0.0.1", $"{PortAllocator.Next()}");
 
         Assert.False(await host.Get<RedisBackend>().Writer.Audit!.TryCompareAsync(primary, connection));
         Assert.Empty(ReportsOf(host));
@@ -110,7 +110,7 @@ public sealed class LostCommitTests
     [Fact]
     public async Task Cluster_reports_a_lost_commit_but_not_a_moved_slot()
     {
-        await using var cluster = await LocalCluster.StartAsync(RedisClusterTopology.Create(new RedisClusterOptions()));
+        await using var cluster = await LocalCluster.StartAsync(RedisClusterTopology.Create(new()));
         await using var host = await StartHostAsync(cluster.ConnectionString);
         await WriteAsync(host);
         var slot = KeySlot.Of("{default}");
