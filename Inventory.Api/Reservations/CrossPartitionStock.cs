@@ -22,7 +22,8 @@ internal sealed class CrossPartitionStock(Stock stock, IRedisStore store, ILease
         }
         return await InEachPartitionAsync(CheckAndSetAsideAsync);
 
-        async Task<LineCheck[]> InEachPartitionAsync(Func<IRedisTransaction, Buyer, IEnumerable<ReservationLine>, Task<LineCheck[]>> stepAsync)
+        async Task<LineCheck[]> InEachPartitionAsync(
+            Func<IRedisTransaction, Buyer, IEnumerable<ReservationLine>, Task<LineCheck[]>> stepAsync)
         {
             List<Task<LineCheck[]>> transactions = [];
             foreach (var group in lines.GroupBy(PartitionOf))

@@ -125,6 +125,7 @@ public sealed class LostCommitTests
         await cluster[to].ExecuteAsync(default, "FLUSHALL");
         await DisconnectAsync(cluster[to]);
         await host.UntilHealthAsync("redis-server", HealthStatus.Degraded, Loss);
+        await WriteAsync(host);
     }
 
     private static Task<OwnServers> StartPairAsync() => OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });

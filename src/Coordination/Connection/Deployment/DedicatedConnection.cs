@@ -37,7 +37,7 @@ internal sealed class DedicatedConnection : IAsyncDisposable
     /// <summary>Returns the node's role and replication state; null if the node does not report them.</summary>
     public async Task<ReplicationInfo?> TryReadReplicationAsync()
     {
-        var reading = Database.ExecuteAsync("INFO", "replication");
+        var reading = ReadAsync();
         await ((Task)reading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!reading.IsCompletedSuccessfully)
         {
@@ -46,6 +46,9 @@ internal sealed class DedicatedConnection : IAsyncDisposable
 
         var info = await reading.ConfigureAwait(false);
         return ReplicationInfo.Parse((string?)info ?? "");
+
+        // The client throws at once if INFO is disabled in its command map, as it is for the shards of a cluster.
+        async Task<RedisResult> ReadAsync() => await Database.ExecuteAsync("INFO", "replication").ConfigureAwait(false);
     }
 
     /// <summary>
