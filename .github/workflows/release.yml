@@ -9,7 +9,11 @@ permissions:
   contents: write
 
 jobs:
+  release-checks:
+    uses: ./.github/workflows/release-checks.yml
+
   release:
+    needs: release-checks
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     steps:
@@ -21,7 +25,7 @@ jobs:
         with:
           global-json-file: global.json
       - run: eng/release "$GITHUB_REF_NAME"
-      - run: ./test --long
+      - run: ./test --all
       - run: >-
           gh release create "$GITHUB_REF_NAME" artifacts/release/*nupkg --verify-tag --notes-file artifacts/release/notes.md
           --prerelease=${{ contains(github.ref_name, '-') }}

@@ -1,4 +1,4 @@
-# On each push and pull request, .ci/run. Every night, ./test --long, the tests of deploy/compose, and the benchmarks.
+# On each push and pull request, .ci/run. Every night, also the release checks and the benchmarks.
 name: test
 
 on:
@@ -26,21 +26,13 @@ jobs:
           global-json-file: global.json
       # The container tests do not download their images. They use the runner's engine, whose address is in DOCKER_HOST.
       - run: docker pull redis:8.8 && docker pull redis:8.10
-      - run: ${{ github.event_name == 'schedule' && './test --long' || '.ci/run' }}
+      - run: .ci/run
         env:
           DOCKER_HOST: unix:///var/run/docker.sock
 
-  compose:
+  release-checks:
     if: github.event_name == 'schedule'
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
-      - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
-        with:
-          global-json-file: global.json
-      # The runner has Docker and can pull the official images. Only root can read the secrets of a deployment.
-      - run: sudo --preserve-env env "PATH=$PATH" COMPOSE_TESTS=1 ./test --filter Shop.Tests.Deployment
+    uses: ./.github/workflows/release-checks.yml
 
   # Only checks that each suite still runs. The figures of a shared runner mean little.
   benchmarks:

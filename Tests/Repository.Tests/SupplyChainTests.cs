@@ -8,8 +8,9 @@ public sealed class SupplyChainTests
     [Theory]
     [InlineData(".github/workflows/test.yml")]
     [InlineData(".github/workflows/release.yml")]
-    public void Workflow_names_each_action_by_its_commit(string workflow)
-        => Assert.All(Find(workflow, @"uses: (\S+)"), action => Assert.Matches("@[0-9a-f]{40}$", action));
+    [InlineData(".github/workflows/release-checks.yml")]
+    public void Workflow_names_each_external_action_by_its_commit(string workflow)
+        => Assert.All(Find(workflow, @"uses: (?!\./)(\S+)"), action => Assert.Matches("@[0-9a-f]{40}$", action));
 
     [Theory]
     [InlineData("src/Hosting/Containers/RedisImageTags.cs", "Tag = \"(.+)\"")]

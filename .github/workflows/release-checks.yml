@@ -1,0 +1,39 @@
+# Runs each part of eng/release-checks on a runner of its own.
+name: release-checks
+
+on: [workflow_call, workflow_dispatch]
+
+permissions:
+  contents: read
+
+jobs:
+  list:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      parts: ${{ steps.list.outputs.parts }}
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      # The Kubernetes node needs Debian and cgroups v1, which GitHub's runners do not have.
+      - id: list
+        run: echo "parts=$(eng/release-checks --list | jq -Rnc '[inputs] - ["kubernetes"]')" >>"$GITHUB_OUTPUT"
+
+  check:
+    needs: list
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.list.outputs.parts) }}
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
+        with:
+          global-json-file: global.json
+      # The tests use the runner's engine and the official images. Only root can read the secrets of a deployment.
+      - run: docker pull redis:8.8 && docker pull redis:8.10
+      - run: sudo --preserve-env env "PATH=$PATH" eng/release-checks ${{ matrix.part }}
+        env:
+          COMPOSE_TESTS: 1
+          DOCKER_HOST: unix:///var/run/docker.sock
