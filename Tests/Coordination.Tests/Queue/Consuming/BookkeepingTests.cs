@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Globalization;
 using System.Text.RegularExpressions;
 using AspireRedis.Coordination.Connection;
@@ -27,7 +28,14 @@ public sealed class BookkeepingTests(ITestOutputHelper output)
         var topic = Numbered.Topic("{failing}");
         var failure = await RefuseConnectionAsync();
         var empty = await UsedMemoryAsync(client);
-        await AppendAsync(client, topic, Count);
+
+        // As in production, each event carries a trace context. Otherwise, its size would depend on the listeners of other tests.
+        using (var request = new Activity("request"))
+        {
+            request.Start();
+            await AppendAsync(client, topic, Count);
+        }
+
         var published = await UsedMemoryAsync(client);
 
         var options = new ConsumerGroupOptions { Group = "g", RetryDelay = s_hour, MaxRetryDelay = s_hour, MaxConcurrency = 64 };
