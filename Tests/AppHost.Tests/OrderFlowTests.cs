@@ -51,7 +51,8 @@ public sealed class OrderFlowTests(StartedAppHost host)
         var endpoints = (await File.ReadAllLinesAsync(path)).Select(l => l.Split('=', 2)).ToDictionary(p => p[0], p => p[1]);
 
         Assert.Equal(["CLUSTER_NODES", "DASHBOARD_URL", "INVENTORY_URL", "MAIL_DIR", "METRICS_KEY", "NOTIFICATIONS_URL", "OPERATOR_KEY",
-            "ORDERS_URL", "PAGE_URL", "REDIS_CA_FILE", "REDIS_ENDPOINTMAP", "REDIS_PASSWORD", "REDIS_SERVICE", "REDIS_USER", "SENTINELS"],
+            "ORDERS_URL", "PAGE_URL", "REDIS_ADDRESS", "REDIS_CA_FILE", "REDIS_ENDPOINTMAP", "REDIS_PASSWORD", "REDIS_SERVICE", "REDIS_USER",
+            "SENTINELS"],
             endpoints.Keys.Order());
         Assert.True(OperatingSystem.IsWindows() || File.GetUnixFileMode(path) == (UnixFileMode.UserRead | UnixFileMode.UserWrite));
         Assert.Equal(host.Orders.DefaultRequestHeaders.Authorization!.Parameter, endpoints["OPERATOR_KEY"]);

@@ -192,7 +192,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         {
             await tab.Link(view).ClickAsync();
             await Expect(tab.Page.Locator("h1")).ToContainTextAsync(title);
-            await Expect(tab.Page.Locator("table")).ToContainTextAsync(Hostile);
+            await Expect(tab.Page.Locator("table").First).ToContainTextAsync(Hostile);
             await AssertHarmlessAsync();
         }
         await tab.Button("mail-requested").ClickAsync();
