@@ -86,7 +86,11 @@ internal static class TwinInventory
 internal sealed class TwinSales(IRedisStore store) : IBatchHandler<OrderPlaced>, IEventHandler<OrderRejected>
 {
     public Task HandleAsync(EventBatch<OrderPlaced> batch, CancellationToken cancellationToken)
-        => store.FinishAsync(batch.Events.Select(placed => placed.Message.OrderId), "sold");
+    {
+        // One transaction for all products would conflict with almost every reservation.
+        var byProduct = batch.Events.GroupBy(placed => placed.Message.Lines[0].Sku, placed => placed.Message.OrderId);
+        return Task.WhenAll(byProduct.Select(orderIds => store.FinishAsync(orderIds, "sold")));
+    }
 
     public Task HandleAsync(OrderRejected message, EventContext context, CancellationToken cancellationToken)
         => store.FinishAsync([message.OrderId], "returned");
