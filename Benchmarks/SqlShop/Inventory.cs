@@ -23,7 +23,7 @@ internal static class Inventory
     public static Task FinishAsync(this NpgsqlDataSource db, Guid[] orderIds, string outcome)
         => db.QueryAsync(_ => true, "select finish($1, $2)", orderIds, outcome);
 
-    /// <summary>Inventory has few statements, so it saves the cost of EF Core.</summary>
+    /// <summary>Runs SQL directly, because Inventory has too few queries to need EF Core.</summary>
     public static async Task<List<T>> QueryAsync<T>(
         this NpgsqlDataSource db, Func<NpgsqlDataReader, T> read, string sql, params object[] values)
     {

@@ -46,7 +46,7 @@ internal static class DeploymentFactory
         deployment.AddressWatch = watch;
         return deployment;
 
-        // The password of another server would break the connections to this one.
+        // Ignores a connection string with another address, because its password would fail on the current servers.
         string? FindForSameAddress()
         {
             var current = RedisConnectionString.Find(key => configuration[key], connectionName, out _);

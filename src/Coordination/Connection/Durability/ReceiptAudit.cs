@@ -79,7 +79,7 @@ internal sealed class ReceiptAudit(RedisDeployment deployment, string? serviceKe
             return true;
         }
 
-        // A former primary can return as an empty replica. In a cluster, it would have redirected the reads.
+        // A former primary can return as an empty replica. A cluster needs no such check, because its replicas redirect reads.
         if (await connection.TryReadReplicationAsync().ConfigureAwait(false) is { IsPrimary: false })
         {
             return false;
