@@ -111,6 +111,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
         await using var app = Build(_ => { }, services => services
             .AddLogging(logging => logging.AddProvider(log).SetMinimumLevel(LogLevel.Warning))
             .Configure<HealthCheckPublisherOptions>(options => options.Delay = TimeSpan.Zero)
+            .Configure<HealthCheckPublisherOptions>(options => options.Period = TimeSpan.FromSeconds(1))
             .AddHealthChecks().AddCheck("slow", () => HealthCheckResult.Degraded()));
         await app.StartAsync();
         using var client = app.GetTestClient();

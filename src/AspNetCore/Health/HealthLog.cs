@@ -7,7 +7,10 @@ namespace AspireRedis.AspNetCore;
 /// <summary>Logs the result of a health check when it changes. Safe for concurrent use.</summary>
 internal sealed class HealthLog(ILogger<HealthLog> logger) : IHealthCheckPublisher
 {
-    private readonly ConcurrentDictionary<string, string> _findings = new();
+    // Checks also fail for a moment at the start, and in a planned switchover. That needs no operator.
+    private const int FailuresBeforeWarning = 3;
+
+    private readonly ConcurrentDictionary<string, Finding> _findings = new();
 
     public Task PublishAsync(HealthReport report, CancellationToken cancellationToken)
     {
@@ -28,15 +31,19 @@ internal sealed class HealthLog(ILogger<HealthLog> logger) : IHealthCheckPublish
 
     private void LogIfNew(string name, HealthReportEntry check)
     {
-        // A finding stays the same while only its figures change, such as the age of an event.
-        var finding = string.Concat($"{check.Status}{check.Description}".Where(char.IsLetter));
-        if (_findings.GetValueOrDefault(name) == finding)
-        {
-            return;
-        }
+        var earlier = _findings.GetValueOrDefault(name);
+        var failures = earlier.Failures + 1;
+        var lastingLevel = check.Status == HealthStatus.Unhealthy ? LogLevel.Error : LogLevel.Warning;
+        var level = failures < FailuresBeforeWarning ? LogLevel.Information : lastingLevel;
 
-        _findings[name] = finding;
-        var level = check.Status == HealthStatus.Unhealthy ? LogLevel.Error : LogLevel.Warning;
-        logger.Log(level, check.Exception, "Health check {Check} is {Status}: {Description}", name, check.Status, check.Description);
+        // A finding stays the same while only its figures change, such as the age of an event.
+        var text = string.Concat($"{level}{check.Status}{check.Description}".Where(char.IsLetter));
+        _findings[name] = new Finding(text, failures);
+        if (text != earlier.Text && logger.IsEnabled(level))
+        {
+            logger.Log(level, check.Exception, "Health check {Check} is {Status}: {Description}", name, check.Status, check.Description);
+        }
     }
+
+    private readonly record struct Finding(string? Text, long Failures);
 }

@@ -13,7 +13,10 @@ public static class HealthLogExtensions
     /// Logs when a health check of the application fails, reports another problem, or recovers. Turns off the entries that .NET writes
     /// for a failed check at each probe.
     /// </summary>
-    /// <remarks>The checks run in the background, by default every 30 s; see <see cref="HealthCheckPublisherOptions"/>.</remarks>
+    /// <remarks>
+    /// The checks run in the background, by default every 30 s; see <see cref="HealthCheckPublisherOptions"/>. A failure is information
+    /// at first. It becomes a warning or an error when the check has failed three times in a row.
+    /// </remarks>
     /// <param name="builder">The builder of the health checks.</param>
     /// <returns>The same builder.</returns>
     public static IHealthChecksBuilder LogChanges(this IHealthChecksBuilder builder)

@@ -9,16 +9,18 @@ namespace AspireRedis.Coordination.Tests.AspNetCore.Health;
 public sealed class HealthLogTests
 {
     [Fact]
-    public async Task Lasting_finding_is_logged_once_even_if_its_figures_change()
+    public async Task Only_a_lasting_finding_causes_a_warning_and_only_one_even_if_its_figures_change()
     {
         var results = new Queue<HealthCheckResult>(
         [
             HealthCheckResult.Healthy(),
             HealthCheckResult.Degraded("9 s late."),
             HealthCheckResult.Degraded("39 s late."),
+            HealthCheckResult.Degraded("69 s late."),
+            HealthCheckResult.Degraded("99 s late."),
             HealthCheckResult.Degraded("Paused."),
+            HealthCheckResult.Unhealthy("Paused."),
             HealthCheckResult.Healthy(),
-            HealthCheckResult.Degraded("Paused."),
             HealthCheckResult.Unhealthy("Paused."),
         ]);
         var log = new LogLines();
@@ -34,11 +36,12 @@ public sealed class HealthLogTests
 
         string[] expected =
         [
-            "Warning: Health check mail is Degraded: 9 s late.",
-            "Warning: Health check mail is Degraded: Paused.",
-            "Information: Health check mail is healthy again.",
+            "Information: Health check mail is Degraded: 9 s late.",
+            "Warning: Health check mail is Degraded: 69 s late.",
             "Warning: Health check mail is Degraded: Paused.",
             "Error: Health check mail is Unhealthy: Paused.",
+            "Information: Health check mail is healthy again.",
+            "Information: Health check mail is Unhealthy: Paused.",
         ];
         Assert.Equal(expected, log.Lines.Select(line => $"{line.Level}: {line.Text}"));
     }
