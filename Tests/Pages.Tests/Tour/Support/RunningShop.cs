@@ -118,9 +118,10 @@ internal sealed class RunningShop : IAsyncDisposable
             var reason = $"{entry.GetProperty("reason")}";
             var subject = $"{entry.GetProperty("object")}";
 
-            // Each region has its own passwords. The active region's Sentinels must not reconfigure the standby. In a switch,
-            // a server gets its new primary and its new password in two steps.
-            var isFromOtherRegion = hasRegions && reason == "auth" && user is "sentinel" or "region-standby";
+            // Each region has its own passwords. So the active region's Sentinels, which must not reconfigure the standby, fail to sign
+            // in there: as sentinel, or as ctl once an agent has set them up. In a switch, the former primary gets the password of
+            // region-standby only after its data was checked.
+            var isFromOtherRegion = hasRegions && reason == "auth" && user is "sentinel" or "ctl" or "region-standby";
             if (!isFromOtherRegion && !RefusedCommands.IsDispensable(subject))
             {
                 yield return $"ACL LOG: {user}, {reason} {subject}, from {entry.GetProperty("client-info")}";
