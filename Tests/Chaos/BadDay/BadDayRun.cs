@@ -71,13 +71,16 @@ internal sealed class BadDayRun(LocalRedis redis, LocalShop shop, MailServer mai
         var buying = customers.RunAsync(closing.Token);
         var pages = Task.WhenAll(shop.Orders.Select(orders => KeepPageOpenAsync(orders, closing.Token)));
         await Task.Delay(s_sample, stopping);
-        var usualLatency = await MeasureLatencyAsync();
-        Console.WriteLine($"With {usualRate} customers per second, the median order takes {usualLatency:0} ms.");
+        Console.WriteLine($"With {usualRate} customers per second, the median order takes {await MeasureLatencyAsync():0} ms.");
 
         Console.WriteLine("The mail server goes down.");
         mail.Stop();
         await UpdateServicesAsync();
-        Console.WriteLine($"Before the overload, the median order takes {await MeasureLatencyAsync():0} ms.");
+
+        // The baseline must differ from the later sample only by the overload. In both, the worker retries thousands of emails on the
+        // cores that also serve the orders. On two cores, the median was 15 ms before the outage, 72 ms here, and 63 ms after the overload.
+        var usualLatency = await MeasureLatencyAsync();
+        Console.WriteLine($"Before the overload, the median order takes {usualLatency:0} ms.");
         await OverloadAsync(customers, capacity);
 
         customers.Rate = usualRate;
