@@ -10,7 +10,7 @@ internal sealed class HealthLog(ILogger<HealthLog> logger) : IHealthCheckPublish
     // Checks also fail for a moment at the start, and in a planned switchover. That needs no operator.
     private const int FailuresBeforeWarning = 3;
 
-    private readonly ConcurrentDictionary<string, Finding> _findings = new();
+    private readonly ConcurrentDictionary<string, FailedCheck> _findings = new();
 
     public Task PublishAsync(HealthReport report, CancellationToken cancellationToken)
     {
@@ -38,12 +38,12 @@ internal sealed class HealthLog(ILogger<HealthLog> logger) : IHealthCheckPublish
 
         // A finding stays the same while only its figures change, such as the age of an event.
         var text = string.Concat($"{level}{check.Status}{check.Description}".Where(char.IsLetter));
-        _findings[name] = new Finding(text, failures);
+        _findings[name] = new FailedCheck(text, failures);
         if (text != earlier.Text && logger.IsEnabled(level))
         {
             logger.Log(level, check.Exception, "Health check {Check} is {Status}: {Description}", name, check.Status, check.Description);
         }
     }
 
-    private readonly record struct Finding(string? Text, long Failures);
+    private readonly record struct FailedCheck(string? Text, long Failures);
 }
