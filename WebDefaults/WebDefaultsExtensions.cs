@@ -4,7 +4,7 @@ using Microsoft.AspNetCore.Http.Timeouts;
 
 namespace AspireRedis.WebDefaults;
 
-/// <summary>Adds the shop's rules for incoming requests.</summary>
+/// <summary>Sets up access control, request limits and error responses for the shop's services.</summary>
 public static class WebDefaultsExtensions
 {
     /// <summary>Adds access control, limits for requests, and problem details for all errors.</summary>
@@ -15,7 +15,7 @@ public static class WebDefaultsExtensions
         builder.AddRequestLimits();
     }
 
-    /// <summary>Adds the middleware for these rules. Call this method before you map any endpoint.</summary>
+    /// <summary>Adds the middleware for access control, timeouts and errors. Call it before you map any endpoint.</summary>
     public static void UseWebDefaults(this WebApplication app)
     {
         app.UseMiddleware<AuditLog>();

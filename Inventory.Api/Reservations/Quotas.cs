@@ -5,7 +5,7 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Inventory.Reservations;
 
-/// <summary>The order for which items are reserved.</summary>
+/// <summary>Identifies the order and the customer that ask for a reservation.</summary>
 /// <param name="OrderId">The order id.</param>
 /// <param name="Holder">The customer or network address whose quotas apply.</param>
 /// <param name="AbandonedLinesTask">The number of order lines that the holder has left unpaid today.</param>
@@ -57,7 +57,7 @@ internal sealed class Quotas(IRedisStore store, IOptions<ReservationOptions> opt
         }, new() { IsRepeatable = true }, cancellationToken);
     }
 
-    /// <summary>Returns null if a buyer may have this number of unpaid items.</summary>
+    /// <summary>Returns the reason for a refusal if the buyer would exceed a quota; otherwise, null.</summary>
     public async Task<Refusal?> CheckAsync(Buyer buyer, Product product, long unpaid)
     {
         var limits = options.Value;
