@@ -100,7 +100,8 @@ public sealed class BookkeepingTests(ITestOutputHelper output)
     [Fact]
     public async Task Full_Redis_drains_within_its_reserve_and_keeps_the_marks()
     {
-        const long MaxMemory = 8 << 20;
+        // The first group costs Redis about 1 MB, however many events there are. On a smaller server, that would decide the result.
+        const long MaxMemory = 16 << 20;
         await using var servers = await StartServerAsync($"maxmemory {MaxMemory}");
         await using var client = await TestClient.ConnectAsync(servers.ConnectionString);
         var topic = Numbered.Topic("{full}");
