@@ -65,7 +65,7 @@ public sealed class ClusterScalingTests
             var id = $"{account}";
             var expected = committed[account];
             Assert.Equal(expected, await one.Store.BalanceAsync(id));
-            await Eventually.HoldsAsync(async () => Assert.Equal(new Handled(expected, 0), await one.Store.GetAsync<Handled>(id)),
+            await Eventually.HoldsAsync(async () => Assert.Equal(new EventTally(expected, 0), await one.Store.GetAsync<EventTally>(id)),
                 "each event was handled once, and in order");
         }
         Assert.NotEmpty(listener.Gaps);
@@ -123,7 +123,7 @@ public sealed class ClusterScalingTests
 
     private static Task<TestHost> StartAsync(LocalCluster cluster) => TestHost.StartAsync(cluster.ConnectionString, redis => redis
         .Named("scaled", s_partitions)
-        .Record<Handled>(record => record.Options.Partitions = s_partitions)
+        .Record<EventTally>(record => record.Options.Partitions = s_partitions)
         .AddHandler<Credited, Counting>("g"));
 
     private static async Task<RedisNode> SubscribedNodeAsync(LocalCluster cluster)
@@ -181,15 +181,15 @@ public sealed class ClusterScalingTests
         }
     }
 
-    private sealed record Handled(long Count, long OutOfOrder);
+    private sealed record EventTally(long Count, long OutOfOrder);
 
     private sealed class Counting : ITransactionalHandler<Credited>
     {
         public async Task HandleAsync(Credited message, IRedisTransaction tx, EventContext context)
         {
-            var before = await tx.GetAsync<Handled>(message.AccountId) ?? new(0, 0);
+            var before = await tx.GetAsync<EventTally>(message.AccountId) ?? new(0, 0);
             var isInOrder = message.Amount == before.Count + 1;
-            tx.Set(message.AccountId, new Handled(before.Count + 1, before.OutOfOrder + (isInOrder ? 0 : 1)));
+            tx.Set(message.AccountId, new EventTally(before.Count + 1, before.OutOfOrder + (isInOrder ? 0 : 1)));
         }
     }
 }
