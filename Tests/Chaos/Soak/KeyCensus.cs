@@ -19,6 +19,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
     private const string Tag = @"\{[^{}]+\}";
     private const string Id = "[0-9a-f]{32}";
     private const string Stream = $"(events:(order-(placed|paid|ended)|payments|items-sold|reservation-overdue)|email_stream):{Tag}";
+    private const string Job = "(delete-old-orders|reminders|migrate-[a-z-]+)";
     private const string Lock = $"(inventory_lock|lock:[a-z-]+):{Tag}[^{{}}]*?";
 
     // The first kind that matches applies.
@@ -35,15 +36,16 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("key for pseudonyms", false, $"(caller|mailbox)-key:{Tag}:current"),
         new("product", false, $"(product|product-sales|stock-change):{Tag}:.+"),
         new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:(by-[a-z]+|paid|unpaid|is-offered/.+)|[^{{]+:(partitions|retention)"),
-        new("recurring job", false, $"(job|(index:)?recurring-job-[a-z]+):{Tag}[:/](delete-old-orders|reminders).*"),
-        new("queue of a recurring job", false, "(recurring-job-queue:|group:recurring-job-)(delete-old-orders|reminders):.+"),
+        new("catalog of a record type", false, $"[a-z-]+:catalog:{Tag}:changes"),
+        new("recurring job", false, $"(job|(index:)?recurring-job-[a-z]+):{Tag}[:/]{Job}.*"),
+        new("queue of a recurring job", false, $"(recurring-job-queue:|group:recurring-job-){Job}:.+"),
         new("instances of a consumer group", false, $"{Stream}:(instances|handler|state|commits):.+"),
         new("reports of the instances", false, @"redis:\{instances\}.*"),
         new("counter of the run", false, $"counter:{Tag}:.+"),
         new("last fencing token of a lock", false, $"{Lock}:fence"),
         new("lease or its queue", true, Lock),
         new("rate limit", true, "ratelimit:.+"),
-        new("unfinished work", true, $"{Stream}:(scheduled?|confirmed)|used-quota:.+|index:reserved-items:.+"),
+        new("unfinished work", true, $"{Stream}:(scheduled?|confirmed|queue:.+)|used-quota:.+|index:reserved-items:.+"),
         new("switchover", true, "redis:switchover"),
     ];
 
