@@ -100,8 +100,10 @@ public sealed class BookkeepingTests(ITestOutputHelper output)
     [Fact]
     public async Task Full_Redis_drains_within_its_reserve_and_keeps_the_marks()
     {
-        // The first group costs Redis about 1 MB, however many events there are. On a smaller server, that would decide the result.
-        const long MaxMemory = 16 << 20;
+        const long MaxMemory = 8 << 20;
+        // In Redis 7.0, a mark takes 48 bytes, and three pointers more while the hash table of its set doubles.
+        const long MaxBytesPerMark = 72;
+        const long ScriptsAndBuffers = 1 << 20;
         await using var servers = await StartServerAsync($"maxmemory {MaxMemory}");
         await using var client = await TestClient.ConnectAsync(servers.ConnectionString);
         var topic = Numbered.Topic("{full}");
@@ -117,7 +119,9 @@ public sealed class BookkeepingTests(ITestOutputHelper output)
         await group.AcknowledgedAsync((int)count);
 
         AssertPlanned("the mark of a final commit", (await UsedMemoryAsync(client) - full) / count);
-        Assert.InRange((await InfoAsync(client)).Number("used_memory_peak"), MaxMemory, MaxMemory * 100 / 60);
+        var usedReserve = (await InfoAsync(client)).Number("used_memory_peak") - MaxMemory;
+        Assert.InRange(usedReserve, 0, (count * MaxBytesPerMark) + ScriptsAndBuffers);
+        Assert.True(usedReserve <= MaxMemory, "The guide reserves half of the machine's memory.");
         await client.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 0);
         await client.PublishAsync(topic, new Numbered(-1), eventId: "first");
         await group.AcknowledgedAsync((int)count + 1);
