@@ -101,7 +101,7 @@ public sealed class BookkeepingTests(ITestOutputHelper output)
     public async Task Full_Redis_drains_within_its_reserve_and_keeps_the_marks()
     {
         const long MaxMemory = 8 << 20;
-        // In Redis 7.0, a mark takes 48 bytes, and three pointers more while the hash table of its set doubles.
+        // In Redis 7.0, a mark takes 48 bytes, plus up to 24 bytes in the hash tables of a set that is being resized.
         const long MaxBytesPerMark = 72;
         const long ScriptsAndBuffers = 1 << 20;
         await using var servers = await StartServerAsync($"maxmemory {MaxMemory}");
