@@ -34,21 +34,14 @@ internal static class DotNet
 
         using var process = Process.Start(start)!;
         using var bound = new CancellationTokenSource(s_bound);
-        try
-        {
-            var output = process.StandardOutput.ReadToEndAsync(bound.Token);
-            var errors = process.StandardError.ReadToEndAsync(bound.Token);
-            await process.WaitForExitAsync(bound.Token);
-            Assert.True(process.ExitCode == 0,
-                $"dotnet {string.Join(' ', arguments)} failed with exit code {process.ExitCode}:\n{await output}{await errors}");
-            return await output;
-        }
-        finally
-        {
-            if (!process.HasExited)
-            {
-                process.Kill(entireProcessTree: true);
-            }
-        }
+        await using var killing = bound.Token.Register(() => process.Kill(entireProcessTree: true));
+        var output = process.StandardOutput.ReadToEndAsync(CancellationToken.None);
+        var errors = process.StandardError.ReadToEndAsync(CancellationToken.None);
+        await process.WaitForExitAsync(CancellationToken.None);
+        await Task.WhenAll(output, errors).WaitAsync(TimeSpan.FromMinutes(1), CancellationToken.None);
+
+        var failure = bound.IsCancellationRequested ? $"did not end within {s_bound}" : $"failed with exit code {process.ExitCode}";
+        Assert.True(process.ExitCode == 0, $"dotnet {string.Join(' ', arguments)} {failure}:\n{await output}{await errors}");
+        return await output;
     }
 }
