@@ -5,6 +5,7 @@ using AspireRedis.Orders.Placing;
 
 namespace AspireRedis.Shop.Tests.Inventory;
 
+[Collection(WholeMachineCollection.Name)]
 public sealed class ContentionTests(ShopFixture fixture) : IClassFixture<ShopFixture>
 {
     private readonly ShopSystem _shop = fixture.Shop;
