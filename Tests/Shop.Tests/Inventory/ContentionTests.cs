@@ -5,7 +5,6 @@ using AspireRedis.Orders.Placing;
 
 namespace AspireRedis.Shop.Tests.Inventory;
 
-[Collection(WholeMachineCollection.Name)]
 public sealed class ContentionTests(ShopFixture fixture) : IClassFixture<ShopFixture>
 {
     private readonly ShopSystem _shop = fixture.Shop;
