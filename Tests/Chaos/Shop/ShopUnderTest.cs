@@ -65,7 +65,7 @@ internal sealed class ShopUnderTest : IAsyncDisposable
         // Long enough for the simulated load balancer (Readiness), which checks the instances five times a second.
         _shop.Settings["Drain__For"] = "00:00:02";
         _shop.Settings["Orders__Partitions"] = $"{partitions}";
-        // As in the images of the services. Directory.Build.targets gives the reason.
+        // The container images of the services set the same limit. Directory.Build.targets gives the reason.
         _shop.Settings["MALLOC_ARENA_MAX"] = "2";
     }
 

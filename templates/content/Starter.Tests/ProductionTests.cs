@@ -16,7 +16,7 @@ public sealed class ProductionTests
     [InlineData("short", "short", HttpStatusCode.Unauthorized)]
     public async Task Page_for_operators_needs_the_key(string configured, string sent, HttpStatusCode expected)
     {
-        // The page does not work with UseInMemoryRedis, but it answers while Redis is down.
+        // The page for operators does not support UseInMemoryRedis. It responds even if Redis is down, so this test needs no server.
         await using var app = new WebApplicationFactory<Rental>().WithWebHostBuilder(host => host
             .UseEnvironment("Production")
             .UseSetting("OperatorKey", configured)
