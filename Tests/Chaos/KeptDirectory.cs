@@ -4,7 +4,7 @@ using AspireRedis.LocalServers;
 
 namespace AspireRedis.Chaos;
 
-/// <summary>Runs a program in a new directory, and keeps the directory if the program fails. Handles SIGINT and SIGTERM.</summary>
+/// <summary>Runs a program in a new directory, and keeps the directory unless the program succeeds. Handles SIGINT and SIGTERM.</summary>
 internal static class KeptDirectory
 {
     /// <summary>
@@ -28,8 +28,8 @@ internal static class KeptDirectory
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            keep = false;
-            Console.Error.WriteLine("Stopped.");
+            // A run is often stopped because it takes too long, and only its logs can explain why.
+            Console.Error.WriteLine($"Stopped. Data and logs are kept in {directory}");
             return 130;
         }
         catch (Exception e) when (e is TimeoutException or InvalidOperationException or StopWaitingException or HttpRequestException
