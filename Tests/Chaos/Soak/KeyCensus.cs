@@ -46,6 +46,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("lease or its queue", true, Lock),
         new("rate limit", true, "ratelimit:.+"),
         new("unfinished work", true, $"{Stream}:(scheduled?|confirmed|queue:.+)|used-quota:.+|index:reserved-items:.+"),
+        new("busy consumers of a group", true, $"group:[a-z-]+:{Tag}:owners"),
         new("switchover", true, "redis:switchover"),
     ];
 
