@@ -1,4 +1,4 @@
-# Reads the .trx files of ./test. Prints the duration of each project, the ten slowest tests, and the totals.
+# Reads the .trx files of ./test. Prints the duration of each project, the ten slowest tests, the failures, and the totals.
 # Exits with 1 if a test failed or no test ran.
 
 function attribute(name,    start, rest) {
@@ -6,6 +6,14 @@ function attribute(name,    start, rest) {
     if (!start) return ""
     rest = substr($0, start + length(name) + 3)
     return substr(rest, 1, index(rest, "\"") - 1)
+}
+
+function unescape(text) {
+    gsub(/&quot;/, "\"", text)
+    gsub(/&lt;/, "<", text)
+    gsub(/&gt;/, ">", text)
+    gsub(/&amp;/, "\\&", text)
+    return text
 }
 
 function seconds(duration,    part) {
@@ -24,14 +32,30 @@ function between(from, to,    length_in_seconds) {
     id = FILENAME attribute("testId")
     outcome = attribute("outcome")
     time[id] += seconds(attribute("duration"))
-    name[id] = attribute("testName")
-    gsub(/&quot;/, "\"", name[id]); gsub(/&lt;/, "<", name[id]); gsub(/&gt;/, ">", name[id]); gsub(/&amp;/, "\\&", name[id])
+    name[id] = unescape(attribute("testName"))
     rows[id]++
     if (outcome == "Failed") failed_rows[id]++
     start[id] = attribute("startTime"); end[id] = attribute("endTime")
     if (outcome == "Passed") passed++
     else if (outcome == "Failed") failed++
     else skipped++
+}
+
+# Keeps the name of each failed test, the first three lines of its message, and its own frames of the stack trace.
+/<ErrorInfo>/ && outcome == "Failed" {
+    summary = summary "\n  ! " name[id]
+    in_error = 1
+    error_lines = 0
+    next
+}
+
+/<\/ErrorInfo>/ { in_error = 0 }
+
+in_error && (++error_lines <= 3 || /Tests\.cs:line/) {
+    line = $0
+    gsub(/<[^>]*>/, "", line)
+    sub(/^ +/, "", line)
+    summary = summary "\n  !     " substr(unescape(line), 1, 400)
 }
 
 /<UnitTest / { id = FILENAME attribute("id") }
@@ -64,6 +88,8 @@ END {
         printf "  %s %7.1f s   %s\n", mark, time[slowest], name[slowest]
         delete time[slowest]
     }
+
+    if (summary) print "\n  The failed tests" summary
 
     if (passed + failed + skipped + broken == 0) { print "\nNo test ran."; broken = 1 }
     failed += broken
