@@ -150,8 +150,17 @@ public sealed class UnavailableTests(RedisFixture redis) : IClassFixture<RedisFi
     public async Task Queued_callers_fall_back_to_the_local_limit_during_an_outage()
     {
         await using var client = await ConnectAsync();
-        await using var limiter = client.Limiters.Create(
-            new FixedWindowLimit { Policy = "waiting", PermitLimit = 10, Window = TimeSpan.FromSeconds(5), QueueLimit = 20 }.Patient(), "x");
+        // The kill can interrupt the first caller, while the second one still waits for the whole decision timeout.
+        // The window is longer than that, so that all local decisions fall into one window.
+        var limit = new FixedWindowLimit
+        {
+            Policy = "waiting",
+            PermitLimit = 10,
+            Window = TimeSpan.FromSeconds(10),
+            DecisionTimeout = TimeSpan.FromSeconds(5),
+            QueueLimit = 20,
+        };
+        await using var limiter = client.Limiters.Create(limit, "x");
         (await UntilRedisDecidesAsync(limiter)).Dispose();
         using var all = await limiter.AcquireAsync((int)limiter.GetStatistics()!.CurrentAvailablePermits);
         var waiting = Enumerable.Range(0, 10).Select(_ => limiter.AcquireAsync().AsTask()).ToList();
