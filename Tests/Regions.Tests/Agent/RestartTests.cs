@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 
@@ -16,6 +17,26 @@ public sealed class RestartTests : OwnRegionsTests
 
         await Eventually.HoldsAsync(() => a.WriteAsync(Durability.Region), "both regions have a new write", TwoRegions.Bound);
         Assert.Empty(a.Acknowledged.Except(await Regions.NumbersAsync(B)));
+    }
+
+    [Fact]
+    public async Task Main_replica_keeps_its_role_while_it_loads_a_new_copy()
+    {
+        var (a, _, _) = await Regions.ActivateAsync();
+        for (var i = 0; i < 100; i++)
+        {
+            await First(A).ExecuteAsync(default, "SET", $"note:{i}", RandomNumberGenerator.GetHexString(2000));
+        }
+        await First(B).ExecuteAsync(
+            default, "CONFIG", "SET", "key-load-delay", "20000", "loading-process-events-interval-bytes", "1024");
+
+        Regions.Kill(A);
+        await Regions.ReviveAsync(A);
+
+        await UntilAsync(() => a.WriteAsync(Durability.Region), "both regions have a new write");
+        Assert.Empty(a.Acknowledged.Except(await Regions.NumbersAsync(B)));
+        var secondCopy = $"{Second(B).Node.Address} now replicates from";
+        Assert.DoesNotContain(Regions.Log, line => line.StartsWith(secondCopy, StringComparison.Ordinal));
     }
 
     [Theory]

@@ -56,10 +56,9 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         }
 
         _problem = null;
-        var lacksSource = head.Stamp.Region != active.Name && !servers.Any(s => s.Link.Node.Equals(head.Primary));
-        if (lacksSource && await FollowsReleasedServerAsync(head, cancellationToken).ConfigureAwait(false))
+        var lacksSource = !servers.Any(s => s.Link.Node.Equals(head.Primary));
+        if (lacksSource && await MustWaitForSourceAsync(head, cancellationToken).ConfigureAwait(false))
         {
-            // The main replica is still loading its first copy of the active region.
             return servers;
         }
 
@@ -264,7 +263,7 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
             return true;
         }
 
-        if (await FollowsReleasedServerAsync(server, cancellationToken).ConfigureAwait(false))
+        if (await ReadReleasedSourceAsync(server, cancellationToken).ConfigureAwait(false) is not null)
         {
             return true;
         }
@@ -280,24 +279,42 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
     }
 
     /// <summary>
-    /// Returns true if the server's source has been released, which releases its replicas too. While the source loads
-    /// its new data, it answers <c>INFO</c> but has no <see cref="ServerState"/>.
+    /// Returns true if the server's source is the main replica, and is loading a copy of the active region. If the
+    /// server took over that role now, all data would be sent between the regions a second time.
     /// </summary>
-    private async Task<bool> FollowsReleasedServerAsync(ServerState server, CancellationToken cancellationToken)
+    private async Task<bool> MustWaitForSourceAsync(ServerState server, CancellationToken cancellationToken)
+    {
+        var source = await ReadReleasedSourceAsync(server, cancellationToken).ConfigureAwait(false);
+        if (source is null)
+        {
+            return false;
+        }
+
+        var needsFirstCopy = server.Stamp.Region != active.Name;
+        return needsFirstCopy || source["master_sync_in_progress"] == "1";
+    }
+
+    /// <summary>
+    /// Returns the <c>INFO</c> of the server's source if the source has been released, which releases its replicas too;
+    /// otherwise, null. While the source loads its new data, it answers <c>INFO</c> but has no <see cref="ServerState"/>.
+    /// </summary>
+    private async Task<NodeFields?> ReadReleasedSourceAsync(ServerState server, CancellationToken cancellationToken)
     {
         if (own.Servers.FirstOrDefault(link => link.Node.Equals(server.Primary)) is not { } source)
         {
-            return false;
+            return null;
         }
 
         var replies = await source.TryAsync(cancellationToken, ["INFO", "replication"]).ConfigureAwait(false);
         if (replies is not [string info])
         {
-            return false;
+            return null;
         }
 
-        var upstream = ReplicationInfo.Parse(info).Primary;
-        return upstream is not null && !own.Region.HasServer(upstream);
+        var fields = NodeFields.OfInfo(info);
+        var upstream = ReplicationInfo.Parse(fields).Primary;
+        var isReleased = upstream is not null && !own.Region.HasServer(upstream);
+        return isReleased ? fields : null;
     }
 
     private async Task ReattachHeadAsync(
