@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 
@@ -23,12 +22,7 @@ public sealed class RestartTests : OwnRegionsTests
     public async Task Main_replica_keeps_its_role_while_it_loads_a_new_copy()
     {
         var (a, _, _) = await Regions.ActivateAsync();
-        for (var i = 0; i < 100; i++)
-        {
-            await First(A).ExecuteAsync(default, "SET", $"note:{i}", RandomNumberGenerator.GetHexString(2000));
-        }
-        await First(B).ExecuteAsync(
-            default, "CONFIG", "SET", "key-load-delay", "20000", "loading-process-events-interval-bytes", "1024");
+        await SlowDownFullSyncAsync(primary: First(A), replica: First(B));
 
         Regions.Kill(A);
         await Regions.ReviveAsync(A);

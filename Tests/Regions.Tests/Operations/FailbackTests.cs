@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using System.Text.Json;
 using AspireRedis.Harness;
 
@@ -62,15 +61,10 @@ public sealed class FailbackTests : OwnRegionsTests
     {
         using var folder = new TemporaryDirectory();
 
-        await FailBackAsync(folder, () => InAAsync("SET", "voucher", "lost"), async () =>
-        {
-            await InAAsync("CONFIG", "SET", "key-load-delay", 20_000, "loading-process-events-interval-bytes", 1024);
-            for (var i = 0; i < 100; i++)
-            {
-                var value = RandomNumberGenerator.GetHexString(2000);
-                await Regions.ExecuteAsync(B, Regions[B].Topology.Primary, "SET", $"note:{i}", value);
-            }
-        });
+        await FailBackAsync(
+            folder,
+            () => InAAsync("SET", "voucher", "lost"),
+            () => SlowDownFullSyncAsync(primary: First(B), replica: First(A)));
 
         Assert.Null(await InAAsync("GET", "voucher"));
         Assert.Equal(1L, await InAAsync("EXISTS", "note:99"));

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 
@@ -18,6 +19,17 @@ public abstract class OwnRegionsTests : IAsyncLifetime
     public async Task DisposeAsync() => await Regions.DisposeAsync();
 
     protected static Task UntilAsync(Func<Task> assertion, string what) => Eventually.HoldsAsync(assertion, what, TwoRegions.Bound);
+
+    /// <summary>Writes 100 keys to the primary, which the replica will need about 2 s to load in its next full sync.</summary>
+    private protected static async Task SlowDownFullSyncAsync(RedisProcess primary, RedisProcess replica)
+    {
+        await replica.ExecuteAsync(
+            default, "CONFIG", "SET", "key-load-delay", "20000", "loading-process-events-interval-bytes", "1024");
+        for (var i = 0; i < 100; i++)
+        {
+            await primary.ExecuteAsync(default, "SET", $"note:{i}", RandomNumberGenerator.GetHexString(2000));
+        }
+    }
 
     /// <summary>Returns the server that starts as a region's primary or main replica.</summary>
     private protected RedisProcess First(string region) => Regions[region][Regions[region].Topology.Primary];
