@@ -150,8 +150,8 @@ public sealed class UnavailableTests(RedisFixture redis) : IClassFixture<RedisFi
     public async Task Queued_callers_fall_back_to_the_local_limit_during_an_outage()
     {
         await using var client = await ConnectAsync();
-        // The kill can interrupt the first caller, while the second one still waits for the whole decision timeout.
-        // The window is longer than that, so that all local decisions fall into one window.
+        // When Redis dies, the first caller may get a local decision at once, and the next one only after DecisionTimeout.
+        // The window is longer than that timeout, so both decisions count against the same window.
         var limit = new FixedWindowLimit
         {
             Policy = "waiting",

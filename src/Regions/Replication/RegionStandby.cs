@@ -279,8 +279,8 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
     }
 
     /// <summary>
-    /// Returns true if the server's source is the main replica, and is loading a copy of the active region. If the
-    /// server took over that role now, all data would be sent between the regions a second time.
+    /// Returns true if the server replicates from a main replica that is still loading the active region's data.
+    /// If the agent replaced that main replica now, all data would be sent between the regions a second time.
     /// </summary>
     private async Task<bool> MustWaitForSourceAsync(ServerState server, CancellationToken cancellationToken)
     {
@@ -295,8 +295,9 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
     }
 
     /// <summary>
-    /// Returns the <c>INFO</c> of the server's source if the source has been released, which releases its replicas too;
-    /// otherwise, null. While the source loads its new data, it answers <c>INFO</c> but has no <see cref="ServerState"/>.
+    /// Returns the <c>INFO</c> of the source that the server replicates from, if that source replicates from the active
+    /// region; otherwise, null. The data of both servers may then be overwritten. Unlike a <see cref="ServerState"/>,
+    /// <c>INFO</c> can be read while the source is loading.
     /// </summary>
     private async Task<NodeFields?> ReadReleasedSourceAsync(ServerState server, CancellationToken cancellationToken)
     {
