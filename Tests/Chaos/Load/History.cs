@@ -61,7 +61,7 @@ internal sealed class History(TimeProvider clock)
     /// <param name="took">The duration of the request.</param>
     public void Answer(Uri by, string answer, bool failed, TimeSpan took)
     {
-        _answered.Enqueue(new Answered(clock.GetUtcNow(), failed, took));
+        _answered.Enqueue(new Answered(clock.GetUtcNow(), answer, failed, took));
         _answers.AddOrUpdate(answer, 1, (_, count) => count + 1);
         if (answer == "201")
         {
@@ -100,6 +100,7 @@ internal readonly record struct Accepted(Uri By, DateTimeOffset At, DateTimeOffs
 
 /// <summary>A finished request.</summary>
 /// <param name="At">The time at which the request completed.</param>
+/// <param name="Answer">The HTTP status, with the reason for a failure; or "timeout" or "disconnected".</param>
 /// <param name="Failed">Whether the customer has to retry.</param>
 /// <param name="Took">The duration of the request.</param>
-internal readonly record struct Answered(DateTimeOffset At, bool Failed, TimeSpan Took);
+internal readonly record struct Answered(DateTimeOffset At, string Answer, bool Failed, TimeSpan Took);

@@ -168,11 +168,15 @@ internal sealed class RegionDrill(TwoRegionShop shop, RegionDrillOptions options
         var lost = _history.Accepted.Where(a => a.Value.By == from.Orders.Address && a.Value.At <= done && !_gone.Contains(a.Key)
             && !there.Contains(a.Key)).Select(a => a.Key).ToList();
         _gone.UnionWith(lost);
-        var switched = new RegionSwitched(result.Held, _history.LongestWait(begin, _clock.GetUtcNow()),
-            _history.AnswersSince(begin).Count(a => a.Failed), lost.Count);
+        var failures = _history.AnswersSince(begin).Where(a => a.Failed).ToList();
+        var switched = new RegionSwitched(result.Held, _history.LongestWait(begin, _clock.GetUtcNow()), failures.Count, lost.Count);
         _switches.Add(switched);
         await progress.WriteLineAsync(string.Create(CultureInfo.InvariantCulture,
             $"{_switches.Count,3} {from.Name} to {to.Name}: no writes for {switched.Held.TotalMilliseconds:0} ms, slowest order {switched.LongestOrder.TotalSeconds:0.00} s, {switched.Failed} failed, {switched.Lost} lost"));
+        foreach (var (answer, count) in failures.CountBy(a => a.Answer))
+        {
+            await progress.WriteLineAsync($"    {count} failed with {answer}");
+        }
         return to.Name;
     }
 
