@@ -279,7 +279,8 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
     }
 
     /// <summary>
-    /// Returns true if the server replicates from a main replica that is still loading the active region's data.
+    /// Returns true if the server's source is the main replica, and either that source is still loading the active
+    /// region's data, or the server has not received its first copy.
     /// If the agent replaced that main replica now, all data would be sent between the regions a second time.
     /// </summary>
     private async Task<bool> MustWaitForSourceAsync(ServerState server, CancellationToken cancellationToken)
@@ -295,9 +296,9 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
     }
 
     /// <summary>
-    /// Returns the <c>INFO</c> of the source that the server replicates from, if that source replicates from the active
-    /// region; otherwise, null. The data of both servers may then be overwritten. Unlike a <see cref="ServerState"/>,
-    /// <c>INFO</c> can be read while the source is loading.
+    /// Returns the <c>INFO</c> of the server's source if that source is released, which means that it replicates from
+    /// the active region; otherwise, null. It is safe to overwrite the data of a released source and of its replicas.
+    /// Unlike a <see cref="ServerState"/>, <c>INFO</c> can be read while the source is loading.
     /// </summary>
     private async Task<NodeFields?> ReadReleasedSourceAsync(ServerState server, CancellationToken cancellationToken)
     {
