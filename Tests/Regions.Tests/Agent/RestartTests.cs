@@ -18,16 +18,26 @@ public sealed class RestartTests : OwnRegionsTests
         Assert.Empty(a.Acknowledged.Except(await Regions.NumbersAsync(B)));
     }
 
-    [Fact]
-    public async Task Main_replica_keeps_its_role_while_it_loads_a_new_copy()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Main_replica_keeps_its_role_while_it_loads_a_new_copy(bool isSentinelFrozen)
     {
         var (a, _, _) = await Regions.ActivateAsync();
         await SlowDownFullSyncAsync(primary: First(A), replica: First(B));
+        var sentinel = Regions[B][Regions[B].Topology.Sentinels[0]];
+        if (isSentinelFrozen)
+        {
+            // Each check of the agent waits for this Sentinel, so the load ends in the middle of a check.
+            sentinel.Freeze();
+        }
 
         Regions.Kill(A);
         await Regions.ReviveAsync(A);
 
         await UntilAsync(() => a.WriteAsync(Durability.Region), "both regions have a new write");
+        sentinel.Thaw();
+        await UntilAsync(() => a.WriteAsync(Durability.Region), "both regions have another write");
         Assert.Empty(a.Acknowledged.Except(await Regions.NumbersAsync(B)));
         var secondCopy = $"{Second(B).Node.Address} now replicates from";
         Assert.DoesNotContain(Regions.Log, line => line.StartsWith(secondCopy, StringComparison.Ordinal));

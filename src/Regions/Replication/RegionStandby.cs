@@ -279,8 +279,8 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
     }
 
     /// <summary>
-    /// Returns true if the server's source is the main replica, and either that source is still loading the active
-    /// region's data, or the server has not received its first copy.
+    /// Returns true if the server's source is the main replica, and either that source was loading the active
+    /// region's data during this check, or the server has not received its first copy.
     /// If the agent replaced that main replica now, all data would be sent between the regions a second time.
     /// </summary>
     private async Task<bool> MustWaitForSourceAsync(ServerState server, CancellationToken cancellationToken)
@@ -292,7 +292,14 @@ internal sealed class RegionStandby(RegionServers own, RegionServers active, Reg
         }
 
         var needsFirstCopy = server.Stamp.Region != active.Name;
-        return needsFirstCopy || source["master_sync_in_progress"] == "1";
+        if (needsFirstCopy || source["master_sync_in_progress"] == "1")
+        {
+            return true;
+        }
+
+        // The source may have finished loading since this check read the servers. The next check will then find it.
+        var responding = await own.ReadServersAsync(cancellationToken).ConfigureAwait(false);
+        return responding.Any(s => s.Link.Node.Equals(server.Primary));
     }
 
     /// <summary>
