@@ -25,6 +25,7 @@ public sealed class RegionOptionsTests
     [InlineData("Name")]
     [InlineData("Witnesses")]
     [InlineData("LeaseTtl")]
+    [InlineData("NodeTimeout")]
     [InlineData("DownAfter")]
     public void Error_names_each_invalid_region_option(string option)
     {
@@ -39,6 +40,9 @@ public sealed class RegionOptionsTests
                 break;
             case "LeaseTtl":
                 options.LeaseTtl = TimeSpan.FromMilliseconds(999);
+                break;
+            case "NodeTimeout":
+                options.NodeTimeout = options.LeaseTtl * 0.6;
                 break;
             default:
                 options.DownAfter = TimeSpan.FromSeconds(1);

@@ -26,7 +26,7 @@ public sealed class SharedRegions : IAsyncLifetime
         _regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(20));
         foreach (var region in new[] { TwoRegions.A, TwoRegions.B })
         {
-            _agents[region] = await Regions.StartAgentAsync(region, Configure);
+            _agents[region] = await Regions.StartAgentAsync(region, ConfigureAgent);
             _clients[region] = await Regions.ConnectAsync(region);
         }
         _operator = Regions.CreateOperator(TwoRegions.A);
@@ -72,5 +72,11 @@ public sealed class SharedRegions : IAsyncLifetime
         options.MaxLag = TimeSpan.FromMinutes(2);
         options.MaxPause = TimeSpan.FromSeconds(10);
         options.NodeTimeout = TimeSpan.FromSeconds(3);
+    }
+
+    private static void ConfigureAgent(RegionOptions options)
+    {
+        Configure(options);
+        options.NodeTimeout = options.LeaseTtl / 2;
     }
 }

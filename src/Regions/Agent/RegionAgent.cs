@@ -47,6 +47,8 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     /// <exception cref="ArgumentException">An option is invalid. The message names it.</exception>
     public RegionAgent(RegionOptions options, TimeProvider? clock = null, ILogger<RegionAgent>? logger = null)
     {
+        ArgumentNullException.ThrowIfNull(options);
+        options.ValidateForAgent();
         _clock = clock ?? TimeProvider.System;
         _logger = logger ?? NullLogger<RegionAgent>.Instance;
         Operator = new RegionOperator(options, _clock, _logger);

@@ -33,6 +33,7 @@ public sealed class RegionOptions
 
     /// <summary>
     /// Gets or sets the time to wait for a response from a server, a Sentinel or a witness. Default 1 s; 50 ms to 1 min.
+    /// For an agent, it must be at most half of <see cref="LeaseTtl"/>.
     /// </summary>
     public TimeSpan NodeTimeout { get; set; } = TimeSpan.FromSeconds(1);
 
@@ -113,6 +114,17 @@ public sealed class RegionOptions
             WitnessOptions().Validate().Count >= 3,
             nameof(Witnesses),
             "must name at least three independent servers");
+    }
+
+    internal void ValidateForAgent()
+    {
+        Validate(isService: false);
+
+        // The agent waits for all servers and Sentinels before it renews the write permit.
+        Require(
+            NodeTimeout <= LeaseTtl / 2,
+            nameof(NodeTimeout),
+            "must be at most half of LeaseTtl; otherwise, the write permit can expire while one server does not respond");
     }
 
     internal RedlockOptions WitnessOptions()
