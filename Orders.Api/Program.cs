@@ -4,6 +4,7 @@ using AspireRedis.Orders.Demo;
 using AspireRedis.Orders.Limiting;
 using AspireRedis.Orders.Managing;
 using AspireRedis.Orders.Placing;
+using AspireRedis.Orders.Standby;
 using AspireRedis.ServiceDefaults;
 using AspireRedis.WebDefaults;
 
@@ -24,6 +25,7 @@ app.UseWebDefaults();
 app.UseMiddleware<AddressHashing>();
 app.UseRateLimiter();
 app.UseMiddleware<OrderLimiterMiddleware>();
+app.UseMiddleware<DurabilityMiddleware>();
 app.UseShopPage();
 
 app.MapDefaultEndpoints(Policies.Monitors);

@@ -14,8 +14,7 @@ internal sealed class OrderLimiterMiddleware(RequestDelegate next, OrderLimiter 
 {
     public async Task InvokeAsync(HttpContext http)
     {
-        var endpointName = http.GetEndpoint()?.Metadata.GetMetadata<IEndpointNameMetadata>()?.EndpointName;
-        if (endpointName != PlaceOrderEndpoint.Name)
+        if (!PlaceOrderEndpoint.Handles(http))
         {
             await next(http);
             return;

@@ -10,13 +10,16 @@ namespace AspireRedis.Orders.Placing;
 
 /// <summary>Handles <c>POST /orders</c>.</summary>
 /// <remarks>
-/// A request passes through the rate limiter and <see cref="OrderLimiterMiddleware"/>. It then claims its idempotency key, from which
-/// the order id is derived. Filters check the body, the customer and the header <c>Durability</c>. Finally,
+/// A request passes through the rate limiter, <see cref="OrderLimiterMiddleware"/> and <see cref="DurabilityMiddleware"/>.
+/// It then claims its idempotency key, from which the order id is derived. Filters check the body and the customer. Finally,
 /// <see cref="OrderPlacement"/> reserves the items and commits the order.
 /// </remarks>
 internal static class PlaceOrderEndpoint
 {
-    public const string Name = "PlaceOrder";
+    private const string Name = "PlaceOrder";
+
+    public static bool Handles(HttpContext http)
+        => http.GetEndpoint()?.Metadata.GetMetadata<IEndpointNameMetadata>()?.EndpointName == Name;
 
     public static void MapPlaceOrder(this IEndpointRouteBuilder routes)
     {
@@ -37,7 +40,7 @@ internal static class PlaceOrderEndpoint
                 key.IgnoreHost = true;
             })
             .AddEndpointFilter(CheckCustomerAsync)
-            .AddDurabilityHeader()
+            .AddOpenApiOperationTransformer(DurabilityMiddleware.DescribeHeader)
             .Accepts<PlaceOrderRequest>("application/json")
             .Produces<PlacedOrder>(StatusCodes.Status201Created)
             .Produces<PlacedOrder>(StatusCodes.Status200OK)
@@ -57,7 +60,7 @@ internal static class PlaceOrderEndpoint
         OrderPlacement placement,
         Pseudonyms pseudonyms)
     {
-        var options = DurabilityFilter.OptionsOf(http);
+        var options = DurabilityMiddleware.OptionsOf(http);
         var holder = await pseudonyms.OfAsync(http.CallerName(), http.RequestAborted);
         var connection = http.Features.GetRequiredFeature<CustomerConnection>();
         var order = new NewOrder(idempotency.Id, body, holder, options.Durability) { CustomerLeft = connection.Closed };

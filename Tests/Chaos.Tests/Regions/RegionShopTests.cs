@@ -71,6 +71,10 @@ public sealed class RegionShopTests : IDisposable
         }
         // A repeated request with the same idempotency key, but without this level, must succeed.
         var asked = await PlacedAsync(us, "asks");
+        using (var replayed = await OrderAsync(us, "asks", "region"))
+        {
+            Assert.Equal(HttpStatusCode.ServiceUnavailable, replayed.StatusCode);
+        }
         await eu.StartAsync(CancellationToken.None);
         await Eventually.HoldsAsync(
             async () =>

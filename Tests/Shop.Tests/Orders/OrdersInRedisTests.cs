@@ -184,6 +184,30 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
         Assert.Equal(5, await _shop.StockAsync(sku));
     }
 
+    [Fact]
+    public async Task Repeated_order_does_not_ignore_its_Durability_header()
+    {
+        var order = OrderRequest.For(await _shop.NewProductAsync(stock: 5));
+        var key = Guid.NewGuid().ToString();
+
+        Assert.Equal(HttpStatusCode.Created, await SendAsync(durability: null));
+        Assert.Equal(HttpStatusCode.UnprocessableEntity, await SendAsync("region"));
+        Assert.Equal(HttpStatusCode.BadRequest, await SendAsync("galaxy"));
+        Assert.Equal(HttpStatusCode.Created, await SendAsync(durability: null));
+
+        async Task<HttpStatusCode> SendAsync(string? durability)
+        {
+            using var request = new HttpRequestMessage(HttpMethod.Post, "/orders") { Content = JsonContent.Create(order) };
+            request.Headers.Add("Idempotency-Key", key);
+            if (durability is not null)
+            {
+                request.Headers.Add("Durability", durability);
+            }
+            using var response = await _shop.Orders.SendAsync(request);
+            return response.StatusCode;
+        }
+    }
+
     private async Task<string> FindIdempotencyKeyAsync(string orderId)
     {
         var keys = await _shop.KeysAsync("idempotency:*:key:*");
