@@ -138,7 +138,7 @@ public static class HttpClientExtensions
         {
             // An instance that responds is available, so only timeouts count. If status 503 counted, a single contended product could
             // block the requests for all products.
-            ShouldHandle = static args => ValueTask.FromResult(args.Outcome.Exception is TimeoutRejectedException),
+            ShouldHandle = static args => ValueTask.FromResult(IsTimeout(args.Outcome.Exception)),
             FailureRatio = 0.9,
             MinimumThroughput = 3,
             // Shorter than the timeout, so that responses from before the instance started to hang do not count.
@@ -155,8 +155,11 @@ public static class HttpClientExtensions
     }
 
     private static bool HasNotAnswered(Exception? failure)
+        => IsTimeout(failure) || failure is HttpRequestException or SocketException or ExecutionRejectedException;
+
+    private static bool IsTimeout(Exception? failure)
     {
         var isConnectTimeout = failure is OperationCanceledException { InnerException: TimeoutException };
-        return isConnectTimeout || failure is HttpRequestException or SocketException or ExecutionRejectedException;
+        return isConnectTimeout || failure is TimeoutRejectedException;
     }
 }

@@ -46,7 +46,7 @@ public sealed class HangingInstanceTests
     }
 
     [Fact]
-    public async Task Request_succeeds_even_if_an_instance_does_not_accept_connections()
+    public async Task Requests_succeed_and_soon_avoid_an_instance_that_does_not_accept_connections()
     {
         using var full = new Socket(SocketType.Stream, ProtocolType.Tcp);
         full.Bind(new IPEndPoint(IPAddress.Loopback, 0));
@@ -55,19 +55,22 @@ public sealed class HangingInstanceTests
         using var first = new TcpClient();
         await first.ConnectAsync((IPEndPoint)full.LocalEndPoint!);
         await using var healthy = await StartAsync(_ => Task.CompletedTask);
+        using var attempts = new AttemptCounter(((IPEndPoint)full.LocalEndPoint!).Port);
         // This clock stands still, so that only the timeout of the connection can end the attempt.
-        await using var app = Client($"http://{full.LocalEndPoint}", healthy.Urls.Single(), new FakeTimeProvider());
+        await using var app = Client($"http://{full.LocalEndPoint}", healthy.Urls.Single(), new FakeTimeProvider(), attempts);
         using var client = app.Services.GetRequiredService<IHttpClientFactory>().CreateClient("other");
         client.Timeout = TimeSpan.FromSeconds(60);
 
-        for (var instance = 0; instance < 2; instance++)
+        for (var i = 0; i < 10; i++)
         {
             using var response = await client.PutAsync(new Uri("/", UriKind.Relative), null);
             Assert.Equal(HttpStatusCode.OK, response.StatusCode);
         }
+
+        Assert.Equal(3, attempts.Count);
     }
 
-    private static WebApplication Client(string first, string second, TimeProvider clock)
+    private static WebApplication Client(string first, string second, TimeProvider clock, AttemptCounter? attempts = null)
     {
         var builder = WebApplication.CreateBuilder();
         builder.Configuration["services:other:http:0"] = first;
@@ -75,7 +78,11 @@ public sealed class HangingInstanceTests
         builder.Logging.ClearProviders();
         builder.AddServiceDefaults();
         builder.Services.AddSingleton(clock);
-        builder.Services.AddServiceClient("other");
+        var client = builder.Services.AddServiceClient("other");
+        if (attempts is not null)
+        {
+            client.AddHttpMessageHandler(() => attempts);
+        }
         return builder.Build();
     }
 
@@ -88,5 +95,20 @@ public sealed class HangingInstanceTests
         app.MapPut("/", answerAsync);
         await app.StartAsync();
         return app;
+    }
+
+    /// <summary>Counts the attempts that pass the circuit breaker on their way to one port.</summary>
+    private sealed class AttemptCounter(int port) : DelegatingHandler
+    {
+        public int Count { get; private set; }
+
+        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            if (request.RequestUri!.Port == port)
+            {
+                Count++;
+            }
+            return base.SendAsync(request, cancellationToken);
+        }
     }
 }
