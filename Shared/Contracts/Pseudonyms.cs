@@ -11,42 +11,63 @@ public sealed record PseudonymKey(byte[] Bytes);
 /// Replaces personal data in the names of Redis keys, which other services can list. With a plain hash, they could guess an address.
 /// Safe for concurrent use.
 /// </summary>
-public sealed class Pseudonyms(IRedisStore store)
+public sealed class Pseudonyms(IRedisStore store, TimeProvider clock)
 {
     private const string Id = "current";
 
-    private readonly PseudonymKey _temporaryKey = CreateKey();
-    private PseudonymKey? _key;
+    // A restore can lose or replace the key. All instances must then agree on one again.
+    private static readonly TimeSpan s_reloadInterval = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan s_reloadTimeout = TimeSpan.FromSeconds(1);
+
+    private PseudonymKey _key = new(RandomNumberGenerator.GetBytes(32));
+    private long _reloadedAt = clock.GetTimestamp();
+    private bool _isLoaded;
 
     /// <summary>Returns a keyed hash with 24 hexadecimal digits, which is the same in all instances of this service.</summary>
     public async Task<string> OfAsync(string text, CancellationToken cancellationToken)
     {
-        await LoadKeyAsync(cancellationToken);
+        if (!_isLoaded)
+        {
+            await LoadKeyAsync(cancellationToken);
+        }
+        else if (clock.GetElapsedTime(_reloadedAt) > s_reloadInterval)
+        {
+            await TryReloadKeyAsync(cancellationToken);
+        }
         return OfWithoutWaiting(text);
     }
 
     /// <summary>Returns the hash without calling Redis. Until the shared key is loaded, only this instance returns that hash.</summary>
     public string OfWithoutWaiting(string text)
     {
-        var key = _key ?? _temporaryKey;
-        var hash = HMACSHA256.HashData(key.Bytes, Encoding.UTF8.GetBytes(text));
+        var hash = HMACSHA256.HashData(_key.Bytes, Encoding.UTF8.GetBytes(text));
         return Convert.ToHexStringLower(hash, 0, 12);
     }
 
-    /// <summary>Loads the key that all instances share, or creates it. After one success, this method no longer calls Redis.</summary>
+    /// <summary>Loads the key that all instances share. If Redis has none, stores the key of this instance.</summary>
     public async Task LoadKeyAsync(CancellationToken cancellationToken)
-        => _key ??= await store.TransactAsync(GetOrCreateKeyAsync, new() { IsRepeatable = true }, cancellationToken);
+    {
+        _key = await store.TransactAsync(GetOrAddKeyAsync, new() { IsRepeatable = true }, cancellationToken);
+        _isLoaded = true;
+    }
 
-    private static PseudonymKey CreateKey() => new(RandomNumberGenerator.GetBytes(32));
+    /// <summary>Keeps the current key if Redis does not answer quickly, because the caller may need only other shards.</summary>
+    private async Task TryReloadKeyAsync(CancellationToken cancellationToken)
+    {
+        _reloadedAt = clock.GetTimestamp();
+        using var timeout = new CancellationTokenSource(s_reloadTimeout, clock);
+        using var loading = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, timeout.Token);
+        await LoadKeyAsync(loading.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
 
-    private static async Task<PseudonymKey> GetOrCreateKeyAsync(IRedisTransaction tx)
+    private async Task<PseudonymKey> GetOrAddKeyAsync(IRedisTransaction tx)
     {
         if (await tx.GetAsync<PseudonymKey>(Id) is { } stored)
         {
             return stored;
         }
-        var created = CreateKey();
-        tx.Set(Id, created);
-        return created;
+        var own = _key;
+        tx.Set(Id, own);
+        return own;
     }
 }
