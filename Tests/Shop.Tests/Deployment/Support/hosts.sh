@@ -123,7 +123,8 @@ remove_everything() {
     for name in $(docker ps --all --format '{{.Names}}' "$mine"); do
         if [[ ${COMPOSE_TEST_LOGS:-} ]]; then docker logs --timestamps "$name" >"$COMPOSE_TEST_LOGS/$name.log" 2>&1; fi
     done
-    docker ps --all --quiet "$mine" | xargs -r docker rm --force --volumes
+    # Docker 20 can deadlock if several containers leave a network at once (moby/moby#46661).
+    docker ps --all --quiet "$mine" | xargs -r -n 1 docker rm --force --volumes
     docker volume ls --quiet "$mine" | xargs -r docker volume rm
     # Docker 20 can miscount the endpoints of a network, and then keeps it.
     docker network ls --quiet "$mine" | xargs -r docker network rm || true
