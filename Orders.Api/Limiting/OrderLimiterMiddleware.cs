@@ -50,7 +50,7 @@ internal sealed class OrderLimiterMiddleware(RequestDelegate next, OrderLimiter 
         await next(http);
 
         // A refusal or a replayed response is quick even under overload.
-        var isReplayed = http.Response.Headers.ContainsKey("Idempotent-Replayed");
+        var isReplayed = PlaceOrderEndpoint.IsReplayed(http);
         return http.Response.StatusCode == StatusCodes.Status201Created && !isReplayed;
     }
 }

@@ -21,6 +21,8 @@ internal static class PlaceOrderEndpoint
     public static bool Handles(HttpContext http)
         => http.GetEndpoint()?.Metadata.GetMetadata<IEndpointNameMetadata>()?.EndpointName == Name;
 
+    public static bool IsReplayed(HttpContext http) => http.Response.Headers.ContainsKey("Idempotent-Replayed");
+
     public static void MapPlaceOrder(this IEndpointRouteBuilder routes)
     {
         var partitions = routes.ServiceProvider.GetRequiredService<ShopPartitions>();

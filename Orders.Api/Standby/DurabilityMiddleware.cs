@@ -45,11 +45,40 @@ internal sealed class DurabilityMiddleware(RequestDelegate next, IRedisStore sto
             return;
         }
 
-        // This transaction only reads, but waits until the standby has all earlier orders, such as that of an earlier attempt.
         // If the standby is unavailable, the request fails here, before it reserves any items.
         var options = new RedisTransactionOptions { Durability = Durability.Region };
-        await store.TransactAsync(tx => tx.GetAsync<Order>(NonexistentOrderId), options, http.RequestAborted);
+        await WaitForStandbyAsync(options, http.RequestAborted);
         http.Features.Set(options);
-        await next(http);
+
+        using var body = await RunWithoutSendingAsync(http);
+        if (PlaceOrderEndpoint.IsReplayed(http))
+        {
+            // Another attempt may have committed since the first wait, and at a lower level.
+            await WaitForStandbyAsync(options, http.RequestAborted);
+        }
+        await http.Response.Body.WriteAsync(body.ToArray(), http.RequestAborted);
+    }
+
+    /// <summary>Runs a transaction that only reads, but waits until the standby has all earlier orders.</summary>
+    private async Task WaitForStandbyAsync(RedisTransactionOptions options, CancellationToken cancellationToken)
+    {
+        await store.TransactAsync(tx => tx.GetAsync<Order>(NonexistentOrderId), options, cancellationToken);
+    }
+
+    private async Task<MemoryStream> RunWithoutSendingAsync(HttpContext http)
+    {
+        var client = http.Response.Body;
+        var body = new MemoryStream();
+        http.Response.Body = body;
+        try
+        {
+            await next(http);
+            await http.Response.BodyWriter.FlushAsync(http.RequestAborted);
+            return body;
+        }
+        finally
+        {
+            http.Response.Body = client;
+        }
     }
 }
