@@ -33,6 +33,7 @@ public sealed partial class LayerTests
             "Diagnostics < Options < Witnesses < Servers < Replication < Operations < Agent",
             "Replication < WriteGuard",
         ],
+        ["src/Sagas"] = ["Progress < Declaring < Rules < Storing < Running"],
         ["src/Tool"] = ["Running < Region < Doctor"],
         ["src/Topology"] = ["Security < Nodes < Probing < Sentinel < Regions", "Probing < Cluster"],
     };

@@ -176,7 +176,7 @@ public static class InboxExtensions
     }
 
     private static Task<Next> CommitResultAsync(
-        StepCommit step, DbContext database, Func<Task<Next>> function, IsolationLevel? level, CancellationToken token)
+        IStepCommit step, DbContext database, Func<Task<Next>> function, IsolationLevel? level, CancellationToken token)
     {
         return step.Work.RunFinalCommitAsync(async () =>
         {

@@ -4,38 +4,19 @@ using AspireRedis.Coordination.Queue;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The result of a step or an undo, as an inbox stores it.</summary>
-/// <param name="Key">The key of the saga's record.</param>
-/// <param name="Visit">The <see cref="SagaRecord.Visit"/> of the step that has produced this result.</param>
-/// <param name="State">The new state; null if the result has none.</param>
-/// <param name="Step">The step to go to; null for the following one.</param>
-/// <param name="FailureReason">The argument of <see cref="Next.Fail"/>; null if the step has succeeded.</param>
-/// <param name="IsFinish">true if the result completes the saga.</param>
-/// <param name="IsNewRound">true if the result begins a new round.</param>
-/// <param name="Delay">The time to wait before the saga continues.</param>
-internal sealed record StoredResult(
-    string Key,
-    int Visit,
-    SagaPayload? State,
-    string? Step,
-    string? FailureReason,
-    bool IsFinish,
-    bool IsNewRound,
-    TimeSpan Delay);
-
 /// <summary>Reads and writes the inbox entry that lets a step or an undo commit in SQL only once.</summary>
 /// <remarks>
 /// All attempts of a visit share one entry. It contains the step's result, because a crash can keep that from reaching Redis.
 /// Before a saga leaves a step without a result, it closes the entry, so that a late attempt cannot commit.
 /// </remarks>
-internal sealed class StepCommit(SagaTurn turn)
+internal sealed class StepCommit(SagaTurn turn) : IStepCommit
 {
     private const string RemedyForWrite = "A step can run again, so its changes are committed with its result. "
         + "Move this write to context.OnCommit(...), or set IsRepeatable in its options if it may happen in each attempt.";
 
     private readonly SagaRecord _saga = turn.Saga;
 
-    /// <summary>Gets the id of the inbox's entry.</summary>
+    /// <inheritdoc/>
     /// <remarks>
     /// The current visit alone is not enough. After Redis has lost data, a saga can reach another step with the same
     /// visit, or the same undo with another visit. A step that has failed after a pivot needs a new entry for its retry.
@@ -47,10 +28,8 @@ internal sealed class StepCommit(SagaTurn turn)
 
     public CancellationToken Token => turn.Delivery.Token;
 
-    /// <summary>Gets the attempt in which the application's code runs.</summary>
     public UnitOfWork Work { get; } = new(RemedyForWrite) { Fence = turn.Delivery.Fence, MayExceedMemory = turn.Delivery.MayExceedMemory };
 
-    /// <summary>Gets or sets a value indicating whether this attempt has begun to commit in an inbox.</summary>
     public bool HasBegun { get; set; }
 
     /// <summary>Gets the text that an inbox has committed, in this attempt or an earlier one; null if none is known.</summary>
@@ -67,7 +46,6 @@ internal sealed class StepCommit(SagaTurn turn)
         return SagaRecord.Parse(value.Value).IsAt(stored.Visit);
     }
 
-    /// <summary>Returns the text for an inbox. It refuses a result that Redis would refuse, because a commit in SQL is final.</summary>
     public string Encode(Next next)
     {
         SagaRules.ThrowIfStepIsUnknown(turn.Writer.Definition, _saga, next);
@@ -82,8 +60,6 @@ internal sealed class StepCommit(SagaTurn turn)
         return JsonSerializer.Serialize(stored, SagaJson.Default.StoredResult);
     }
 
-    /// <summary>Returns the <see cref="Result"/> as the step has returned it.</summary>
-    /// <inheritdoc cref="SagaWriter.ReadState" path="/exception"/>
     public Next Decode()
     {
         var stored = Parse(Result!);
@@ -98,13 +74,11 @@ internal sealed class StepCommit(SagaTurn turn)
         };
     }
 
-    /// <summary>Takes the result from an inbox's entry.</summary>
-    /// <exception cref="PermanentFailureException">The entry is closed.</exception>
     public void Accept(InboxEntry entry)
         => Result = entry.Result ?? throw new PermanentFailureException("An earlier attempt gave up on this step.");
 
     /// <summary>Looks for the commit of an earlier attempt.</summary>
-    /// <inheritdoc cref="Accept" path="/exception"/>
+    /// <inheritdoc cref="IStepCommit.Accept" path="/exception"/>
     public async Task FindAsync()
     {
         if (await turn.Inboxes.FindAsync(Id, Token).ConfigureAwait(false) is { } entry)

@@ -140,7 +140,7 @@ internal sealed class SagaWriter : IStoreExtension
     }
 
     /// <inheritdoc cref="SagaStore.Change"/>
-    public void Change(Transaction tx, string id, SagaRecord saga, Action<SagaRules> change, SagaTurn? turn = null)
+    public void Change(Transaction tx, string id, SagaRecord saga, Action<SagaRules> change, ISagaTurn? turn = null)
     {
         Store.Change(tx, id, saga, Apply, turn);
 

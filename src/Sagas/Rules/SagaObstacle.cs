@@ -1,6 +1,3 @@
-using System.Diagnostics;
-using Microsoft.Extensions.Logging;
-
 namespace AspireRedis.Coordination;
 
 /// <summary>An error that is no failure of a step, so it makes the saga stuck and undoes nothing.</summary>
@@ -10,16 +7,4 @@ namespace AspireRedis.Coordination;
 internal sealed record SagaObstacle(Exception Cause, bool HasCalledStep, bool IsRetried)
 {
     public static InvalidDataException StateWasDeleted(string id) => new($"The record with the state of '{id}' was deleted.");
-
-    public Task CommitAsync(SagaTurn turn, ILogger logger)
-    {
-        var saga = turn.Saga;
-        Activity.Current.Fail(Cause);
-        logger.Log(
-            saga.Status == SagaStatus.Stuck ? LogLevel.Debug : LogLevel.Error,
-            Cause,
-            "Saga {Saga} {SagaId} is stuck at step {Step}.",
-            turn.Writer.Definition.Name, turn.Id, saga.Step);
-        return turn.CommitAsync(rules => rules.GetStuck(this));
-    }
 }

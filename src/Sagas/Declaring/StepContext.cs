@@ -31,7 +31,7 @@ public sealed class StepContext
 
     internal List<Func<IRedisTransaction, Task>> Changes { get; } = [];
 
-    internal StepCommit? Commit { private get; init; }
+    internal IStepCommit? Commit { private get; init; }
 
     /// <summary>Adds changes to the commit that follows when the step or the undo returns. They take effect once.</summary>
     /// <param name="changes">A function without side effects. If it throws, the attempt has failed.</param>
@@ -56,7 +56,7 @@ public sealed class StepContext
     public void OnCommit(Action<IRedisTransaction> changes) => OnCommit(TransactionFunction.From(changes));
 
     /// <summary>Returns the step's commit in an inbox, and refuses <c>OnCommit</c> from now on.</summary>
-    internal StepCommit BeginInboxCommit()
+    internal IStepCommit BeginInboxCommit()
     {
         if (Commit is null)
         {

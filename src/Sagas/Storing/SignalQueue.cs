@@ -3,14 +3,6 @@ using System.Text.Json;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>A signal that no <c>WaitFor</c> step has consumed yet.</summary>
-/// <param name="Payload">The signal.</param>
-/// <param name="ArrivedAt">The time at which Redis has appended it to the stream, on Redis's clock.</param>
-internal sealed record KeptSignal(SagaPayload Payload, DateTimeOffset ArrivedAt);
-
-/// <summary>The numbers of the kept signals of one type.</summary>
-internal sealed record SignalRange(int First, int Count);
-
 /// <summary>Reads and changes the signals of one saga in a transaction.</summary>
 /// <remarks>Signals and their ids are outside the saga's record, so the cost of a signal does not depend on their number.</remarks>
 internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, SagaRecord saga)

@@ -128,7 +128,9 @@ internal sealed class SagaRecord
     [JsonIgnore]
     public string IdempotencyKey => HashOf($"{Seed} {CurrentUndo?.Visit ?? Visit} {Step}");
 
-    private PendingUndo? CurrentUndo => IsUndoing ? Undos.LastOrDefault() : null;
+    /// <summary>Gets the step that is being undone; null if there is none.</summary>
+    [JsonIgnore]
+    public PendingUndo? CurrentUndo => IsUndoing ? Undos.LastOrDefault() : null;
 
     public static string NewTag() => RandomNumberGenerator.GetHexString(24, lowercase: true);
 
@@ -187,19 +189,4 @@ internal sealed class SagaRecord
 
     /// <summary>Returns true if a skip or an abort may follow the message with this tag in the queue.</summary>
     public bool IsRepairQueuedBehind(string? tag) => RepairBarrier is not null && RepairBarrier != tag;
-
-    public StepContext CreateContext(string id, StepCommit commit)
-    {
-        return new StepContext
-        {
-            SagaId = id,
-            IdempotencyKey = IdempotencyKey,
-            Step = Step!,
-            Attempt = Failures + 1,
-            UndoReason = UndoReason,
-            HasStepSucceeded = CurrentUndo is { HasSucceeded: true },
-            Headers = Headers ?? StreamFields.NoHeaders,
-            Commit = commit,
-        };
-    }
 }

@@ -34,7 +34,7 @@ internal sealed class StepAttempt<T>
         _state = Writer.State.Read<T>(turn.StateKey, record)!;
         _stateBefore = Writer.State.Schema.Serialize(_state);
         _inbox = new StepCommit(turn);
-        _context = turn.Saga.CreateContext(turn.Id, _inbox);
+        _context = CreateContext(turn, _inbox);
         _scope = scope;
     }
 
@@ -66,7 +66,7 @@ internal sealed class StepAttempt<T>
         }
         catch (Exception e) when (FindObstacle(e) is { } obstacle)
         {
-            await obstacle.CommitAsync(_turn, _logger).ConfigureAwait(false);
+            await _turn.GetStuckAsync(obstacle, _logger).ConfigureAwait(false);
         }
         finally
         {
@@ -76,6 +76,22 @@ internal sealed class StepAttempt<T>
             await (_call ?? Task.CompletedTask).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             Delivery.Run.Limit.StopTimer();
         }
+    }
+
+    private static StepContext CreateContext(SagaTurn turn, StepCommit commit)
+    {
+        var saga = turn.Saga;
+        return new StepContext
+        {
+            SagaId = turn.Id,
+            IdempotencyKey = saga.IdempotencyKey,
+            Step = saga.Step!,
+            Attempt = saga.Failures + 1,
+            UndoReason = saga.UndoReason,
+            HasStepSucceeded = saga.CurrentUndo is { HasSucceeded: true },
+            Headers = saga.Headers ?? StreamFields.NoHeaders,
+            Commit = commit,
+        };
     }
 
     private static bool IsProgrammingError(Exception failure) => failure is PartitionException || Misuse.IsCauseOf(failure);

@@ -1,4 +1,6 @@
+using System.Diagnostics;
 using AspireRedis.Coordination.Queue;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
@@ -10,7 +12,7 @@ internal delegate Task SagaWrite(Transaction tx, SagaRecord saga);
 /// A commit that lets the saga continue gives it the tag of this delivery's message. That message stays pending, and
 /// resumes the saga after a crash. When the turn is over, the commit sends a new message instead.
 /// </remarks>
-internal sealed class SagaTurn(SagaWriter writer, Delivery delivery, InboxSet inboxes)
+internal sealed class SagaTurn(SagaWriter writer, Delivery delivery, InboxSet inboxes) : ISagaTurn
 {
     // These limits keep a long chain from occupying its worker, and from delaying the signals of its saga.
     private const int MaxSteps = 20;
@@ -50,7 +52,6 @@ internal sealed class SagaTurn(SagaWriter writer, Delivery delivery, InboxSet in
     /// <summary>Gets a value indicating whether an earlier attempt of the current step or undo may have had an effect.</summary>
     public bool MayHaveBegun => Saga.HasBegun || WasInterrupted;
 
-    /// <summary>Gets a value indicating whether an earlier delivery of the message may have begun the current step.</summary>
     public bool WasInterrupted => delivery.IsRepeated && Saga.Visit == _firstVisit;
 
     /// <summary>Gets the rules for questions about <see cref="Saga"/>. Changes need <see cref="Change"/>.</summary>
@@ -84,7 +85,7 @@ internal sealed class SagaTurn(SagaWriter writer, Delivery delivery, InboxSet in
     /// <summary>Notes that this delivery makes an attempt of the current step or undo.</summary>
     public void CountAttempt() => _attempted.Add((Saga.Step, Saga.IsUndoing));
 
-    /// <summary>Returns true if this delivery may run the saga's next step or undo.</summary>
+    /// <inheritdoc/>
     /// <remarks>A delivery attempts each step only once, so that a saga that loops cannot keep other sagas waiting.</remarks>
     public bool MayContinue(SagaRecord saga)
     {
@@ -231,6 +232,18 @@ internal sealed class SagaTurn(SagaWriter writer, Delivery delivery, InboxSet in
             Change(tx, saga, change);
             return Task.CompletedTask;
         }
+    }
+
+    /// <summary>Logs an obstacle, and commits that the saga is stuck.</summary>
+    public Task GetStuckAsync(SagaObstacle obstacle, ILogger logger)
+    {
+        Activity.Current.Fail(obstacle.Cause);
+        logger.Log(
+            Saga.Status == SagaStatus.Stuck ? LogLevel.Debug : LogLevel.Error,
+            obstacle.Cause,
+            "Saga {Saga} {SagaId} is stuck at step {Step}.",
+            writer.Definition.Name, Id, Saga.Step);
+        return CommitAsync(rules => rules.GetStuck(obstacle));
     }
 
     /// <summary>Commits a change, whichever step the saga is at.</summary>

@@ -134,7 +134,7 @@ internal sealed class SagaStore(RedisStore store, SagaLayout type)
     /// <param name="saga">The record.</param>
     /// <param name="change">The function that changes the record. It gets the current time.</param>
     /// <param name="turn">The delivery that makes the change, and may continue the saga itself; null if there is none.</param>
-    public void Change(Transaction tx, string id, SagaRecord saga, Action<DateTimeOffset> change, SagaTurn? turn)
+    public void Change(Transaction tx, string id, SagaRecord saga, Action<DateTimeOffset> change, ISagaTurn? turn)
     {
         var now = store.Clock.GetUtcNow();
         var earlierLists = ListsOf(id, saga);

@@ -205,7 +205,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         {
             // No step has run, so trying again is harmless. Another instance or a new release may succeed.
             var obstacle = new SagaObstacle(e, HasCalledStep: false, IsRetried: true);
-            await obstacle.CommitAsync(turn, logger).ConfigureAwait(false);
+            await turn.GetStuckAsync(obstacle, logger).ConfigureAwait(false);
             return;
         }
 
