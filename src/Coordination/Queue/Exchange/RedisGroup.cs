@@ -8,6 +8,7 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
     public static readonly RedisScript ChangeScript = RedisScript.Load<RedisGroup>("change-group", repeatable: true).EvenIfFull;
 
     private static readonly RedisScript s_describe = RedisScript.Load<RedisGroup>("describe-group", repeatable: true).ForAnyRegion();
+    private static readonly RedisScript s_isTrimmed = RedisScript.Load<RedisGroup>("is-trimmed", repeatable: true).ForAnyRegion();
 
     /// <inheritdoc cref="StreamKeys.QueueOf"/>
     public RedisKey[] Keys => StreamKeys.QueueOf(Part.Key, Name);
@@ -103,6 +104,10 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
             repeatable: true,
             cancellationToken).ConfigureAwait(false);
     }
+
+    /// <summary>Returns true if the group exists, and its stream has lost entries other than erased ones.</summary>
+    public async Task<bool> IsTrimmedAsync(CancellationToken cancellationToken)
+        => (bool)await RunAsync(s_isTrimmed, [], cancellationToken).ConfigureAwait(false);
 
     /// <returns>true if the group was created; false if it already exists.</returns>
     public async Task<bool> CreateAsync(StartPosition from, CancellationToken cancellationToken)

@@ -30,6 +30,7 @@ internal sealed class RedisQueue(
     ];
 
     private StartPosition _startAt = group.Options.StartAt;
+    private bool _hasWarnedOfTrimming;
 
     public async Task CreateAsync(CancellationToken cancellationToken)
     {
@@ -117,7 +118,28 @@ internal sealed class RedisQueue(
             {
                 var created = new RedisGroup(deployment, partition.Part, group.Name);
                 group.LogCreation(partition.Part.Key, await created.CountBacklogAsync(cancellationToken).ConfigureAwait(false));
+                await WarnIfTrimmedAsync(created, cancellationToken).ConfigureAwait(false);
             }
+        }
+    }
+
+    /// <summary>Warns once if a new group was meant to get all events, but some are gone.</summary>
+    private async Task WarnIfTrimmedAsync(RedisGroup created, CancellationToken cancellationToken)
+    {
+        // The library's own groups delete the entries that they have handled, and do not need them again.
+        if (_startAt != StartPosition.Beginning || group.Options.DeleteHandled)
+        {
+            return;
+        }
+
+        var isTrimmed = await created.IsTrimmedAsync(cancellationToken).ConfigureAwait(false);
+        if (isTrimmed && !Interlocked.Exchange(ref _hasWarnedOfTrimming, true))
+        {
+            group.Logger.LogWarning(
+                "Group {Group} is new, and starts at the oldest event that {Stream} still has. Earlier events have been "
+                + "deleted, so its handlers will not get them. To compute data from all events of a record, use a projection.",
+                group.Name,
+                group.Stream.Name);
         }
     }
 

@@ -39,7 +39,7 @@ public interface IConsumerGroups
         CancellationToken cancellationToken = default);
 
     /// <summary>Deletes a group. Stop its instances first, because a running instance creates the group again.</summary>
-    /// <remarks>A later group with the same name starts afresh, in a new <see cref="EventContext.Generation"/>.</remarks>
+    /// <remarks>A later group with the same name starts afresh, so its final commits take effect again.</remarks>
     /// <inheritdoc cref="DescribeAsync" path="/param"/>
     /// <returns>true if the group existed; otherwise, false.</returns>
     Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default);
@@ -58,18 +58,18 @@ public interface IConsumerGroups
     /// <returns>true if the group exists; otherwise, false.</returns>
     Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default);
 
-    /// <summary>Makes a group handle its events again, for example to rebuild data. Its instances keep running.</summary>
+    /// <summary>Makes a group handle its events again. Its instances keep running.</summary>
     /// <remarks>
-    /// The group begins a new <see cref="EventContext.Generation"/>, in which its final commits take effect
-    /// again. This includes the events that they publish. Unfinished events before <paramref name="from"/> are dropped,
-    /// and a paused group stays paused. If the call fails with an error of Redis, only some partitions may have
-    /// restarted, so repeat it.
+    /// <b>The final commits of the group take effect again</b>, including the events that they publish. So a handler
+    /// that adds to a total adds twice. To rebuild data, use a projection instead.
+    /// Unfinished events before <paramref name="from"/> are dropped, and a paused group stays paused. If the call fails
+    /// with an error of Redis, only some partitions may have restarted, so repeat it.
     /// </remarks>
     /// <param name="stream">The name of the stream.</param>
     /// <param name="group">The name of the group.</param>
     /// <param name="from">The position at which the group starts to read in each partition. A future time means the end.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <returns>The new generation.</returns>
+    /// <returns>The number of times that a group with this name has been restarted or deleted.</returns>
     /// <exception cref="InvalidOperationException">
     /// The group does not exist. Or events were trimmed, and <paramref name="from"/> is not after the oldest one that remains.
     /// </exception>
