@@ -210,6 +210,29 @@ internal sealed class RecordType
         return JsonComparison.FindLoss(Parse(stored.Json), known) is not null;
     }
 
+    /// <summary>Returns whether a state that was not replayed lacks a property, whose value its history may determine.</summary>
+    public bool LacksProperty(StoredRecord stored)
+    {
+        if (Options.Fold is null || IsCurrent(stored) || stored.Version != Options.Version)
+        {
+            return false;
+        }
+
+        return TryCopy(stored.Json) is { } copy && JsonComparison.FindLoss(copy, Parse(stored.Json)) is not null;
+    }
+
+    /// <summary>Returns whether newer code has computed a state that has exactly the properties of this code's class.</summary>
+    public bool IsNewerWithSameProperties(StoredRecord stored)
+    {
+        if (stored.Version <= Options.Version || TryCopy(stored.Json) is not { } copy)
+        {
+            return false;
+        }
+
+        var json = Parse(stored.Json);
+        return JsonComparison.FindLoss(json, copy) is null && JsonComparison.FindLoss(copy, json) is null;
+    }
+
     /// <summary>Returns the value that a write stores; null if it deletes the record.</summary>
     /// <exception cref="InvalidDataException">The write would lose a part of the earlier record.</exception>
     public byte[]? Encode(RecordWrite write, StoredRecord? earlier, string memberships)
@@ -237,6 +260,20 @@ internal sealed class RecordType
     private static JsonNode Parse(ReadOnlyMemory<byte> json) => JsonNode.Parse(json.Span)!;
 
     private JsonNode ToNode(object value) => Parse(Schema.Serialize(value));
+
+    /// <summary>Returns JSON after this code has read it and written it again; null if it cannot read it.</summary>
+    private JsonNode? TryCopy(ReadOnlyMemory<byte> json)
+    {
+        try
+        {
+            return ToNode(Schema.Deserialize(json));
+        }
+        catch (Exception)
+        {
+            // Constructors and converters can throw any exception.
+            return null;
+        }
+    }
 
     private object ReadOwnVersion(StoredRecord stored)
     {

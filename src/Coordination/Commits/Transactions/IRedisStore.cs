@@ -141,6 +141,7 @@ public interface IRedisStore
         => TransactAsync(tx => tx.FindAsync<T>(index, value, partitionKey), null, cancellationToken);
 
     /// <summary>Returns the events of a record, oldest first; none if the record does not exist.</summary>
+    /// <remarks>An event whose type has no fold in this code is returned as an <see cref="UnknownEvent"/>.</remarks>
     /// <param name="id">The id of the record.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="InvalidOperationException">The type has no history, or the caller is the function of a transaction.</exception>

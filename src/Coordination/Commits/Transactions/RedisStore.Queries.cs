@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Logging;
@@ -11,6 +12,8 @@ internal sealed partial class RedisStore
     private const int MaxListRounds = 50;
 
     private static readonly RedisTransactionOptions s_withoutReplicas = new() { Durability = Durability.Memory };
+
+    private readonly ConcurrentDictionary<RecordType, bool> _typesWithMissingProperty = new();
 
     public async Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
         string index,
@@ -100,7 +103,7 @@ internal sealed partial class RedisStore
         where T : class
     {
         var count = await CountEventsAsync<T>(id, cancellationToken).ConfigureAwait(false);
-        var history = HistoryOf<T>(id, cancellationToken).ReadAsync(count, isStrict: false);
+        var history = HistoryOf<T>(id, cancellationToken).ReadAsync(after: 0, count, isStrict: false);
         await foreach (var entry in history.ConfigureAwait(false))
         {
             yield return entry;
@@ -116,7 +119,24 @@ internal sealed partial class RedisStore
             return null;
         }
 
-        return (T?)await HistoryOf<T>(id, cancellationToken).FoldAsync(version).ConfigureAwait(false);
+        return (T?)await HistoryOf<T>(id, cancellationToken).FoldAsync(Replay.None, version).ConfigureAwait(false);
+    }
+
+    /// <summary>Warns once for each type if its class has a new property, but its histories are not replayed.</summary>
+    public void WarnIfPropertyIsMissing(RecordType type, StoredRecord? stored)
+    {
+        if (stored is null || _typesWithMissingProperty.ContainsKey(type) || !type.LacksProperty(stored))
+        {
+            return;
+        }
+
+        if (_typesWithMissingProperty.TryAdd(type, true))
+        {
+            logger.LogWarning(
+                "A stored state of the record {Record} lacks a property of its class, so that property has its default. "
+                + "If earlier events determine its value, increase the record's Version, which replays the histories.",
+                type.Name);
+        }
     }
 
     /// <summary>Returns the catalog of each partition.</summary>
@@ -146,12 +166,13 @@ internal sealed partial class RedisStore
         var record = StoredRecord.Parse(key, stored.Value);
         if (!type.NeedsReplay(record))
         {
+            WarnIfPropertyIsMissing(type, record);
             UnitOfWork.Current?.RememberRead(storage, key, stored);
             return record;
         }
 
         // Outside a transaction, a record that is deleted during the replay would seem to have lost events.
-        return await RunAsync(tx => tx.Records.ReadReplayedAsync(type, id), s_withoutReplicas, cancellationToken)
+        return await RunAsync(tx => tx.Records.ReadStateAsync(type, id), s_withoutReplicas, cancellationToken)
             .ConfigureAwait(false);
     }
 

@@ -33,6 +33,8 @@ internal sealed partial class RedisStore(
 
     public TransactionQueue Queue { get; } = new(storage);
 
+    public HistoryReplays Replays { get; } = new(storage, events);
+
     public ILeaseProvider Leases => leases;
 
     public LeaseTelemetry Telemetry { get; } = new("lease", logger);

@@ -36,6 +36,7 @@ public sealed class RedisTransactionOptions
     /// Gets or sets the maximum time for waiting and for running the function. A commit that has begun is completed. The default is 10 s,
     /// and the allowed range is 1 ms to one day.
     /// </summary>
+    /// <remarks>The time begins again after a long history has been replayed. Only the caller's token limits the wait for that.</remarks>
     public TimeSpan Timeout { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>

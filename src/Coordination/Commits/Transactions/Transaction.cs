@@ -28,6 +28,9 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
 
     public TransactionIndexes Indexes { get; }
 
+    /// <summary>Gets the replays that the call has finished before this run, by the key of their record.</summary>
+    public IReadOnlyDictionary<string, Replay>? Replays { get; init; }
+
     public bool HasChanges => Commit.HasChanges || Records.Writes.Count > 0 || _deferred.Count > 0;
 
     public Task<T?> GetAsync<T>(string id)

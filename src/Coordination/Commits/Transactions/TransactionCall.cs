@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using System.Runtime.ExceptionServices;
 using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
@@ -22,7 +23,13 @@ internal sealed class TransactionCall<T>(
     // Redis runs no other command during a commit.
     private const int MaxChanges = 10_000;
 
-    private readonly Deadline _timeLimit = new(TimeProvider.System, options.Timeout);
+    // Only a history that keeps growing faster than it is replayed, or keeps being replaced, needs this many replays.
+    private const int MaxReplaysOfRecord = 10;
+
+    private readonly List<string> _replayedKeys = [];
+    private ImmutableDictionary<string, Replay> _replays = ImmutableDictionary<string, Replay>.Empty;
+    private (RecordType Type, string Id)[] _longHistories = [];
+    private Deadline _timeLimit;
     private LockPlan _plan = new(store.Queue.NextTicket(), [.. options.Locks.Distinct().Order(StringComparer.Ordinal)], Locks: []);
     private Commit? _lastCommit;
     private T _result = default!;
@@ -46,28 +53,63 @@ internal sealed class TransactionCall<T>(
 
     private async Task RunUntilCommittedAsync()
     {
+        try
+        {
+            while (!await TryCommitInTimeAsync().ConfigureAwait(false))
+            {
+                await ReplayLongHistoriesAsync().ConfigureAwait(false);
+            }
+        }
+        catch (RedisServerException e)
+        {
+            throw new TransactionRejectedException(e);
+        }
+    }
+
+    /// <summary>Runs the function until it commits, or until the timeout.</summary>
+    /// <returns>false if the function needs a history that is too long to replay inside the transaction.</returns>
+    private async Task<bool> TryCommitInTimeAsync()
+    {
+        _timeLimit = new Deadline(TimeProvider.System, options.Timeout);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(options.Timeout);
         try
         {
             var hasCommitted = false;
-            while (!hasCommitted)
+            while (!hasCommitted && _longHistories.Length == 0)
             {
                 deadline.Token.ThrowIfCancellationRequested();
                 hasCommitted = _plan.Locks.Length > 0
                     ? await TryCommitUnderLocksAsync(deadline.Token).ConfigureAwait(false)
                     : await TryCommitAsync(queued: null, deadline.Token).ConfigureAwait(false);
             }
+
+            return hasCommitted;
         }
         catch (OperationCanceledException e) when (e.CancellationToken == deadline.Token)
         {
             cancellationToken.ThrowIfCancellationRequested();
             throw new TransactionTimeoutException(options.Timeout);
         }
-        catch (RedisServerException e)
+    }
+
+    private async Task ReplayLongHistoriesAsync()
+    {
+        foreach (var (type, id) in _longHistories)
         {
-            throw new TransactionRejectedException(e);
+            var key = type.KeyOf(id);
+            if (_replayedKeys.Count(replayed => replayed == key) == MaxReplaysOfRecord)
+            {
+                throw new TransactionTimeoutException(options.Timeout);
+            }
+
+            _replayedKeys.Add(key);
+            var replaying = store.Replays.RunAsync(type, id, _replays.GetValueOrDefault(key, Replay.None));
+            var replay = await replaying.WaitAsync(cancellationToken).ConfigureAwait(false);
+            _replays = _replays.SetItem(key, replay);
         }
+
+        _longHistories = [];
     }
 
     private async Task<bool> TryCommitUnderLocksAsync(CancellationToken deadline)
@@ -93,7 +135,10 @@ internal sealed class TransactionCall<T>(
             EarlierRuns = _lastCommit is null ? 0 : _lastCommit.EarlierRuns + 1,
         };
         _lastCommit = commit;
-        var transaction = new Transaction(store, commit, queued?.Round!.Cache ?? new ReadCache(store.Storage));
+        var transaction = new Transaction(store, commit, queued?.Round!.Cache ?? new ReadCache(store.Storage))
+        {
+            Replays = _replays,
+        };
 
         ExceptionDispatchInfo? error;
         try
@@ -105,7 +150,9 @@ internal sealed class TransactionCall<T>(
 
             deadline.ThrowIfCancellationRequested();
 
-            var isApplied = await CommitAsync(commit, queued).ConfigureAwait(false);
+            // A read that needs a long history has failed. Even if the function has caught that, it must run again.
+            _longHistories = transaction.Records.CopyLongHistories();
+            var isApplied = _longHistories.Length == 0 && await CommitAsync(commit, queued).ConfigureAwait(false);
             transaction.EndSpans(isSent: isApplied);
             if (!isApplied)
             {

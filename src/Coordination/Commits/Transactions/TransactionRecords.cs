@@ -3,8 +3,13 @@ namespace AspireRedis.Coordination;
 /// <summary>Reads the records of one transaction, and keeps their new values until its function has returned.</summary>
 internal sealed class TransactionRecords(Transaction tx)
 {
+    // A transaction replays only a few events itself, and fewer if the state is large, because each event serializes it.
+    private const int MaxReplayedBytes = 4 * 1024 * 1024;
+    private const int MinReplayedEvents = 10;
+
     // The keys of the records that the function has read without their unknown properties.
     private readonly HashSet<string> _partlyRead = [];
+    private readonly HashSet<(RecordType Type, string Id)> _longHistories = [];
 
     /// <summary>Gets the last change of each record, by key. Use it under the transaction's lock.</summary>
     public Dictionary<string, RecordWrite> Writes { get; } = [];
@@ -19,7 +24,7 @@ internal sealed class TransactionRecords(Transaction tx)
             return type.Read<T>(key, own.Record);
         }
 
-        var stored = await ReadReplayedAsync(type, id).ConfigureAwait(false);
+        var stored = await ReadStateAsync(type, id).ConfigureAwait(false);
         var record = type.Read<T>(key, stored);
         if (stored is not null && type.HasUnknownProperties(stored))
         {
@@ -53,17 +58,49 @@ internal sealed class TransactionRecords(Transaction tx)
     }
 
     /// <summary>Returns a stored record, after replaying its history if another version has computed it.</summary>
+    /// <exception cref="InvalidDataException">This code cannot read or apply an event.</exception>
     public async Task<StoredRecord?> ReadReplayedAsync(RecordType type, string id)
     {
         var stored = await ReadAsync(type, id).ConfigureAwait(false);
         if (!type.NeedsReplay(stored))
         {
+            tx.Store.WarnIfPropertyIsMissing(type, stored);
             return stored;
         }
 
-        var history = new RecordHistory(type, id, tx.Store.Events, ReadEventAsync);
-        var state = await history.FoldAsync(CountEvents(type.KeyOf(id), stored)).ConfigureAwait(false);
+        var state = await ReplayAsync(type, id, stored).ConfigureAwait(false);
         return new StoredRecord(type.Shape, type.Options.Version, stored.Memberships, type.Serialize(state!));
+    }
+
+    /// <summary>
+    /// Does the same as <see cref="ReadReplayedAsync"/>, but may return the state that newer code has computed from an
+    /// unknown type of event. So no write may build on the result.
+    /// </summary>
+    public async Task<StoredRecord?> ReadStateAsync(RecordType type, string id)
+    {
+        try
+        {
+            return await ReadReplayedAsync(type, id).ConfigureAwait(false);
+        }
+        catch (InvalidDataException e) when (RecordHistory.IsUnknownEvent(e))
+        {
+            var stored = await ReadAsync(type, id).ConfigureAwait(false);
+            if (stored is null || !type.IsNewerWithSameProperties(stored))
+            {
+                throw;
+            }
+
+            return stored with { Shape = type.Shape, Version = type.Options.Version };
+        }
+    }
+
+    /// <summary>Returns the records whose histories must be replayed outside the transaction, before it runs again.</summary>
+    public (RecordType Type, string Id)[] CopyLongHistories()
+    {
+        lock (tx.Lock)
+        {
+            return [.. _longHistories];
+        }
     }
 
     public void Write(RecordWrite write)
@@ -189,6 +226,32 @@ internal sealed class TransactionRecords(Transaction tx)
         }
 
         return count;
+    }
+
+    private async Task<object?> ReplayAsync(RecordType type, string id, StoredRecord stored)
+    {
+        var key = type.KeyOf(id);
+        var count = CountEvents(key, stored);
+        var history = new RecordHistory(type, id, tx.Store.Events, ReadEventAsync);
+        var start = tx.Replays?.GetValueOrDefault(key) ?? Replay.None;
+        if (!await history.BeginsWithAsync(start, count).ConfigureAwait(false))
+        {
+            start = Replay.None;
+        }
+
+        var maxEvents = Math.Clamp(MaxReplayedBytes / (stored.Json.Length + 1), MinReplayedEvents, RecordHistory.EventsPerRead);
+        if (start.Failure is not null || count - start.Count <= maxEvents)
+        {
+            return await history.FoldAsync(start, count).ConfigureAwait(false);
+        }
+
+        lock (tx.Lock)
+        {
+            _longHistories.Add((type, id));
+        }
+
+        throw new InvalidOperationException(
+            $"The long history of '{key}' must be replayed first. The transaction's function then runs again.");
     }
 
     /// <summary>Reads an event of a history. Events never change, so the commit checks only those that are missing.</summary>
