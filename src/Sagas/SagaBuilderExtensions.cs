@@ -24,6 +24,7 @@ public static class SagaBuilderExtensions
     public static RedisAccessRules Sagas(this RedisAccessRules rules, string name)
     {
         ArgumentNullException.ThrowIfNull(rules);
-        return rules.Records(name).Handles(SagaLayout.GroupOf(name), SagaLayout.StreamOf(name));
+        var stream = SagaLayout.StreamOf(name);
+        return rules.Records(name).Handles(SagaLayout.GroupOf(name), stream).WithProgressOfSagas(stream);
     }
 }

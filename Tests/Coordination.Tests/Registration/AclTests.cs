@@ -347,7 +347,7 @@ public sealed class AclTests
             await NothingWasRefusedAsync(own.Redis.Topology.ConnectionStringOf(node));
         }
 
-        Task<RedisResult> CountAsync() => commands.EvaluateAsync(s_count, ["account:count"], [], new() { Durability = Durability.Replica });
+        Task<RedisResult> CountAsync() => commands.EvaluateAsync(s_count, ["account:{default}:count"], [], new() { Durability = Durability.Replica });
 
         // Checks that the exception contains the name of the rejected command.
         async Task MissingAsync(string user, bool onSentinels, string rule, string command)
@@ -360,7 +360,7 @@ public sealed class AclTests
             }
             await using var client = await ConnectAsync(own, user);
             var thrown = await Assert.ThrowsAsync<RedisUnavailableException>(
-                () => client.Deployment.EvaluateAsync(s_count, ["account:count"], []));
+                () => client.Deployment.EvaluateAsync(s_count, ["account:{default}:count"], []));
             Assert.Contains("NOPERM", thrown.Message, StringComparison.Ordinal);
             Assert.Contains(command, thrown.Message, StringComparison.Ordinal);
         }

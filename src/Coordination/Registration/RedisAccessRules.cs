@@ -1,3 +1,5 @@
+using AspireRedis.Coordination.Queue;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>
@@ -6,8 +8,9 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// The rules always allow connecting, following a failover, waiting for replicas, and reporting to the page for
 /// operators. They need Redis 7.0 or newer. Each feature gets a selector, so its commands apply only to its own keys.
-/// Immutable: each method returns a new instance, and throws an <see cref="ArgumentException"/> if a name is empty or
-/// contains a space or a parenthesis.
+/// A name grants no key of another name; only the rules for locks take prefixes. Immutable: each method returns a new
+/// instance. It throws an <see cref="ArgumentException"/> if a name is empty, or contains a space, a parenthesis or a
+/// wildcard. It also refuses a name whose keys would overlap with others, such as the record <c>job</c> or <c>order:history</c>.
 /// </remarks>
 public sealed class RedisAccessRules
 {
@@ -30,7 +33,11 @@ public sealed class RedisAccessRules
         + "+cluster|nodes +asking +time +wait +multi +exec +discard (~* +eval +evalsha) (%R~redis:* +get +pttl) "
         + $"(~{UserKeys.Reporters} +sadd +smembers) (%R~{UserKeys.Reporters}:* +hvals)";
 
-    private static readonly string[] s_reservedNames = ["commit", "fence", "group", "handled", "idempotency", "redis"];
+    // These patterns match the hash tag of any partition. A plain wildcard would also match the rest of a longer name.
+    private static readonly string[] s_partitionTags = [HashTag.Default, "{*:*}"];
+
+    private static readonly string[] s_endsOfStreamKeys = ["dead", "erased", "copy", "schedule", "scheduled", "state:*", "queue:*"];
+    private static readonly string[] s_jobRecords = [$"{RecordType.JobPrefix}state", $"{RecordType.JobPrefix}declaration"];
 
     // The keys and channels that each list of commands applies to.
     private readonly (string Commands, string Pattern)[] _grants;
@@ -63,10 +70,8 @@ public sealed class RedisAccessRules
     /// </param>
     public RedisAccessRules Records(params string[] names)
     {
-        var rules = With($"{Strings} {SortedSets}", names, name => [$"~{name}:*", $"~index:{name}:*"]);
-        return rules
-            .Locks([.. names.Select(name => $"lock:{name}:")])
-            .Jobs([.. names.Select(RecordMigrations.JobNameOf)]);
+        AccessNames.CheckRecords(names);
+        return WithRecords(names);
     }
 
     /// <summary>
@@ -74,7 +79,7 @@ public sealed class RedisAccessRules
     /// </summary>
     /// <param name="names">The names of the record types.</param>
     public RedisAccessRules Histories(params string[] names)
-        => Records(names).With("+type +hget +hset", names, name => [$"~{name}:history:*"]);
+        => Records(names).With("+type +hget +hset", names, name => [$"~{name}:history:{{*"]);
 
     /// <summary>
     /// Allows publishing, scheduling and erasing events, inspecting their groups, and managing their dead letters.
@@ -82,12 +87,8 @@ public sealed class RedisAccessRules
     /// <param name="streams">The names of the streams, such as <c>events:order-placed</c>.</param>
     public RedisAccessRules Publishes(params string[] streams)
     {
-        return With($"{Strings} {Hashes} {SortedSets} {Streams} {Queues} {Messages}", streams, PatternsOf)
-            .With("+xsetid +xgroup|create +xgroup|createconsumer +xclaim +persist", streams, stream => [$"~{stream}:*copy"])
-            .With("+zrange +zscore", streams, _ => ["%R~group:*:holds"]);
-
-        static string[] PatternsOf(string stream)
-            => [.. KeysOf(stream), $"&*stream-wake:{stream}", $"&*stream-wake:{stream}:*"];
+        AccessNames.CheckStreams(streams);
+        return WithStreams(streams);
     }
 
     /// <summary>
@@ -96,25 +97,29 @@ public sealed class RedisAccessRules
     /// <param name="group">The name of the group.</param>
     /// <param name="streams">The names of the streams.</param>
     public RedisAccessRules Handles(string group, params string[] streams)
-        => Publishes(streams)
-            .With(Groups, streams, KeysOf)
-            .WithMarks([.. streams.Select(stream => $"{stream}:{StreamKeys.Escape(group)}")])
-            .With($"+del +pexpire {Hashes} {SortedSets} {Queues}", [StreamKeys.PrefixOfGroup(group)], prefix => [$"~{prefix}*"]);
+    {
+        AccessNames.CheckGroup(group);
+        AccessNames.CheckStreams(streams);
+        return WithGroup(group, streams);
+    }
 
     /// <summary>Allows sending and receiving channel messages.</summary>
     /// <param name="names">
     /// The names of the channels, including the <c>channelPrefix</c> of the connection string.
     /// </param>
     public RedisAccessRules Channels(params string[] names)
-        => With(Messages, names, name => [$"&{name}", $"&{name}:*"]);
+    {
+        AccessNames.Check(names);
+        return With(Messages, names, name => [$"&{name}"]);
+    }
 
     /// <summary>Allows acquiring leases, shared leases and semaphores.</summary>
     /// <param name="prefixes">The beginnings of the lock names, such as <c>inventory_lock:</c>.</param>
     public RedisAccessRules Locks(params string[] prefixes)
-        => With(
-            Leases,
-            prefixes,
-            prefix => [$"~{prefix}*", $"~{{{prefix}*", "&*lease-wake:*"]).WithFences(prefixes);
+    {
+        AccessNames.CheckPrefixes(prefixes);
+        return With(Leases, prefixes, prefix => [$"~{prefix}*", $"~{{{prefix}*", "&*lease-wake:*"]).WithFences(prefixes);
+    }
 
     /// <summary>
     /// Allows acquiring leases with Redlock. Create the user on each lock node. If transactions use these leases, the
@@ -122,15 +127,19 @@ public sealed class RedisAccessRules
     /// </summary>
     /// <inheritdoc cref="Locks" path="/param"/>
     public RedisAccessRules Redlocks(params string[] prefixes)
-        => With(
-            $"{Strings} {Messages} +script|load",
-            prefixes,
-            prefix => [$"~{prefix}*", $"~{{{prefix}*", "&redlock-free:*"]).WithFences(prefixes);
+    {
+        AccessNames.CheckPrefixes(prefixes);
+        return With($"{Strings} {Messages} +script|load", prefixes, prefix => [$"~{prefix}*", $"~{{{prefix}*", "&redlock-free:*"])
+            .WithFences(prefixes);
+    }
 
     /// <summary>Allows reading who holds locks and who waits for them.</summary>
     /// <inheritdoc cref="Locks" path="/param"/>
     public RedisAccessRules InspectsLocks(params string[] prefixes)
-        => With("+get +pttl +zcard +zrange", prefixes, prefix => [$"%R~{prefix}*"]);
+    {
+        AccessNames.CheckPrefixes(prefixes);
+        return With("+get +pttl +zcard +zrange", prefixes, prefix => [$"%R~{prefix}*"]);
+    }
 
     /// <summary>
     /// Allows <c>SCAN</c>, which the page for operators and migrations of records need. It reveals the names of all
@@ -148,38 +157,55 @@ public sealed class RedisAccessRules
             .With("+hdel", [UserKeys.Reporters], reporters => [$"~{reporters}:*"])
             .InspectsLocks("lock:", "job:", "leader:")
             .WithRecordsOfJobs(["*"])
-            .Publishes(JobDefinition.StreamOf("*"));
+            .WithStreams([JobDefinition.StreamOf("*")]);
 
     /// <summary>Allows running recurring jobs and leader services.</summary>
     /// <param name="names">The names of the jobs and services.</param>
     public RedisAccessRules Jobs(params string[] names)
     {
-        var rules = WithRecordsOfJobs(names).Locks([.. names.SelectMany(LocksOf)]);
-        return names.Aggregate(rules, (all, name) => all.Handles(JobDefinition.GroupOf(name), JobDefinition.StreamOf(name)));
+        AccessNames.CheckLeaders(names);
 
-        static string[] LocksOf(string name) => [$"job:{{default}}/{name}:", $"leader:{name}"];
+        // Only a leader service can have such a name. For a job, 'report:north' would mean 'report' with the argument 'north'.
+        string[] jobs = [.. names.Where(name => !name.AsSpan().ContainsAny(":{}"))];
+        return WithJobs(jobs).WithLeaders(names);
     }
 
     /// <summary>Allows running the relay of an outbox. Also allow <see cref="Publishes"/> for its events.</summary>
     /// <param name="name">The name that was passed to <c>AddOutboxAndInbox</c>.</param>
-    public RedisAccessRules Outbox(string name) => Locks($"leader:outbox:{name}").Channels("*outbox-wake");
+    public RedisAccessRules Outbox(string name)
+    {
+        AccessNames.CheckLeaders(name);
+        return WithLeaders([$"outbox:{name}"]).With(Messages, ["outbox-wake"], channel => [$"&*{channel}"]);
+    }
 
     /// <summary>Allows using rate limits.</summary>
     /// <param name="policies">The names of the policies; see <see cref="RedisRateLimit.Policy"/>.</param>
     public RedisAccessRules RateLimits(params string[] policies)
-        => With(Leases, policies, policy => [$"~ratelimit:{policy}:*", "&*lease-wake:*"]);
+    {
+        AccessNames.CheckPolicies(policies);
+        return With(Leases, policies, policy => [$"~ratelimit:{policy}:*", "&*lease-wake:*"]);
+    }
 
     /// <summary>
     /// Allows <see cref="ConsumerGroupOptions.MaxGroupConcurrency"/> and <see cref="ConsumerGroupOptions.MaxGroupRate"/>.
     /// </summary>
     /// <param name="groups">The names of the consumer groups.</param>
     public RedisAccessRules GroupLimits(params string[] groups)
-        => With(Leases, groups, group => [$"~{RedisRateLimiters.KeyOf("group-*", group)}*", "&*lease-wake:*"]);
+    {
+        AccessNames.Check(groups);
+        return With(Leases, groups, group => [.. LimitsOf(group), "&*lease-wake:*"]);
+
+        static IEnumerable<string> LimitsOf(string group)
+            => Queue.GroupLimits.Policies.Select(policy => $"~{RedisRateLimiters.KeyOf(policy, group)}*");
+    }
 
     /// <summary>Allows <c>RequireIdempotencyKey</c>.</summary>
     /// <param name="application">The host's application name, or the value of <c>IdempotencyOptions.ApplicationName</c>.</param>
     public RedisAccessRules IdempotencyKeys(string application)
-        => With(Strings, [application], name => [$"~idempotency:{StreamKeys.Escape(name)}:*"]);
+    {
+        AccessNames.Check(application);
+        return With(Strings, [application], name => [$"~idempotency:{StreamKeys.Escape(name)}:*"]);
+    }
 
     /// <summary>Returns the rules on one line, for <c>ACL SETUSER NAME on &gt;PASSWORD</c> or an ACL file.</summary>
     public override string ToString()
@@ -191,48 +217,109 @@ public sealed class RedisAccessRules
         return string.Join(' ', selectors.Prepend(Connection));
     }
 
-    // A name with a hash tag is itself the key of its stream.
-    private static string[] KeysOf(string stream) => [$"~{stream}", $"~{stream}:*"];
+    /// <summary>Allows the keys that sagas store beside their stream.</summary>
+    internal RedisAccessRules WithProgressOfSagas(string stream)
+        => With($"{Strings} {Hashes} {SortedSets}", AccessNames.KindsOfSagaKeys, kind => [$"~{stream}:{kind}:{{*"]);
 
-    private RedisAccessRules WithRecordsOfJobs(string[] names)
+    /// <summary>Returns the patterns for the keys that contain the entries of a stream.</summary>
+    private static string[] PartsOf(string stream) => [.. s_partitionTags.Select(tag => $"{stream}:{tag}"), stream];
+
+    /// <summary>Returns the patterns with which the other keys of each part begin; see <see cref="StreamKeys"/>.</summary>
+    private static string[] StemsOf(string stream)
     {
-        return With($"{Strings} {SortedSets}", names, RecordsOf)
-            .Locks([.. names.Select(name => $"lock:recurring-job-*:{{default}}:{name}:")])
-            .With("+get +setnx", ["state", "declaration"], type => [$"~recurring-job-{type}:partitions"])
-            .With(Leases, ["state", "declaration"], type => [$"%R~recurring-job-{type}:catalog:{{default}}:changes"]);
+        // With UseNameAsKey, the whole name becomes the hash tag.
+        var ownStem = HashTag.IndexIn(stream) >= 0 ? stream : $"{stream}:{{{stream}}}";
+        return [.. s_partitionTags.Select(tag => $"{stream}:{tag}"), ownStem];
+    }
 
-        static string[] RecordsOf(string name) =>
+    private static string[] KeysOf(string stream)
+    {
+        var others = StemsOf(stream).SelectMany(OtherKeysOf);
+        return [.. PartsOf(stream).Concat(others).Select(key => $"~{key}")];
+
+        // If the name itself is the stem, a wildcard after it would match longer names.
+        IEnumerable<string> OtherKeysOf(string stem) => stem == stream
+            ? s_endsOfStreamKeys.Select(end => $"{stem}:{end}")
+            : [$"{stem}:*"];
+    }
+
+    private RedisAccessRules WithRecords(string[] names)
+    {
+        return With($"{Strings} {SortedSets}", names, PatternsOf)
+            .Locks([.. names.Select(name => $"lock:{name}:{{")])
+            .WithJobs([.. names.Select(RecordMigrations.JobNameOf)]);
+
+        static string[] PatternsOf(string name) =>
         [
-            $"~recurring-job-*:{{default}}:{name}",
-            $"~recurring-job-*:{{default}}:{name}:*",
-            $"~index:recurring-job-*:{{default}}:{name}:*",
+            .. s_partitionTags.Select(tag => $"~{name}:{tag}:*"),
+            .. AccessNames.KindsOfRecordKeys.Select(kind => $"~{name}:{kind}:{{*"),
+            $"~{name}:partitions",
+            $"~index:{name}:{{*",
         ];
     }
 
-    private RedisAccessRules WithMarks(string[] families)
-        => With(
-            "+exists +get +getrange +getdel +set +sadd +sismember +smismember +pexpireat",
-            families,
-            family => [$"~handled:{{*}}:{family}:*"]);
+    private RedisAccessRules WithStreams(string[] streams)
+    {
+        return With($"{Strings} {Hashes} {SortedSets} {Streams} {Queues} {Messages}", streams, PatternsOf)
+            .With($"{Strings} {Hashes}", streams, SettingsOf)
+            .With("+xsetid +xgroup|create +xgroup|createconsumer +xclaim +persist", streams, CopiesOf)
+            .With("+zrange +zscore", streams, _ => ["%R~group:*:holds"]);
 
+        static string[] PatternsOf(string stream) => [.. KeysOf(stream), $"&*stream-wake:{stream}", $"&*stream-wake:{stream}:{{*"];
+
+        static string[] SettingsOf(string stream)
+            => [$"~{stream}:partitions", $"~{StreamKeys.RetentionOf(stream)}", $"~{stream}:commits:*"];
+
+        static string[] CopiesOf(string stream) => [.. StemsOf(stream).Select(stem => $"~{stem}:copy")];
+    }
+
+    private RedisAccessRules WithGroup(string group, string[] streams)
+    {
+        return WithStreams(streams)
+            .With(Groups, streams, stream => [.. PartsOf(stream).Select(key => $"~{key}")])
+            .With("+exists +get +getrange +getdel +set +sadd +sismember +smismember +pexpireat", streams, MarksOf)
+            .With($"+del +pexpire {Hashes} {SortedSets} {Queues}", [StreamKeys.PrefixOfGroup(group)], prefix => [$"~{prefix}*"]);
+
+        string[] MarksOf(string stream)
+        {
+            // A plain wildcard for the hash would match the marks of the stream 'STREAM:GROUP'.
+            var anyHash = string.Concat(Enumerable.Repeat("[^:]", Mark.StoredHashLength));
+            var mark = new MarkKey($"~handled:{{*}}:{stream}:{StreamKeys.Escape(group)}", anyHash);
+            return [mark.Key, .. mark.Archives];
+        }
+    }
+
+    private RedisAccessRules WithJobs(string[] names)
+    {
+        var rules = WithRecordsOfJobs(names).Locks([.. names.Select(name => $"job:{{default}}/{name}:")]);
+        return names.Aggregate(rules, (all, name) => all.WithGroup(JobDefinition.GroupOf(name), [JobDefinition.StreamOf(name)]));
+    }
+
+    private RedisAccessRules WithRecordsOfJobs(string[] names)
+    {
+        string[] keys = [.. names.SelectMany(name => s_jobRecords.Select(type => $"{type}:{{default}}:{name}"))];
+        return With($"{Strings} {SortedSets}", keys, key => [$"~{key}", $"~{key}:*", $"~index:{key}:*"])
+            .Locks([.. keys.Select(key => $"lock:{key}:")])
+            .With("+get +setnx", s_jobRecords, type => [$"~{type}:partitions"])
+            .With(Leases, s_jobRecords, type => [$"%R~{type}:catalog:{{default}}:changes"]);
+    }
+
+    private RedisAccessRules WithLeaders(string[] names)
+    {
+        string[] leases = [.. names.Select(name => $"leader:{name}")];
+        return With(Leases, leases, PatternsOf)
+            .With("+get +getrange +set", leases, lease => [$"~{LeaseKeys.FencePrefixOf(lease)}:lease:0:{{*"]);
+
+        static string[] PatternsOf(string lease)
+        {
+            var keys = LeaseKeys.Of(lease);
+            return [$"~{keys.Lease}", $"~{keys.Queue}", $"~{keys.Fence}", "&*lease-wake:*"];
+        }
+    }
+
+    /// <summary>Adds grants without checking their names, which may therefore contain wildcards.</summary>
     private RedisAccessRules With(string commands, string[] names, Func<string, string[]> patternsOf)
     {
-        ArgumentNullException.ThrowIfNull(names);
-
-        if (!Array.TrueForAll(names, IsValidName))
-        {
-            throw new ArgumentException(
-                "A name in an ACL rule must not be empty, or contain a space or a parenthesis.",
-                nameof(names));
-        }
-
-        if (Array.Find(names, name => s_reservedNames.Contains(name.TrimEnd(':'))) is { } reserved)
-        {
-            throw new ArgumentException(
-                $"A rule for '{reserved}' would cover the keys that the library stores for other services. Choose another name.",
-                nameof(names));
-        }
-
         var added = names.SelectMany(patternsOf).Select(pattern => (commands, pattern));
         return new RedisAccessRules(User, [.. _grants, .. added]);
     }
@@ -242,7 +329,4 @@ public sealed class RedisAccessRules
             "+get +getrange +set",
             prefixes,
             prefix => [$"~{LeaseKeys.FencePrefixOf(prefix)}*", $"~{LeaseKeys.FencePrefixOf("{" + prefix)}*"]);
-
-    private static bool IsValidName(string name)
-        => !string.IsNullOrEmpty(name) && !name.Any(c => char.IsWhiteSpace(c) || c is '(' or ')');
 }

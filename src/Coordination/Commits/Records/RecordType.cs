@@ -15,7 +15,7 @@ internal sealed class RecordType
     private const int MaxIdBytes = 512;
 
     // Permissions and the restore of a region recognize the records of jobs by this prefix, so no other type may use it.
-    private const string JobPrefix = "recurring-job-";
+    public const string JobPrefix = "recurring-job-";
 
     private readonly Dictionary<int, Schema> _earlier;
     private readonly string _shapeWithUnknown;

@@ -15,6 +15,11 @@ internal sealed class GroupLimits(
     Action wake,
     CancellationToken stopped) : IDisposable
 {
+    /// <summary>The names of the rate limits. Each group is a partition of them.</summary>
+    public static readonly string[] Policies = [ConcurrencyPolicy, RatePolicy];
+
+    private const string ConcurrencyPolicy = "group-concurrency";
+    private const string RatePolicy = "group-rate";
     private const string Work = "get a permit";
 
     // A busy consumer must not hold rate-limit permits that other consumers could use.
@@ -154,7 +159,7 @@ internal sealed class GroupLimits(
             return null;
         }
 
-        return new() { Policy = "group-concurrency", PermitLimit = handlers, LeaseTtl = options.MinIdle };
+        return new() { Policy = ConcurrencyPolicy, PermitLimit = handlers, LeaseTtl = options.MinIdle };
     }
 
     /// <summary>Returns a token bucket with room for 100 ms worth of permits, and for at least one.</summary>
@@ -168,7 +173,7 @@ internal sealed class GroupLimits(
         var burst = Math.Max(1, (int)(rate / 10));
         return new()
         {
-            Policy = "group-rate",
+            Policy = RatePolicy,
             TokenLimit = burst,
             TokensPerPeriod = burst,
             ReplenishmentPeriod = TimeSpan.FromSeconds(burst / rate),

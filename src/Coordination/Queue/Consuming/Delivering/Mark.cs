@@ -17,7 +17,7 @@ internal sealed record Mark(string Partition, string Group, string Hash)
     public const string Handled = "handled";
 
     // These 84 bits make a collision less likely than 1 in 10^9 among 10^8 marks. Redis allocates 16 bytes for them.
-    private const int StoredHashLength = 14;
+    public const int StoredHashLength = 14;
 
     // The acknowledgement shortens this time to the DeduplicationPeriod. Without a maximum, the marks of deleted groups
     // and dead letters would stay for ever.
