@@ -11,6 +11,7 @@ public sealed class GuideProgramTests(PackedPackages packages, RedisFixture redi
     [InlineData("Events", "Charging 49.90 for order-7.")]
     [InlineData("Transactions", "sold to", "sold out")]
     [InlineData("EventSourcing", "1: WalletOpened, balance 0", "2: Deposited, balance 80", "3: Spent, balance 50")]
+    [InlineData("Projections", "City = Oslo, Status = delivered", "Grams = 800")]
     public async Task Smallest_example_prints_what_its_guide_says(string name, params string[] expectedTexts)
     {
         var dll = await packages.BuildExampleAsync("console", name);

@@ -3,6 +3,7 @@ using AspireRedis.Puppet.Contending;
 using AspireRedis.Puppet.Counting;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Puppet.Jobs;
+using AspireRedis.Puppet.Projecting;
 using AspireRedis.Puppet.Regions;
 using AspireRedis.Puppet.StreamWorkers;
 
@@ -37,6 +38,9 @@ switch (args)
     case ["contend", .. var rest]:
         await ContendCommand.RunAsync(rest);
         break;
+    case ["project", .. var rest]:
+        await ProjectCommand.RunAsync(rest);
+        break;
     case ["count", .. var rest]:
         await CountCommand.RunAsync(rest);
         break;
@@ -64,7 +68,7 @@ switch (args)
         break;
     default:
         Console.Error.WriteLine("lease | queue | permits | consume | child | port | bank | contend | stream-worker | partitions | job | "
-            + "starve | count | tenants | plain | region-operator | region-stalling-switch | region-agent");
+            + "starve | count | project | tenants | plain | region-operator | region-stalling-switch | region-agent");
         return 2;
 }
 return 0;

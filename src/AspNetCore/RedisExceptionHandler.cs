@@ -60,6 +60,7 @@ public sealed class RedisExceptionHandler(IProblemDetailsService problems, Retry
         RegionNotActiveException { ActiveRegion: { } active } e when active != e.Region
             => $"This region, {e.Region}, does not accept changes. The active region is {active}.",
         RegionNotActiveException e => $"This region, {e.Region}, does not accept changes at the moment. Try again.",
+        ProjectionNotReadyException => "This data is still being prepared. Try again.",
         // The request may have made other changes before this one.
         CoordinationException { IsTransient: true } => "Redis did not accept a change. Try again.",
         _ when RedisFailure.IsOutage(exception) => "Redis is unavailable or full. The outcome is unknown. Try again.",

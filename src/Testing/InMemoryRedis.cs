@@ -53,7 +53,7 @@ public sealed class InMemoryRedis
     private IEnumerable<IOutbox> Outboxes => State.RunningHosts.SelectMany(host => host.Outboxes);
 
     /// <summary>
-    /// Waits until all due events, outboxes, channel messages and jobs have been handled, including those that they
+    /// Waits until all due events, outboxes, channel messages, jobs and projections have been handled, including those that they
     /// cause.
     /// </summary>
     /// <remarks>
@@ -74,6 +74,10 @@ public sealed class InMemoryRedis
         var checks = Task.WhenAll(State.RunningHosts.Select(host => host.JobStore.CheckCancellationsAsync()));
         await checks.WaitAsync(timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
+        // With Redis, a timer retries blocked records and deletes unused versions. This call also waits for a running build.
+        var builds = Task.WhenAll(State.RunningHosts.Select(host => host.Projections.CheckAsync(cancellationToken)));
+        await builds.WaitAsync(timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
         // Another thread may still be firing due timers. This timer fires after all of them.
         var timersFired = new TaskCompletionSource();
         using var lastTimer = Clock.CreateTimer(_ => timersFired.SetResult(), null, TimeSpan.Zero, Timeout.InfiniteTimeSpan);
@@ -82,7 +86,11 @@ public sealed class InMemoryRedis
             cancellationToken.ThrowIfCancellationRequested();
             var haveCallbacksEnded = timersFired.Task.IsCompleted && State.Read(() => State.Cancellations.IsCompleted);
             var (busy, changed) = State.Read(() => (State.Busy.ToList(), State.Changed));
-            if (Clock is TestClock && !haveCallbacksEnded)
+            if (!builds.IsCompleted)
+            {
+                busy.Add("the build of a projection");
+            }
+            else if (Clock is TestClock && !haveCallbacksEnded)
             {
                 busy.Add("the callback of a lost lease or of a timer (a fake clock stops if a timer throws)");
             }

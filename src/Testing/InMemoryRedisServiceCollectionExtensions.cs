@@ -100,6 +100,7 @@ public static class InMemoryRedisServiceCollectionExtensions
         {
             Outboxes = [.. provider.GetServices<IOutbox>()],
             Migrations = root.Migrations,
+            Projections = root.Projections,
             JobStore = root.JobStore,
         };
     }

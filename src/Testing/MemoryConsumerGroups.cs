@@ -4,7 +4,7 @@ using AspireRedis.Coordination.Common;
 namespace AspireRedis.Testing;
 
 /// <inheritdoc cref="IConsumerGroups"/>
-internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events) : IConsumerGroups
+internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events) : IConsumerGroups, IGroupGenerations
 {
     public Task<IReadOnlyList<ConsumerGroupStatus>> ListAsync(CancellationToken cancellationToken = default)
     {
@@ -61,6 +61,11 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
             found.Resume();
             found.StartAt(StartPosition.Beginning);
         }
+    }
+
+    public Task<long> ReadGenerationAsync(string stream, string group, CancellationToken cancellationToken)
+    {
+        return state.CallAsync(() => state.StreamOf(stream).Generations.GetValueOrDefault(group), cancellationToken);
     }
 
     public Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)

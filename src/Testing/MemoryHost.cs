@@ -10,6 +10,8 @@ internal sealed class MemoryHost(MemoryState state, IRecurringJobs jobs) : IHost
 
     public required RecordMigrations Migrations { get; init; }
 
+    public required ProjectionService Projections { get; init; }
+
     public required JobStore JobStore { get; init; }
 
     public bool HasStopped { get; private set; }

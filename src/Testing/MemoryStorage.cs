@@ -1,3 +1,4 @@
+using System.Globalization;
 using AspireRedis.Coordination;
 using StackExchange.Redis;
 
@@ -16,6 +17,17 @@ internal sealed class MemoryStorage(
     public Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken)
     {
         return state.CallAsync(() => state.ValueOf(key), cancellationToken);
+    }
+
+    public Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken)
+    {
+        var addresses = numbers.Select(number => new HashField(key, number.ToString(CultureInfo.InvariantCulture)).Address);
+        return state.CallAsync(() => addresses.Select(state.ValueOf).ToArray(), cancellationToken);
+    }
+
+    public Task<long> CountFieldsAsync(string key, CancellationToken cancellationToken)
+    {
+        return state.CallAsync(() => (long)(state.Hashes.GetValueOrDefault(key)?.Count ?? 0), cancellationToken);
     }
 
     public async Task<bool> HasAnyAsync(IEnumerable<MarkKey> marks, CancellationToken cancellationToken)
@@ -103,7 +115,7 @@ internal sealed class MemoryStorage(
         }
     }
 
-    public Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, CancellationToken cancellationToken)
+    public Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, int count, CancellationToken cancellationToken)
     {
         const int KeysPerPage = 20;
         var keys = state.Read(() => state.Records.Keys
@@ -252,6 +264,7 @@ internal sealed class MemoryStorage(
             case Change.Write { Stored.Value: null }:
                 state.Records.Remove(change.Key);
                 state.Hashes.Remove(change.Key);
+                state.Indexes.Remove(change.Key);
                 break;
             case Change.Write write when HashField.Parse(write.Key) is { } field:
                 state.Set(field, write.Stored);

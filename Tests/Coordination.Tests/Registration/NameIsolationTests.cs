@@ -17,12 +17,14 @@ public sealed class NameIsolationTests : IAsyncLifetime
         .. s_namesWithColon, "syn", "sync:{own}", "sync:{own}:more", "events:sync", "events:sync:prices",
         "syn*", "syn?", "syn[c]", "sync:history", "sync:north", "sync:{default}", "sync:{own}:queue", "sync:{numbers:1}",
         "job", "leader", "leader:sync", "lock", "index", "index:sync", "events", "saga", "ratelimit", "group-rate", "outbox",
-        "recurring-job-state", "recurring-job-queue", "recurring-job-sync", "dead", "queue", "state", "changes",
+        "recurring-job-state", "recurring-job-queue", "recurring-job-sync", "dead", "queue", "state", "changes", "sync@v1", "sync:id",
     ];
 
     private static readonly Dictionary<string, Func<RedisAccessRules, string, RedisAccessRules>> s_kinds = new()
     {
         ["Histories"] = (rules, name) => rules.Histories(name),
+        ["Projects"] = (rules, name) => rules.Projects(name, "unused"),
+        ["Projects a source"] = (rules, name) => rules.Projects("unused", name),
         ["Sagas"] = (rules, name) => rules.Sagas(name),
         ["Handles a stream"] = (rules, name) => rules.Handles("prices", name),
         ["Handles in a group"] = (rules, name) => rules.Handles(name, "unused"),
@@ -123,6 +125,7 @@ public sealed class NameIsolationTests : IAsyncLifetime
         foreach (var name in s_namesWithColon)
         {
             await UseRecordAsync(name);
+            await UseProjectionAsync(name);
             await UseStreamAsync(name);
             await UseLeaderAsync(name, name, Owner.Jobs(name));
             await UseLeaderAsync(name, $"outbox:{name}", Owner.Outbox(name));
@@ -152,6 +155,19 @@ public sealed class NameIsolationTests : IAsyncLifetime
                 .StartsWith<Credited>(credited => new Account(credited.Amount))
                 .OrderedIndex("all", account => account.Balance)));
         await host.Store.TransactAsync(tx => tx.AppendAsync<Account>("a", new Credited("a", 1), 0));
+        await NoteKeysAsync(name);
+    }
+
+    private async Task UseProjectionAsync(string name)
+    {
+        await using var host = await StartAsync(Owner.Histories("notes").Publishes("events:audited").Projects(name, "notes"), app => app
+            .Record<Numbered>(record => record.Name("notes").StartsWith<Audited>(_ => new Numbered(1)))
+            .Record<Account>(record => record
+                .Name(name)
+                .OrderedIndex("all")
+                .Projects<Numbered>(new Account(0), notes => notes.On<Audited>((row, _) => row))));
+        await host.Store.TransactAsync(tx => tx.AppendAsync<Numbered>("a", new Audited("a")));
+        await Eventually.TrueAsync(async () => await host.Store.GetAsync<Account>("a") is not null, "the row exists");
         await NoteKeysAsync(name);
     }
 

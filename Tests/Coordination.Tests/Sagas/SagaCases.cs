@@ -151,6 +151,18 @@ public abstract class SagaCases : SagaHosts
     }
 
     [Fact]
+    public async Task Step_uses_up_no_attempt_while_a_projection_is_not_ready()
+    {
+        Returns("hotel", _ => Calls.Count > 1 ? new Trip() : throw new ProjectionNotReadyException("row@v1"));
+        await DeployAsync("hotel", step => step.MaxAttempts = 1);
+
+        await BeginAsync();
+
+        Assert.Equal(Completed, (await UntilAsync(trip => trip.HasEnded)).Status);
+        Assert.Equal("hotel, hotel", CallNames);
+    }
+
+    [Fact]
     public async Task Cancellation_during_the_pivot_of_a_loop_lets_its_round_finish()
     {
         Returns("ticket", call => Next.ContinueAsNew(call.Trip));

@@ -38,6 +38,11 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
 
     public Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken) => real.ReadAsync(key, cancellationToken);
 
+    public Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken)
+        => real.ReadFieldsAsync(key, numbers, cancellationToken);
+
+    public Task<long> CountFieldsAsync(string key, CancellationToken cancellationToken) => real.CountFieldsAsync(key, cancellationToken);
+
     public Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken)
         => real.CountAsync(key, maxScore, cancellationToken);
 
@@ -51,8 +56,8 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
     public Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken)
         => real.ListAsync(key, after, count, descending, cancellationToken);
 
-    public Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, CancellationToken cancellationToken)
-        => real.ScanAsync(layout, cursor, cancellationToken);
+    public Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, int count, CancellationToken cancellationToken)
+        => real.ScanAsync(layout, cursor, count, cancellationToken);
 
     public Task<string> IdentifyServersAsync(PartitionLayout layout, CancellationToken cancellationToken)
         => real.IdentifyServersAsync(layout, cancellationToken);

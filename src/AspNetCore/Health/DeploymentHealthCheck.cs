@@ -93,7 +93,7 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
         "consumers" => await new ConsumerHealthCheck(root, Get<ConsumerHealthOptions>()).CheckAsync(deadline).ConfigureAwait(false),
         "sagas" => await new SagaHealthCheck(root.Store, root.Clock).CheckAsync(deadline).ConfigureAwait(false),
         "jobs" => ResultOf(root.JobService.Problems),
-        "records" => ResultOf(root.Migrations.Unfinished.Select(migration => migration.Description)),
+        "records" => ResultOf(root.MigrationsAndBuilds.Unfinished.Select(migration => migration.Description)),
         _ => throw new UnreachableException(),
     };
 

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 internal static partial class AccessNames
 {
     /// <summary>The words in the keys <c>NAME:KIND:TAG:ID</c> that belong to a type of records.</summary>
-    public static readonly string[] KindsOfRecordKeys = ["catalog", "history", "migration"];
+    public static readonly string[] KindsOfRecordKeys = ["catalog", "history", "id", "migration"];
 
     /// <summary>The words in the keys <c>saga:NAME:KIND:TAG:ID</c>.</summary>
     public static readonly string[] KindsOfSagaKeys = ["progress", "cancellation", "signals", "signal-id", "list"];
@@ -34,6 +34,7 @@ internal static partial class AccessNames
     {
         CheckSyntax(names);
         Refuse(names, name => name.AsSpan().ContainsAny(@"*?[\"), "it contains a wildcard or a backslash");
+        Refuse(names, name => name.Contains(RecordType.VersionMark, StringComparison.Ordinal), "the keys of a projection begin with it");
     }
 
     public static void CheckRecords(string[] names)

@@ -46,7 +46,8 @@ internal sealed class DeploymentRegistration(IServiceCollection services, Deploy
         Add(provider => BackendOf(provider).Channels);
         Add<IRedisStore>(provider => RootOf(provider).Store);
         Add(provider => RootOf(provider).Migrations);
-        Add<IRecordMigrations>(provider => RootOf(provider).Migrations);
+        Add<IRecordMigrations>(provider => RootOf(provider).MigrationsAndBuilds);
+        Add<IProjections>(provider => RootOf(provider).Projections);
         Add<IEventPublisher>(provider => new EventPublisher(RootOf(provider).Store));
         Add(provider => BackendOf(provider).ConsumerGroups);
         Add(provider => BackendOf(provider).DeadLetters);
@@ -62,6 +63,7 @@ internal sealed class DeploymentRegistration(IServiceCollection services, Deploy
 
         // Services stop in reverse order. The jobs and the consumers need the others until they have stopped.
         services.AddSingleton<IHostedService>(provider => new HostedServiceGroup(CreateServerServices(provider)));
+        services.AddSingleton<IHostedService>(provider => RootOf(provider).Projections);
         services.AddSingleton<IHostedService>(provider => RootOf(provider).JobService);
         services.AddSingleton<IHostedService>(provider => RootOf(provider).Consumers);
     }

@@ -75,6 +75,9 @@ internal sealed class DeploymentRoot
             backend.ListWritersAsync,
             Jobs,
             Logger<RecordMigrations>());
+        Projections = new ProjectionService(Store, backend.ConsumerGroups, backend.Region, Logger<ProjectionService>());
+        Store.Projections = Projections;
+        MigrationsAndBuilds = new MigrationsAndBuilds(Migrations, Projections);
     }
 
     public DeploymentId Id { get; }
@@ -96,6 +99,10 @@ internal sealed class DeploymentRoot
     public IRecurringJobs Jobs { get; }
 
     public RecordMigrations Migrations { get; }
+
+    public ProjectionService Projections { get; }
+
+    public MigrationsAndBuilds MigrationsAndBuilds { get; }
 
     /// <summary>Gets the service that trims the streams; null in memory, and before the host has started.</summary>
     public StreamMaintenance? Maintenance { get; private set; }
@@ -141,6 +148,7 @@ internal sealed class DeploymentRoot
         Consumers,
         JobService,
         Migrations,
+        MigrationsAndBuilds,
         Clock,
         _application.GetService<IHostApplicationLifetime>(),
         _application.GetService<IHostEnvironment>(),
@@ -148,6 +156,7 @@ internal sealed class DeploymentRoot
 
     private ConsumerGroupService CreateConsumers() => new(
         Types.Options.Handlers,
+        Projections.Groups,
         Types.Events,
         Backend.CreateQueue,
         Store,

@@ -79,7 +79,29 @@ public sealed class RedisAccessRules
     /// </summary>
     /// <param name="names">The names of the record types.</param>
     public RedisAccessRules Histories(params string[] names)
-        => Records(names).With("+type +hget +hset", names, name => [$"~{name}:history:{{*"]);
+        => Records(names)
+            .With("+type +hget +hset", names, name => [$"~{name}:history:{{*"])
+            .WithStreams([.. names.Select(ChangeStream.NameOf)]);
+
+    /// <summary>
+    /// Allows running, rebuilding and deleting all versions of a projection. This includes <see cref="ListsKeys"/>, and reading the
+    /// histories of its sources.
+    /// </summary>
+    /// <param name="name">The name of the projection's record type, without a version.</param>
+    /// <param name="sources">The names of the record types that it projects, also in a version that has not been deleted yet.</param>
+    public RedisAccessRules Projects(string name, params string[] sources)
+    {
+        AccessNames.CheckRecords([name]);
+        AccessNames.CheckRecords(sources);
+        var versions = name + RecordType.VersionMark;
+        return ListsKeys()
+            .With($"{Strings} {SortedSets}", [versions], prefix => [$"~{prefix}*", $"~index:{prefix}*"])
+            .Locks($"lock:{versions}")
+            .WithGroup($"{versions}*", [.. sources.Select(ChangeStream.NameOf)])
+            .With("+get +getrange +hget +hmget +hlen", sources, HistoriesOf);
+
+        static string[] HistoriesOf(string source) => [$"%R~{source}:history:{{*", $"%R~{source}:id:{{*", $"%R~{source}:partitions"];
+    }
 
     /// <summary>
     /// Allows publishing, scheduling and erasing events, inspecting their groups, and managing their dead letters.

@@ -13,7 +13,7 @@ const columns = [
 const describeRecord = ({ id, reason }) => h("div", h("b", id), h("small", reason));
 const keyOf = migration => `${migration.recordName} ${migration.state}`;
 
-/** Returns the table of the unfinished migrations, or nothing if there are none. */
+/** Returns the table of the unfinished migrations and projections, or nothing if there are none. */
 export function migrationsOf(state) {
   const reported = state.instances.filter(instance => instance.isRunning).flatMap(instance => instance.migrations);
   if (reported.length === 0) {
@@ -23,5 +23,5 @@ export function migrationsOf(state) {
   // All instances of a release report the same migration.
   const groups = Map.groupBy(reported, keyOf);
   const items = [...groups.values()].map(reports => reports[0]);
-  return [h("h2", "Migrations"), table({ items, keyOf, columns })];
+  return [h("h2", "Migrations and projections"), table({ items, keyOf, columns })];
 }

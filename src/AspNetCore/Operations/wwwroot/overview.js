@@ -14,6 +14,7 @@ const groupStates = {
   Delayed: { tone: "warn", text: "Delayed" },
   NotReading: { tone: "bad", text: "Not reading" },
   Paused: { tone: "warn", text: "Paused" },
+  Unused: { tone: "info", text: "Unused version" },
   NoInstance: { tone: "bad", text: "No instance" },
 };
 const pause = { verb: "Pause", action: "pause", outcome: "paused", tone: "plain" };

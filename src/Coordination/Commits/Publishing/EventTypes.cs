@@ -46,6 +46,25 @@ internal sealed class EventTypes
     /// <summary>Returns the description of a type or, in a class hierarchy, that of its root class.</summary>
     public EventType Of(Type type) => _types.TryGetValue(type, out var known) ? known : Add(type);
 
+    /// <summary>Returns the descriptions of some types by the names that a history stores.</summary>
+    /// <exception cref="InvalidOperationException">Two of the types have the same name.</exception>
+    public Dictionary<string, EventType> ByName(IEnumerable<Type> types)
+    {
+        Dictionary<string, EventType> byName = [];
+        foreach (var eventType in types.Select(Of).Distinct())
+        {
+            if (!byName.TryAdd(eventType.Name, eventType))
+            {
+                throw TypeName.Clash(eventType.Name, byName[eventType.Name].Type, eventType.Type);
+            }
+        }
+
+        return byName;
+    }
+
+    /// <summary>Adds a stream of the library. Returns the earlier one if it has the same name.</summary>
+    public EventStream GetOrAdd(EventStream stream) => _streams.GetOrAdd(stream.Name, stream);
+
     public void NotePublish(EventStream stream)
     {
         if (!stream.IsOwned)

@@ -58,4 +58,33 @@ public sealed partial class RecordBuilder<T>
 
         return this;
     }
+
+    /// <summary>
+    /// Makes this type a projection: the library computes its records, the rows, from the histories of another type. Call it once for
+    /// each such type. See docs/guides/projections.md.
+    /// </summary>
+    /// <remarks>
+    /// The rows follow the appends after a moment; see <see cref="IRedisStore.CatchUpAsync"/>. Increase the <see cref="Version"/> when you
+    /// change a function, a property or an index. Each version has its own rows, which are built from all histories. Until then, its reads
+    /// wait up to 5 s, and then throw a <see cref="ProjectionNotReadyException"/>.
+    /// </remarks>
+    /// <typeparam name="TSource">A record type with a history. This service need not declare its folds.</typeparam>
+    /// <param name="empty">The state of a row before its first event.</param>
+    /// <param name="configure">Declares the events that change rows.</param>
+    /// <exception cref="ArgumentException">The type is already projected.</exception>
+    public RecordBuilder<T> Projects<TSource>(T empty, Action<ProjectionBuilder<T>> configure)
+        where TSource : class
+    {
+        ArgumentNullException.ThrowIfNull(empty);
+        ArgumentNullException.ThrowIfNull(configure);
+        if (Options.Projected.Exists(other => other.Type == typeof(TSource)))
+        {
+            throw new ArgumentException($"{typeof(T)} already projects {typeof(TSource)}. Declare all its events in one call.");
+        }
+
+        var projected = new ProjectedType(typeof(TSource), empty, Rules: []);
+        configure(new ProjectionBuilder<T>(projected.Rules));
+        Options.Projected.Add(projected);
+        return this;
+    }
 }

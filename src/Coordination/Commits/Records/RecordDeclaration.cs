@@ -18,6 +18,9 @@ internal sealed class RecordDeclaration
     /// <summary>Gets or sets the functions that apply events; null if the type has no history.</summary>
     public RecordFold? Fold { get; set; }
 
+    /// <summary>Gets the record types from whose histories the records are computed; none unless the type is a projection.</summary>
+    public List<ProjectedType> Projected { get; } = [];
+
     /// <exception cref="InvalidOperationException">The settings contradict each other.</exception>
     public void Validate(Type type)
     {
@@ -44,6 +47,12 @@ internal sealed class RecordDeclaration
         {
             throw new InvalidOperationException(
                 $"The record {type} has a history, so a new Version rebuilds it from its events. Delete the Upcast.");
+        }
+
+        if (Projected.Count > 0 && (Fold is not null || Upcasts.Count > 0))
+        {
+            throw new InvalidOperationException(
+                $"The record {type} is a projection, so a new Version builds it again. It can have neither a Fold nor an Upcast.");
         }
 
         if (Indexes.Count > 0 && Upcasts.Values.Any(upcast => !upcast.KeepsIndexes))

@@ -16,19 +16,7 @@ internal sealed class RecordFold
 
     /// <summary>Returns the event types that a history can contain, by name.</summary>
     /// <exception cref="InvalidOperationException">A stored event could not be read back.</exception>
-    public Dictionary<string, EventType> EventTypesIn(EventTypes events)
-    {
-        Dictionary<string, EventType> byName = [];
-        foreach (var eventType in Starts.Keys.Concat(Steps.Keys).Select(events.Of).Distinct())
-        {
-            if (!byName.TryAdd(eventType.Name, eventType))
-            {
-                throw TypeName.Clash(eventType.Name, byName[eventType.Name].Type, eventType.Type);
-            }
-        }
-
-        return byName;
-    }
+    public Dictionary<string, EventType> EventTypesIn(EventTypes events) => events.ByName(Starts.Keys.Concat(Steps.Keys));
 
     /// <exception cref="InvalidOperationException">No function is declared for the event.</exception>
     public object Apply(object? state, object happened, EventTypes events)

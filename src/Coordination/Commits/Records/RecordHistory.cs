@@ -95,7 +95,7 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
             foreach (var stored in page)
             {
                 version++;
-                yield return Decode(version, stored, isStrict);
+                yield return Decode(type, id, version, stored, _eventTypes, isStrict);
             }
         }
     }
@@ -123,14 +123,25 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
         }
     }
 
-    private HistoryEntry Decode(long version, StoredValue stored, bool isStrict)
+    /// <summary>Decodes a field of a history. An event whose type is not in <paramref name="known"/> becomes an <see cref="UnknownEvent"/>.</summary>
+    /// <exception cref="InvalidDataException">The event is missing or cannot be read.</exception>
+    public static HistoryEntry Decode(
+        RecordType type,
+        string id,
+        long version,
+        StoredValue stored,
+        Dictionary<string, EventType> known,
+        bool isStrict)
     {
         try
         {
             var json = stored.Value ?? throw new JsonException("It was deleted.");
             var texts = JsonSerializer.Deserialize(json.Span, HeadersJson.Default.Headers)!;
             NameValueEntry[] fields = [.. texts.Select(text => new NameValueEntry(text.Key, text.Value))];
-            var happened = DecodeEvent(texts[StreamFields.EventType], fields, isStrict);
+            var typeName = texts[StreamFields.EventType];
+            var happened = known.TryGetValue(typeName, out var eventType)
+                ? DecodeEvent(eventType, fields, isStrict)
+                : new UnknownEvent(typeName);
             var occurredAt = StreamFields.OccurredAtOf(entryId: "", fields);
             return new HistoryEntry(version, happened, texts[StreamFields.EventId], occurredAt)
             {
@@ -143,13 +154,8 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
         }
     }
 
-    private object DecodeEvent(string typeName, NameValueEntry[] fields, bool isStrict)
+    private static object DecodeEvent(EventType eventType, NameValueEntry[] fields, bool isStrict)
     {
-        if (!_eventTypes.TryGetValue(typeName, out var eventType))
-        {
-            return new UnknownEvent(typeName);
-        }
-
         var happened = eventType.Decode(fields);
         if (isStrict)
         {

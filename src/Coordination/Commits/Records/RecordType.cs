@@ -12,6 +12,9 @@ namespace AspireRedis.Coordination;
 /// <summary>Builds the keys of a record type, and converts its values. Safe for concurrent use.</summary>
 internal sealed class RecordType
 {
+    /// <summary>The text between the name of a projection and its version. No other name may contain it.</summary>
+    public const string VersionMark = "@v";
+
     private const int MaxIdBytes = 512;
 
     // Permissions and the restore of a region recognize the records of jobs by this prefix, so no other type may use it.
@@ -24,7 +27,10 @@ internal sealed class RecordType
     public RecordType(Type type, RecordDeclaration options, JsonSerializerOptions json)
     {
         Options = options;
-        Name = TypeName.Of(type, options.Name);
+        NameWithoutVersion = TypeName.Of(type, options.Name);
+
+        // Each version of a projection has its own keys, so that two can run side by side.
+        Name = IsProjection ? $"{NameWithoutVersion}{VersionMark}{options.Version}" : NameWithoutVersion;
         options.Validate(type);
         if (BelongsToJobs && type.Assembly != typeof(RecordType).Assembly)
         {
@@ -50,6 +56,13 @@ internal sealed class RecordType
     }
 
     public string Name { get; }
+
+    public string NameWithoutVersion { get; }
+
+    public bool IsProjection => Options.Projected.Count > 0;
+
+    /// <summary>Gets or sets the cached result of <see cref="ChangeStream.EventTypeOf"/>.</summary>
+    public EventType? ChangeEvents { get; set; }
 
     public bool BelongsToJobs => Name.StartsWith(JobPrefix, StringComparison.Ordinal);
 

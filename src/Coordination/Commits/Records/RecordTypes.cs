@@ -61,19 +61,26 @@ internal sealed class RecordTypes
 
         var declaration = _configured.GetValueOrDefault(type) ?? new RecordDeclaration();
         var created = new RecordType(type, declaration, Json);
-        if (_takenNames.Contains(created.Name))
+        if (IsNameTaken(created))
         {
             throw new InvalidOperationException(
                 $"The records of {type} have the name '{created.Name}', which a stream or the library uses for its keys. "
                 + "Configure another Name.");
         }
 
-        var owner = _names.GetOrAdd(created.Name, type);
+        var owner = _names.GetOrAdd(created.NameWithoutVersion, type);
         if (owner != type)
         {
-            throw TypeName.Clash(created.Name, owner, type);
+            throw TypeName.Clash(created.NameWithoutVersion, owner, type);
         }
 
         return created;
+    }
+
+    private bool IsNameTaken(RecordType type)
+    {
+        var name = type.NameWithoutVersion;
+        var isStreamTaken = type.Options.Fold is not null && _takenNames.Contains(ChangeStream.NameOf(name));
+        return isStreamTaken || _takenNames.Contains(name) || name.Contains(RecordType.VersionMark, StringComparison.Ordinal);
     }
 }

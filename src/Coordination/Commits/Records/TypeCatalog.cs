@@ -18,9 +18,10 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
     public bool IsProvisional => _stages.ContainsValue(ChangeStage.Provisional);
 
     /// <summary>Gets a value indicating whether a write of this instance must store the catalog too.</summary>
-    /// <remarks>The record types of jobs have no stored catalog. Otherwise, one service could block the jobs of all others.</remarks>
-    public bool IsChangedByWrite
-        => IsStored ? ChangesBefore(ChangeStage.Used).Concat(ChangesUndoneByWrite).Any() : !type.BelongsToJobs;
+    public bool IsChangedByWrite => IsStored ? ChangesBefore(ChangeStage.Used).Concat(ChangesUndoneByWrite).Any() : IsNeeded;
+
+    // With a stored catalog, one service could block the jobs of all others. A projection is rebuilt, and never migrated.
+    private bool IsNeeded => !type.BelongsToJobs && !type.IsProjection;
 
     private IEnumerable<TypeChange> ChangesUndoneByWrite
         => _stages.Keys.Except(type.Changes).Where(change => _stages[change] == ChangeStage.Provisional);

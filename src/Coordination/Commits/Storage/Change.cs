@@ -15,7 +15,11 @@ internal abstract record Change(string Key)
     public sealed record Write(string Key, StoredValue Stored, TimeSpan? TimeToLive, bool KeepsTimeToLive) : Change(Key);
 
     /// <summary>Appends an event to a stream, and wakes its consumers.</summary>
-    public sealed record Append(string Key, RedisValue[] Fields) : Change(Key);
+    public sealed record Append(string Key, RedisValue[] Fields) : Change(Key)
+    {
+        /// <summary>Gets a value indicating whether the event only reports a deletion, which a full Redis must accept.</summary>
+        public bool ReportsDeletion { get; init; }
+    }
 
     /// <summary>Starts or replaces a timer of a stream. It is due after <paramref name="Delay"/> if there is one.</summary>
     public sealed record Schedule(string Key, string Timer, RedisValue[] Fields, DateTimeOffset DueAt, TimeSpan? Delay)

@@ -6,6 +6,12 @@ internal interface IStorage
     /// <summary>Returns the current value and version of a key, a <see cref="HashField"/> or a <see cref="MarkKey"/>.</summary>
     Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken);
 
+    /// <summary>Returns the fields of a hash whose names are these numbers, as they were at one moment.</summary>
+    Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken);
+
+    /// <summary>Returns the number of fields in a hash.</summary>
+    Task<long> CountFieldsAsync(string key, CancellationToken cancellationToken);
+
     /// <summary>Returns true if at least one of the marks exists.</summary>
     Task<bool> HasAnyAsync(IEnumerable<MarkKey> marks, CancellationToken cancellationToken);
 
@@ -30,9 +36,12 @@ internal interface IStorage
         bool descending,
         CancellationToken cancellationToken);
 
-    /// <summary>Returns some keys that may belong to records of a type. A key can appear on several pages.</summary>
-    /// <remarks>The pages contain all records only if <see cref="IdentifyServersAsync"/> returns the same text before and after.</remarks>
-    Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, CancellationToken cancellationToken);
+    /// <summary>Examines about <paramref name="count"/> keys, and returns those that may be records of a type.</summary>
+    /// <remarks>
+    /// A key can appear on several pages. The pages contain all records only if <see cref="IdentifyServersAsync"/> returns the same text
+    /// before and after.
+    /// </remarks>
+    Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, int count, CancellationToken cancellationToken);
 
     /// <summary>Returns a text that changes when a primary with records of a type restarts, fails over, or moves slots.</summary>
     /// <exception cref="InvalidOperationException">A slot is moving.</exception>

@@ -7,13 +7,10 @@ namespace AspireRedis.Coordination;
 /// <summary>Finds the keys of a record type on one primary after another. Any instance can continue from a cursor.</summary>
 internal sealed class KeyScan(RedisDeployment deployment, PartitionLayout layout)
 {
-    // A migration commits the records of a page together, and other writes wait meanwhile.
-    private const int KeysPerPage = 50;
-
     private readonly RedisPrimary[] _primaries = [.. layout.Tags.Select(tag => deployment.PrimaryOf(tag)).Distinct()];
 
     /// <inheritdoc cref="IStorage.ScanAsync"/>
-    public async Task<Page<string>> ReadPageAsync(string? cursor, CancellationToken cancellationToken)
+    public async Task<Page<string>> ReadPageAsync(string? cursor, int count, CancellationToken cancellationToken)
     {
         // A cursor is the number of a primary, and the cursor of its SCAN.
         var parts = (cursor ?? "0 0").Split(' ');
@@ -24,7 +21,7 @@ internal sealed class KeyScan(RedisDeployment deployment, PartitionLayout layout
         }
 
         var escaped = layout.Name.Select(character => char.IsAscii(character) ? $"\\{character}" : $"{character}");
-        object[] arguments = [parts[1], "MATCH", string.Concat(escaped) + ":{*", "COUNT", KeysPerPage, "TYPE", "string"];
+        object[] arguments = [parts[1], "MATCH", string.Concat(escaped) + ":{*", "COUNT", count, "TYPE", "string"];
         try
         {
             var reply = await _primaries[number].QueryAsync("SCAN", arguments, cancellationToken).ConfigureAwait(false);

@@ -25,25 +25,23 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
         var field = HashField.Parse(key);
         var name = field?.Key ?? key;
-        var text = (byte[]?)await QueryAsync(name, GetAsync, cancellationToken).ConfigureAwait(false);
-        if (text is null)
-        {
-            return StoredValue.Missing;
-        }
-
-        if (!HasHeader(text))
-        {
-            throw new InvalidDataException(
-                $"The key '{name}' does not contain a record of this library. Rename or delete it with redis-cli.");
-        }
-
-        var version = Encoding.ASCII.GetString(text, 0, StoredValue.VersionLength);
-        return new StoredValue(version, text.AsMemory(HeaderLength));
+        return Parse(name, await QueryAsync(name, GetAsync, cancellationToken).ConfigureAwait(false));
 
         Task<RedisValue> GetAsync(IDatabase database) => field is null
             ? database.StringGetAsync(name, CommandFlags.DemandMaster)
             : database.HashGetAsync(name, field.Value.Name, CommandFlags.DemandMaster);
     }
+
+    public async Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken)
+    {
+        RedisValue[] names = [.. numbers.Select(number => (RedisValue)number)];
+        var texts = await QueryAsync(key, database => database.HashGetAsync(key, names, CommandFlags.DemandMaster), cancellationToken)
+            .ConfigureAwait(false);
+        return Array.ConvertAll(texts, text => Parse(key, text));
+    }
+
+    public Task<long> CountFieldsAsync(string key, CancellationToken cancellationToken)
+        => QueryAsync(key, database => database.HashLengthAsync(key, CommandFlags.DemandMaster), cancellationToken);
 
     public async Task<bool> HasAnyAsync(IEnumerable<MarkKey> marks, CancellationToken cancellationToken)
     {
@@ -115,8 +113,8 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         return [.. idsAndScores.Chunk(2).Select(entry => new IndexEntry((double)entry[1], entry[0]!))];
     }
 
-    public Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, CancellationToken cancellationToken)
-        => new KeyScan(deployment, layout).ReadPageAsync(cursor, cancellationToken).AsReadAsync();
+    public Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, int count, CancellationToken cancellationToken)
+        => new KeyScan(deployment, layout).ReadPageAsync(cursor, count, cancellationToken).AsReadAsync();
 
     public Task<string> IdentifyServersAsync(PartitionLayout layout, CancellationToken cancellationToken)
         => new KeyScan(deployment, layout).IdentifyServersAsync(cancellationToken).AsReadAsync();
@@ -130,6 +128,23 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
     public string? KeyOf(ILease lease) => QueuedLease.Of(lease, deployment)?.Key;
 
     public bool IsOwnOutage(Exception failure) => RedisFailure.IsOutageOf(failure, deployment.HasPrimary);
+
+    private static StoredValue Parse(string key, byte[]? text)
+    {
+        if (text is null)
+        {
+            return StoredValue.Missing;
+        }
+
+        if (!HasHeader(text))
+        {
+            throw new InvalidDataException(
+                $"The key '{key}' does not contain a record of this library. Rename or delete it with redis-cli.");
+        }
+
+        var version = Encoding.ASCII.GetString(text, 0, StoredValue.VersionLength);
+        return new StoredValue(version, text.AsMemory(HeaderLength));
+    }
 
     private static bool HasHeader(byte[] text)
         => text.Length >= HeaderLength

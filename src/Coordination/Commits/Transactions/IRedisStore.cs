@@ -150,6 +150,18 @@ public interface IRedisStore
     IAsyncEnumerable<HistoryEntry> ReadHistoryAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class;
 
+    /// <summary>Applies the events that a record has now to all its projections in this service, so that a later read sees them.</summary>
+    /// <typeparam name="T">The record type with the history.</typeparam>
+    /// <param name="id">The id of the record.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="InvalidOperationException">
+    /// This service has no projection of the type, or the caller is the function of a transaction.
+    /// </exception>
+    /// <exception cref="InvalidDataException">A projection cannot read or apply an event.</exception>
+    /// <exception cref="CoordinationException">Redis is unavailable. The rows then catch up later.</exception>
+    Task CatchUpAsync<T>(string id, CancellationToken cancellationToken = default)
+        where T : class;
+
     /// <summary>Returns a record as it was at a given version; null if it never had this version.</summary>
     /// <param name="id">The id of the record.</param>
     /// <param name="version">The number of events.</param>

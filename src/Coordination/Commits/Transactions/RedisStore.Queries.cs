@@ -32,9 +32,40 @@ internal sealed partial class RedisStore
         var list = declared.GetListName(value, id: null, records.Json);
         var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
         var tags = type.Layout.TagsOf(partition);
+        if (type.IsProjection)
+        {
+            return await Projections.ReadAsync(type, tags, ReadPageAsync, cancellationToken).ConfigureAwait(false);
+        }
+
         var catalogs = await ReadCatalogsAsync(type, tags, cancellationToken).ConfigureAwait(false);
         catalogs.ForEach(catalog => catalog.ThrowIfIncomplete(declared));
+        var page = await ReadPageAsync().ConfigureAwait(false);
+        if (catalogs.Exists(catalog => catalog.IsProvisional))
+        {
+            // Older code may have removed a record from the index while the page was being read.
+            var current = await ReadCatalogsAsync(type, tags, cancellationToken).ConfigureAwait(false);
+            if (current.Zip(catalogs).Any(pair => pair.First.Version != pair.Second.Version))
+            {
+                return await ListAsync<T>(index, value, cursor, count, descending, partition, cancellationToken).ConfigureAwait(false);
+            }
+        }
 
+        return page;
+
+        Task<Page<KeyValuePair<string, T>>> ReadPageAsync()
+            => ReadIndexAsync<T>(type, index, list, tags, after, count, descending, cancellationToken);
+    }
+
+    private async Task<Page<KeyValuePair<string, T>>> ReadIndexAsync<T>(
+        RecordType type,
+        string index,
+        string list,
+        IReadOnlyList<string> tags,
+        IndexEntry? after,
+        int count,
+        bool descending,
+        CancellationToken cancellationToken)
+    {
         var keys = tags.Select(tag => type.IndexKeyOf(list, tag)).ToList();
         List<KeyValuePair<string, T>> items = [];
         List<string> unreadable = [];
@@ -58,16 +89,6 @@ internal sealed partial class RedisStore
             }
 
             hasMore = used < found.Count;
-        }
-
-        if (catalogs.Exists(catalog => catalog.IsProvisional))
-        {
-            // Older code may have removed a record from the index while the page was being read.
-            var current = await ReadCatalogsAsync(type, tags, cancellationToken).ConfigureAwait(false);
-            if (current.Zip(catalogs).Any(pair => pair.First.Version != pair.Second.Version))
-            {
-                return await ListAsync<T>(index, value, cursor, count, descending, partition, cancellationToken).ConfigureAwait(false);
-            }
         }
 
         var next = hasMore ? after!.ToCursor() : null;

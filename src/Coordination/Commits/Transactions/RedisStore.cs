@@ -27,6 +27,9 @@ internal sealed partial class RedisStore(
 
     public IReadOnlyList<IStoreExtension> Extensions { get; set; } = [];
 
+    /// <summary>Gets or sets the projections. They need this store, so they are set afterwards.</summary>
+    public IProjectionRows Projections { get; set; } = null!;
+
     public OutgoingHeaders Headers { get; init; } = new(() => []);
 
     public TimeProvider Clock => clock;
@@ -73,15 +76,7 @@ internal sealed partial class RedisStore(
 
     /// <inheritdoc cref="RunAsync{T}"/>
     public Task RunAsync(Func<Transaction, Task> function, RedisTransactionOptions? options, CancellationToken cancellationToken)
-    {
-        return RunAsync<bool>(WithResultAsync, options, cancellationToken);
-
-        async Task<bool> WithResultAsync(Transaction tx)
-        {
-            await function(tx).ConfigureAwait(false);
-            return true;
-        }
-    }
+        => RunAsync(WithResult(function), options, cancellationToken);
 
     /// <inheritdoc cref="CommitKind.System"/>
     public Task<T> RunSystemAsync<T>(
@@ -89,6 +84,10 @@ internal sealed partial class RedisStore(
         RedisTransactionOptions? options,
         CancellationToken cancellationToken)
         => StartAsync(function, options ?? s_defaults, work: null, CommitKind.System, cancellationToken);
+
+    /// <inheritdoc cref="CommitKind.System"/>
+    public Task RunSystemAsync(Func<Transaction, Task> function, RedisTransactionOptions? options, CancellationToken cancellationToken)
+        => RunSystemAsync(WithResult(function), options, cancellationToken);
 
     /// <inheritdoc cref="CommitKind.Final"/>
     public Task<T> RunFinalAsync<T>(
@@ -110,12 +109,28 @@ internal sealed partial class RedisStore(
     {
         ThrowIfInsideFunction();
         var type = records.Of<T>();
-        var record = await ReadRecordAsync(type, id, cancellationToken).ConfigureAwait(false);
+        var reading = type.IsProjection
+            ? Projections.ReadAsync(type, [type.TagOf(id)], () => ReadRecordAsync(type, id, cancellationToken), cancellationToken)
+            : ReadRecordAsync(type, id, cancellationToken);
+        var record = await reading.ConfigureAwait(false);
         return type.Read<T>(type.KeyOf(id), record);
+    }
+
+    public Task CatchUpAsync<T>(string id, CancellationToken cancellationToken = default)
+        where T : class
+    {
+        ThrowIfInsideFunction();
+        return Projections.CatchUpAsync(typeof(T), id, cancellationToken);
     }
 
     public ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default)
         => storage.DefaultDurabilityAsync(cancellationToken);
+
+    private static Func<Transaction, Task<bool>> WithResult(Func<Transaction, Task> function) => async tx =>
+    {
+        await function(tx).ConfigureAwait(false);
+        return true;
+    };
 
     private Task<T> StartAsync<T>(
         Func<Transaction, Task<T>> function,

@@ -50,7 +50,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(time, TimeSpan.Zero, nameof(timeToLive));
         }
 
-        var type = Store.Records.Of<T>();
+        var type = WritableTypeOf<T>();
         if (type.Options.Fold is not null)
         {
             throw new InvalidOperationException(
@@ -63,7 +63,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     public void Delete<T>(string id)
         where T : class
     {
-        var type = Store.Records.Of<T>();
+        var type = WritableTypeOf<T>();
         Records.Write(new RecordWrite(type, id, Json: null, Timeout.InfiniteTimeSpan));
     }
 
@@ -250,6 +250,17 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         }
 
         return partitionKey is null || Partitions.KeyIn(key) == Partitions.KeyIn(partitionKey);
+    }
+
+    private RecordType WritableTypeOf<T>()
+    {
+        var type = Store.Records.Of<T>();
+        if (type.IsProjection)
+        {
+            throw new InvalidOperationException($"'{type.Name}' is a projection, so only events change its rows.");
+        }
+
+        return type;
     }
 
     private EventType EventTypeOf(object message)

@@ -38,7 +38,7 @@ internal static class TransactionFunction
             await function().ConfigureAwait(false);
             return null;
         }
-        catch (Exception e) when (!RedisFailure.IsOutage(e))
+        catch (Exception e) when (!RedisFailure.IsOutage(e) && e is not ProjectionNotReadyException)
         {
             return ExceptionDispatchInfo.Capture(e);
         }

@@ -1,3 +1,6 @@
+using System.Diagnostics;
+using System.Text;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>Reads the records of one transaction, and keeps their new values until its function has returned.</summary>
@@ -22,6 +25,11 @@ internal sealed class TransactionRecords(Transaction tx)
         if (FindWrite(key) is { } own)
         {
             return type.Read<T>(key, own.Record);
+        }
+
+        if (type.IsProjection)
+        {
+            await tx.Store.Projections.RequireReadyAsync(tx, type, type.TagOf(id)).ConfigureAwait(false);
         }
 
         var stored = await ReadStateAsync(type, id).ConfigureAwait(false);
@@ -279,6 +287,32 @@ internal sealed class TransactionRecords(Transaction tx)
             throw new InvalidOperationException(
                 $"'{write.Key}' has a history, so only AppendAsync may change it.");
         }
+
+        if (write.HistoryVersion != earlierVersion)
+        {
+            WakeProjections(write, earlierVersion);
+        }
+    }
+
+    /// <summary>Reports a changed history in its <see cref="ChangeStream"/>.</summary>
+    private void WakeProjections(RecordWrite write, long earlierVersion)
+    {
+        var change = HistoryChange.Of(write.Id);
+        var isDeletion = write.Json is null;
+        if (isDeletion)
+        {
+            change = change with { DeletedEvents = earlierVersion };
+            tx.Write(change.IdKeyIn(write.Type), value: null);
+        }
+        else if (earlierVersion == 0)
+        {
+            tx.Write(change.IdKeyIn(write.Type), Encoding.UTF8.GetBytes(write.Id));
+        }
+
+        var type = ChangeStream.EventTypeOf(write.Type, tx.Store.Events);
+        tx.Store.Events.NotePublish(type.Stream);
+        var fields = type.Encode(change, $"{Guid.NewGuid():N}", tx.Store.Clock.GetUtcNow(), headers: null, Activity.Current);
+        tx.Add(new Change.Append(type.PartOf(write.Id).Key, fields) { ReportsDeletion = isDeletion }, type.Stream.Layout);
     }
 
     /// <summary>Refuses to delete a record with unknown properties if the function may have copied it to another id.</summary>

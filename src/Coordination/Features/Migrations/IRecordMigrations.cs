@@ -3,7 +3,10 @@ using System.Text.Json.Serialization;
 namespace AspireRedis.Coordination;
 
 /// <summary>Shows the migrations that apply a new index, a removed index or a new version to existing records.</summary>
-/// <remarks>Migrations start and continue by themselves; see docs/guides/migrations.md. Safe for concurrent use.</remarks>
+/// <remarks>
+/// Migrations start and continue by themselves; see docs/guides/migrations.md. The list also has each projection that is being built, or
+/// that cannot apply an event. Safe for concurrent use.
+/// </remarks>
 public interface IRecordMigrations
 {
     /// <summary>Returns a status for each record type whose stored records do not match the declaration in this instance.</summary>

@@ -11,6 +11,9 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
 {
     private const int MaxReasonLength = 500;
 
+    // The records of a page commit together, and other writes wait meanwhile.
+    private const int KeysPerPage = 50;
+
     private static readonly RedisTransactionOptions s_options = new() { IsRepeatable = true };
 
     private readonly string _key = $"{type.Name}:migration:{type.Layout.Tags[0]}:progress";
@@ -132,7 +135,7 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
 
     private async Task MigratePageAsync(MigrationProgress progress, CancellationToken cancellationToken)
     {
-        var page = await store.Storage.ScanAsync(type.Layout, progress.Cursor, cancellationToken).ConfigureAwait(false);
+        var page = await store.Storage.ScanAsync(type.Layout, progress.Cursor, KeysPerPage, cancellationToken).ConfigureAwait(false);
         var ids = page.Items.Select(type.IdIn).OfType<string>().ToList();
         progress.Add(await MigrateAsync(ids, cancellationToken).ConfigureAwait(false));
         progress.CheckedRecords += ids.Count;

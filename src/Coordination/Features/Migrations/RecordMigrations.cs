@@ -17,7 +17,7 @@ internal sealed class RecordMigrations(
     RegionRole region,
     Func<CancellationToken, Task<List<RecordWriter>?>> listWritersAsync,
     IRecurringJobs jobs,
-    ILogger<RecordMigrations> logger) : BackgroundService, IRecordMigrations, IRecurringJob
+    ILogger<RecordMigrations> logger) : BackgroundService, IRecurringJob
 {
     public const string JobArgument = "all";
 
@@ -117,6 +117,7 @@ internal sealed class RecordMigrations(
     // The Redis user may have no access to a type that is declared but unused. The types of this library never change.
     private static IEnumerable<RecordType> TypesIn(RecordTypes records) => records.All
         .Where(type => type.IsUsed || type.IsWriter)
+        .Where(type => !type.IsProjection)
         .Where(type => type.Schema.Json.Type.Assembly != typeof(RecordMigrations).Assembly);
 
     private static bool MayRun(MigrationStatus? status) => status?.State is MigrationState.Running or MigrationState.Blocked;

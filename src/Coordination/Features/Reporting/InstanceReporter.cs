@@ -20,6 +20,7 @@ internal sealed class InstanceReporter(
     ConsumerGroupService consumers,
     JobService jobs,
     RecordMigrations migrations,
+    MigrationsAndBuilds progress,
     TimeProvider clock,
     IHostApplicationLifetime? lifetime,
     IHostEnvironment? host = null,
@@ -57,7 +58,7 @@ internal sealed class InstanceReporter(
             Groups: consumers.Registrations,
             Jobs: [.. jobReports],
             RecordChanges: writer.Changes,
-            Migrations: migrations.Unfinished,
+            Migrations: progress.Unfinished,
             FailedChecks: _failedChecks)
         {
             Uptime = _startBeganAt is { } began ? clock.GetElapsedTime(began) : null,

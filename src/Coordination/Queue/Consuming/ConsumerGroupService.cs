@@ -22,6 +22,7 @@ internal sealed class ConsumerGroupService : ConsumerService
     /// <exception cref="InvalidOperationException">The handlers or options of a group contradict each other.</exception>
     public ConsumerGroupService(
         IEnumerable<HandlerRegistration> handlers,
+        IEnumerable<GroupContext> projections,
         EventTypes events,
         Func<GroupContext, IEventQueue> createQueue,
         RedisStore marks,
@@ -57,6 +58,7 @@ internal sealed class ConsumerGroupService : ConsumerService
             }
         }
 
+        _groups.AddRange(projections.Select(context => new Consumer(context, createQueue(context))));
         Registrations = [.. _groups.Select(group => group.Registration)];
     }
 

@@ -7,6 +7,9 @@ namespace AspireRedis.Coordination;
 [JsonConverter(typeof(JsonStringEnumConverter<ConsumerGroupState>))]
 public enum ConsumerGroupState
 {
+    /// <summary>The group is a version of a projection that no instance runs. It is kept for an hour, in case of a rollback.</summary>
+    Unused,
+
     /// <summary>The group has no unfinished events.</summary>
     UpToDate,
 

@@ -51,6 +51,7 @@ public sealed record ConsumerGroupStatus(
     /// <summary>Gets the state that the dashboard and the page for operators show for these figures.</summary>
     public ConsumerGroupState State => this switch
     {
+        { Consumers: 0 } when ChangeStream.MayRest(Stream, Group, SilentFor) => ConsumerGroupState.Unused,
         { Consumers: 0, IsExternal: false } => ConsumerGroupState.NoInstance,
         { IsPaused: true } => ConsumerGroupState.Paused,
         _ when SilentFor > s_maxDelay => ConsumerGroupState.NotReading,

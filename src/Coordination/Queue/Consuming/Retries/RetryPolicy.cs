@@ -6,6 +6,8 @@ internal sealed record RetryPolicy(int MaxAttempts, TimeSpan RetryDelay, TimeSpa
     // Limits the retry delay during an outage, so that the group resumes soon after Redis is available again.
     private const int MaxOutageDoublings = 4;
 
+    private static readonly TimeSpan s_projectionDelay = TimeSpan.FromSeconds(1);
+
     /// <summary>Randomly shortens the retry delay by up to half, unless the handler has chosen the delay.</summary>
     public static TimeSpan DelayWithJitter(DeliveryDecision decision)
         => decision.Outcome == EntryOutcome.Deferred ? decision.Delay : WithJitter(decision.Delay);
@@ -22,6 +24,11 @@ internal sealed record RetryPolicy(int MaxAttempts, TimeSpan RetryDelay, TimeSpa
         if (failure is RetryLaterException later)
         {
             return new DeliveryDecision(EntryOutcome.Deferred, attempts, later.Delay, failure);
+        }
+
+        if (failure is ProjectionNotReadyException)
+        {
+            return new DeliveryDecision(EntryOutcome.Deferred, attempts, s_projectionDelay, failure);
         }
 
         if (storage.IsOwnOutage(failure) || failure is CommitPartitionChangedException or InboxUnavailableException)

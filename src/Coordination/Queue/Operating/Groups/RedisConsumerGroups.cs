@@ -9,7 +9,7 @@ internal sealed class RedisConsumerGroups(
     RedisDeployment deployment,
     EventTypes events,
     IRedisCommands commands,
-    Func<ConsumerGroupRegistration, CancellationToken, Task<int>> countConsumersAsync) : IConsumerGroups
+    Func<ConsumerGroupRegistration, CancellationToken, Task<int>> countConsumersAsync) : IConsumerGroups, IGroupGenerations
 {
     private const CommandFlags Flags = CommandFlags.DemandMaster;
 
@@ -52,13 +52,19 @@ internal sealed class RedisConsumerGroups(
     public async Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken)
     {
         var exists = await ExistsAsync(stream, group, cancellationToken).ConfigureAwait(false);
-        var generations = await InEachPartAsync(stream, group, part => part.ReadGenerationAsync(cancellationToken), cancellationToken)
-            .ConfigureAwait(false);
+        var generation = await ReadGenerationAsync(stream, group, cancellationToken).ConfigureAwait(false);
 
         // A later group with this name gets a new generation, so it does not skip the events that this one handled.
-        var next = generations.Max() + (exists ? 1 : 0);
+        var next = generation + (exists ? 1 : 0);
         await ChangeAsync(RedisGroup.ChangeScript, stream, group, ["delete", next], cancellationToken).ConfigureAwait(false);
         return exists;
+    }
+
+    public async Task<long> ReadGenerationAsync(string stream, string group, CancellationToken cancellationToken)
+    {
+        var generations = await InEachPartAsync(stream, group, part => part.ReadGenerationAsync(cancellationToken), cancellationToken)
+            .ConfigureAwait(false);
+        return generations.Max();
     }
 
     public Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken)

@@ -200,7 +200,8 @@ internal sealed class StreamMaintenance(
         List<string> problems = [];
         foreach (var status in await monitor.ReadAsync(stream, part, stopping).ConfigureAwait(false))
         {
-            if (status is { IsPaused: false } && status.SilentFor > period && status.SilentFor > s_minSilence)
+            var isExcused = status.IsPaused || ChangeStream.MayRest(status.Stream, status.Group, status.SilentFor);
+            if (!isExcused && status.SilentFor > period && status.SilentFor > s_minSilence)
             {
                 problems.Add(
                     $"Group {status.Group} keeps {part.Stream} from being trimmed, because no consumer reads its events. "

@@ -1,0 +1,66 @@
+using AspireRedis.Coordination.Queue;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Makes a projection catch up with the records that a <see cref="ChangeStream"/> names.</summary>
+internal sealed class ProjectionRoute(Projection projection, ProjectionSource source) : EventRoute(source.Changes), IBatchRoute
+{
+    /// <summary>Returns the consumer group of a projection in the stream of one source.</summary>
+    public static GroupContext GroupOf(Projection projection, ProjectionSource source)
+    {
+        var options = new ConsumerGroupOptions
+        {
+            Group = projection.Rows.Name,
+            MaxConcurrency = 4,
+
+            // The first build reads all histories after the group has been created.
+            StartAt = StartPosition.End,
+
+            // Applying a history again is harmless, so another instance may take over soon, and a shutdown need not wait.
+            MinIdle = TimeSpan.FromSeconds(5),
+            DrainTimeout = TimeSpan.FromSeconds(1),
+
+            // An entry never becomes a dead letter, because the rows would then stay wrong.
+            MaxDeliveries = int.MaxValue,
+            CrashesBeforeLastTry = int.MaxValue,
+            MaxRetryDelay = TimeSpan.FromSeconds(5),
+        };
+        var routes = new EventRoutes([new ProjectionRoute(projection, source)], options);
+        return new GroupContext(source.Changes.Stream, routes, options, projection.Store, projection.Store.Clock, projection.Logger);
+    }
+
+    public override Task<DeliveryDecision> HandleAsync(Delivery delivery) => HandleAsync(new BatchDelivery([delivery]));
+
+    public async Task<DeliveryDecision> HandleAsync(BatchDelivery batch)
+    {
+        var token = batch.First.Token;
+        var changes = batch.Deliveries.Select(delivery => (HistoryChange)delivery.Event!).ToList();
+        var records = changes.ConvertAll(change => new SourceRecord(change, Id: null));
+        await Projector.CatchUpAsync(projection, source, records, evenIfFull: true, token).ConfigureAwait(false);
+
+        if (source.HasSharedRows)
+        {
+            var deletions = changes.Where(change => change.DeletedEvents > 0);
+            await Task.WhenAll(deletions.Select(deletion => WarnIfUncountedAsync(deletion, token))).ConfigureAwait(false);
+        }
+
+        return batch.First.Handled();
+    }
+
+    public override Task<DeliveryDecision> GiveUpAsync(Delivery delivery) => HandleAsync(delivery);
+
+    /// <summary>Warns if shared rows lack some events, because their history was deleted first.</summary>
+    private async Task WarnIfUncountedAsync(HistoryChange deletion, CancellationToken token)
+    {
+        var key = projection.Keys.PositionOf(source.Type, deletion);
+        var stored = await projection.Store.Storage.ReadAsync(key, token).ConfigureAwait(false);
+        if (ProjectionJson.Parse<HistoryPosition>(stored) is { Id: null } position && position.Count < deletion.DeletedEvents)
+        {
+            projection.FailureLogger.LogWarning(
+                "A '{Record}' was deleted before the projection {Projection} had applied its last {Count} events. "
+                + "If they must count, call CatchUpAsync before you delete.",
+                source.Type.Name, projection.Rows.Name, deletion.DeletedEvents - position.Count);
+        }
+    }
+}

@@ -1,0 +1,138 @@
+using AspireRedis.Coordination.Queue;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Applies the histories of some records to the rows, and blocks each record whose next event fails.</summary>
+/// <remarks>
+/// Any caller may do this for any record at any time: the consumer group, a build, or <see cref="IRedisStore.CatchUpAsync"/>. A blocked
+/// record holds up neither the queue nor other records, because its position stores the error. <see cref="BlockedRecords"/> retries it.
+/// </remarks>
+internal sealed class Projector(Projection projection, ProjectionSource source, BuildPass pass)
+{
+    private const int EventsPerRound = 1000;
+    private const int MaxErrorLength = 500;
+
+    private readonly SliceReader _reader = new(projection, source, pass.CancellationToken);
+
+    /// <summary>Does the same as <see cref="ApplyAsync"/> for the current build.</summary>
+    /// <remarks>While no build accepts changes, there is nothing to do: the next one reads all histories afterwards.</remarks>
+    /// <exception cref="InvalidOperationException">Other code has built the rows.</exception>
+    public static async Task<List<InvalidDataException>> CatchUpAsync(
+        Projection projection,
+        ProjectionSource source,
+        List<SourceRecord> records,
+        bool evenIfFull,
+        CancellationToken cancellationToken)
+    {
+        var build = await projection.Builds.ReadReliablyAsync(cancellationToken).ConfigureAwait(false);
+        projection.ThrowIfOutdated(build);
+        if (build is not { AcceptsChanges: true })
+        {
+            return [];
+        }
+
+        try
+        {
+            var projector = new Projector(projection, source, new BuildPass(build, evenIfFull, cancellationToken));
+            return await projector.ApplyAsync(records).ConfigureAwait(false);
+        }
+        catch (BuildChangedException)
+        {
+            return [];
+        }
+    }
+
+    /// <summary>Applies at least the events that the records have now, and returns the failure of each record that is blocked.</summary>
+    /// <exception cref="BuildChangedException">The build has been replaced or removed.</exception>
+    public async Task<List<InvalidDataException>> ApplyAsync(List<SourceRecord> records)
+    {
+        await projection.Store.Storage.EnsureAsync(source.Type.Layout, store: false, pass.CancellationToken).ConfigureAwait(false);
+        return await ApplyOrBlockAsync([.. records.DistinctBy(record => record.Name.Hash)], EventsPerRound).ConfigureAwait(false);
+    }
+
+    /// <summary>After a failure, tries single records, and then fewer and fewer events, until it has found the one that fails.</summary>
+    private async Task<List<InvalidDataException>> ApplyOrBlockAsync(List<SourceRecord> records, int eventsPerRound)
+    {
+        try
+        {
+            await ApplyInRoundsAsync(records, eventsPerRound).ConfigureAwait(false);
+            return [];
+        }
+        catch (Exception e) when (MayDependOnEvents(e) && records.Count > 1)
+        {
+            var attempts = records.Select(record => ApplyOrBlockAsync([record], eventsPerRound));
+            var failures = await Task.WhenAll(attempts).ConfigureAwait(false);
+            return [.. failures.SelectMany(ofRecord => ofRecord)];
+        }
+        catch (Exception e) when (MayDependOnEvents(e) && eventsPerRound > 1)
+        {
+            return await ApplyOrBlockAsync(records, eventsPerRound / 10).ConfigureAwait(false);
+        }
+        catch (Exception e) when (MayDependOnEvents(e) && e is not CoordinationException { IsTransient: true })
+        {
+            return [await BlockAsync(records[0], e).ConfigureAwait(false)];
+        }
+    }
+
+    private bool MayDependOnEvents(Exception failure)
+    {
+        if (failure is BuildChangedException || pass.CancellationToken.IsCancellationRequested)
+        {
+            return false;
+        }
+
+        return failure is InvalidDataException || !RedisFailure.IsOutage(failure);
+    }
+
+    private async Task ApplyInRoundsAsync(List<SourceRecord> records, int eventsPerRound)
+    {
+        // Each goal is the length of a history when it was first read. Otherwise, a busy record could keep this call running.
+        var goals = records.ToDictionary(record => record, _ => long.MaxValue);
+        while (goals.Count > 0)
+        {
+            var slices = await _reader.ReadAsync(goals.Keys, Math.Max(1, eventsPerRound / goals.Count)).ConfigureAwait(false);
+            foreach (var slice in slices)
+            {
+                goals[slice.Start.Record] = Math.Min(goals[slice.Start.Record], slice.Length);
+            }
+
+            foreach (var slice in await projection.Writer.WriteAsync(pass, slices).ConfigureAwait(false))
+            {
+                if (slice.End.Count >= goals[slice.Start.Record])
+                {
+                    goals.Remove(slice.Start.Record);
+                }
+            }
+        }
+    }
+
+    /// <summary>Stores the failure in the record's position.</summary>
+    private async Task<InvalidDataException> BlockAsync(SourceRecord record, Exception cause)
+    {
+        while (true)
+        {
+            var start = await _reader.ReadStartAsync(record).ConfigureAwait(false);
+            if (start.Id is null)
+            {
+                throw new InvalidDataException($"The deletion of a '{source.Type.Name}' cannot be applied. {cause.Message}", cause);
+            }
+
+            var position = start.Position?.Id is null ? new HistoryPosition(Id: start.Id) : start.Position;
+            var text = $"Event {position.Count + 1} of '{source.Type.KeyOf(start.Id)}' cannot be applied. {cause.Message}";
+            var error = FailureText.Shorten(text, MaxErrorLength);
+            var blocked = new HistorySlice(start, position with { Error = error }, Length: 0, Changes: [], Evidence: default);
+            if (await projection.Writer.WriteAsync(pass, [blocked]).ConfigureAwait(false) is [])
+            {
+                continue;
+            }
+
+            if (error != position.Error)
+            {
+                projection.FailureLogger.LogWarning(cause, "The projection {Projection} is blocked: {Error}", projection.Rows.Name, error);
+            }
+
+            return new InvalidDataException($"The projection '{projection.Rows.Name}' is blocked: {text}", cause);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+using System.Security.Cryptography;
+using System.Text;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>One version of a projection, as this instance declares it. Safe for concurrent use.</summary>
+/// <remarks>docs/explanation/architecture.md explains how the classes in this folder work together.</remarks>
+internal sealed class Projection
+{
+    /// <exception cref="InvalidOperationException">The declaration names an event or a type that it cannot project.</exception>
+    public Projection(RedisStore store, RecordType rows, ILogger logger)
+    {
+        Store = store;
+        Rows = rows;
+        Logger = logger;
+        FailureLogger = new ThrottledLogger(logger, $"failures of the projection {rows.Name}", store.Clock);
+        Keys = new ProjectionKeys(rows);
+        Builds = new BuildStore(store, rows);
+        Writer = new RowWriter(this);
+
+        // Instances continue each other's scans, so all need the same order.
+        var sources = rows.Options.Projected.Select(declared => new ProjectionSource(store, rows, declared));
+        Sources = [.. sources.OrderBy(source => source.Type.Name, StringComparer.Ordinal)];
+
+        var declaration = string.Join('\n', Sources.Select(source => source.Description).Prepend(rows.Shape));
+        Checksum = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(declaration)), 0, 8);
+    }
+
+    public RedisStore Store { get; }
+
+    public RecordType Rows { get; }
+
+    public ILogger Logger { get; }
+
+    /// <summary>Gets the logger for blocked records. A faulty function can block all of them.</summary>
+    public ILogger FailureLogger { get; }
+
+    public ProjectionKeys Keys { get; }
+
+    public BuildStore Builds { get; }
+
+    public RowWriter Writer { get; }
+
+    public IReadOnlyList<ProjectionSource> Sources { get; }
+
+    /// <summary>Gets a text that changes with the properties and indexes of the rows, and with the projected events.</summary>
+    public string Checksum { get; }
+
+    public string OutdatedMessage
+        => $"The projection '{Rows.Name}' has other events, properties or indexes than the code that has built its rows. "
+            + "Increase its Version.";
+
+    /// <summary>Returns true if the rows belong to code that has the same version, but another declaration.</summary>
+    public bool IsOutdated(BuildState? build) => build is { Phase: not BuildPhase.Removing } && build.Checksum != Checksum;
+
+    public void ThrowIfOutdated(BuildState? build)
+    {
+        if (IsOutdated(build))
+        {
+            throw new InvalidOperationException(OutdatedMessage);
+        }
+    }
+}

@@ -1,0 +1,103 @@
+using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Queue;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Runs the projections that this instance declares.</summary>
+internal sealed class ProjectionService : BackgroundService, IProjections, IProjectionRows
+{
+    private readonly RedisStore _store;
+    private readonly IConsumerGroups _groups;
+    private readonly ILogger _logger;
+    private readonly List<ProjectionKeeper> _keepers = [];
+    private readonly Dictionary<RecordType, RowReader> _readers = [];
+
+    /// <exception cref="InvalidOperationException">A declaration is invalid.</exception>
+    public ProjectionService(RedisStore store, IConsumerGroups groups, RegionRole region, ILogger<ProjectionService> logger)
+    {
+        _store = store;
+        _groups = groups;
+        _logger = logger;
+        foreach (var rows in store.Records.All.Where(type => type.IsProjection))
+        {
+            var projection = new Projection(store, rows, logger);
+            _keepers.Add(new ProjectionKeeper(projection, groups, region));
+            _readers.Add(rows, new RowReader(projection));
+        }
+    }
+
+    /// <summary>Gets the consumer groups of all projections.</summary>
+    public IEnumerable<GroupContext> Groups => _keepers.SelectMany(keeper => keeper.Groups);
+
+    /// <summary>Gets the last known status of each projection that is being built or needs help.</summary>
+    public IEnumerable<MigrationStatus> Unfinished => _keepers.Select(keeper => keeper.Status).OfType<MigrationStatus>();
+
+    /// <summary>Does the same as <see cref="Unfinished"/>, but asks Redis.</summary>
+    public async Task<IEnumerable<MigrationStatus>> ListAsync(CancellationToken cancellationToken)
+    {
+        var statuses = await Task.WhenAll(_keepers.Select(keeper => keeper.DescribeAsync(cancellationToken))).ConfigureAwait(false);
+        return statuses.OfType<MigrationStatus>();
+    }
+
+    /// <inheritdoc cref="ProjectionKeeper.CheckAsync"/>
+    public Task CheckAsync(CancellationToken cancellationToken)
+        => Task.WhenAll(_keepers.Select(keeper => keeper.CheckAsync(cancellationToken)));
+
+    public Task RebuildAsync<TRow>(CancellationToken cancellationToken = default)
+        where TRow : class
+    {
+        var rows = _store.Records.Find(typeof(TRow));
+        var keeper = _keepers.Find(candidate => candidate.Projection.Rows == rows)
+            ?? throw new InvalidOperationException($"{typeof(TRow)} is not a projection of this service. Declare it with Projects.");
+        return keeper.RebuildAsync(cancellationToken);
+    }
+
+    public Task<bool> DeleteAsync(string name, CancellationToken cancellationToken = default)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        if (_keepers.Exists(keeper => keeper.Projection.Rows.NameWithoutVersion == name))
+        {
+            throw new InvalidOperationException($"This instance still declares the projection '{name}'. Remove its declaration first.");
+        }
+
+        return new ProjectionVersions(_store, _groups, name, _logger).DeleteAllAsync(cancellationToken);
+    }
+
+    public Task<T> ReadAsync<T>(RecordType rows, IReadOnlyList<string> tags, Func<Task<T>> readAsync, CancellationToken cancellationToken)
+        => _readers[rows].ReadAsync(tags, readAsync, cancellationToken);
+
+    public Task RequireReadyAsync(Transaction tx, RecordType rows, string tag) => _readers[rows].RequireReadyAsync(tx, tag);
+
+    public async Task CatchUpAsync(Type sourceType, string id, CancellationToken cancellationToken)
+    {
+        var source = _store.Records.Of(sourceType);
+
+        // This refuses an invalid id. Otherwise, it would become a blocked record.
+        _ = source.TagOf(id);
+
+        List<Task<List<InvalidDataException>>> calls = [];
+        foreach (var projection in _keepers.Select(keeper => keeper.Projection))
+        {
+            if (projection.Sources.FirstOrDefault(candidate => candidate.Type == source) is { } found)
+            {
+                calls.Add(Projector.CatchUpAsync(projection, found, [SourceRecord.Of(id)], MemoryReserve.IsAvailable, cancellationToken));
+            }
+        }
+
+        if (calls.Count == 0)
+        {
+            throw new InvalidOperationException($"This service has no projection of '{source.Name}'. Declare one with Projects.");
+        }
+
+        var failures = await Task.WhenAll(calls).ConfigureAwait(false);
+        if (failures.SelectMany(ofProjection => ofProjection).FirstOrDefault() is { } failure)
+        {
+            throw failure;
+        }
+    }
+
+    protected override Task ExecuteAsync(CancellationToken stoppingToken)
+        => Task.WhenAll(_keepers.Select(keeper => Background.Run(() => keeper.RunAsync(stoppingToken))));
+}

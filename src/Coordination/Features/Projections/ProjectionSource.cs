@@ -1,0 +1,89 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>A record type whose histories a projection reads, and the functions for its events. Immutable.</summary>
+internal sealed class ProjectionSource
+{
+    private readonly RecordType _rows;
+    private readonly List<ProjectionRule> _rules;
+    private readonly byte[] _emptyRow;
+
+    /// <exception cref="InvalidOperationException">The type is a projection, or its folds lack one of the events.</exception>
+    public ProjectionSource(RedisStore store, RecordType rows, ProjectedType declared)
+    {
+        _rows = rows;
+        _rules = declared.Rules;
+        _emptyRow = rows.Serialize(declared.EmptyRow);
+        Type = store.Records.Of(declared.Type);
+        if (Type.IsProjection)
+        {
+            throw new InvalidOperationException(
+                $"The projection '{rows.Name}' projects '{Type.Name}', which has no history. Project the sources of that type instead.");
+        }
+
+        EventTypes = store.Events.ByName(_rules.Select(rule => rule.Event));
+        var folded = Type.Options.Fold?.EventTypesIn(store.Events) ?? EventTypes;
+        if (EventTypes.Values.Except(folded.Values).FirstOrDefault() is { } foreign)
+        {
+            throw new InvalidOperationException(
+                $"The projection '{rows.Name}' expects {foreign.Type} from '{Type.Name}', which has no fold for that event.");
+        }
+
+        Changes = ChangeStream.EventTypeOf(Type, store.Events);
+        Changes.Stream.IsHandled = true;
+
+        var rules = _rules.Select(rule => Describe(rule, store.Events.Of(rule.Event))).Order(StringComparer.Ordinal);
+        Description = string.Join(' ', rules.Prepend(Type.Name));
+    }
+
+    public RecordType Type { get; }
+
+    /// <summary>Gets the event types that change rows, by name.</summary>
+    public Dictionary<string, EventType> EventTypes { get; }
+
+    /// <summary>Gets the type of the entries in the <see cref="ChangeStream"/>.</summary>
+    public EventType Changes { get; }
+
+    /// <summary>Gets a text that changes when a rule is added or removed.</summary>
+    public string Description { get; }
+
+    public bool HasOwnRows => _rules.Exists(rule => rule.SharedRowId is null);
+
+    public bool HasSharedRows => _rules.Exists(rule => rule.SharedRowId is not null);
+
+    /// <summary>Returns the changes of rows that an event causes.</summary>
+    /// <exception cref="InvalidDataException">A function of the application has thrown an exception.</exception>
+    public IEnumerable<RowChange> ChangesOf(string id, HistoryEntry entry)
+    {
+        foreach (var rule in _rules.Where(rule => rule.Event.IsInstanceOfType(entry.Event)))
+        {
+            var rowId = rule.SharedRowId is null ? id : Call(rule, () => rule.SharedRowId(id, entry));
+            if (rowId is null)
+            {
+                continue;
+            }
+
+            yield return new RowChange(rowId, _rows.TagOf(rowId), entry.Version, Apply);
+
+            object? Apply(object? row) => Call(rule, () => rule.Apply(row ?? _rows.Schema.Deserialize(_emptyRow), id, entry));
+        }
+    }
+
+    private static string Describe(ProjectionRule rule, EventType type)
+    {
+        var subtype = rule.Event == type.Type ? "" : rule.Event.Name;
+        var row = rule.SharedRowId is null ? "own" : "shared";
+        return $"{type.Name}/{subtype}/{row}";
+    }
+
+    private static T Call<T>(ProjectionRule rule, Func<T> function)
+    {
+        try
+        {
+            return function();
+        }
+        catch (Exception e)
+        {
+            throw new InvalidDataException($"The function for {rule.Event.Name} has thrown {e.GetType().Name}: {e.Message}", e);
+        }
+    }
+}
