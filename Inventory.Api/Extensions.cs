@@ -31,18 +31,17 @@ internal static class Extensions
             .Record<StockChange>()
             .Record<ReservedItems>(Reminders.DeclareIndex)
             .Record<UsedQuota>()
-            .Record<ProductSales>();
+            .Record<MonthlySales>(MonthlySales.Declare)
+            .Record<ProductSales>(ProductSales.Declare);
 
-        // The sales figures can be rebuilt from these events.
-        redis.ConfigureEvent<ItemsSold>(options => options.RetentionPeriod = TimeSpan.FromDays(400));
         // Each overdue reservation produces an event every minute, so delete handled events soon to save memory.
         redis.ConfigureEvent<ReservationOverdue>(options => options.RetentionPeriod = TimeSpan.FromMinutes(1));
 
         redis.AddBatchHandler<OrderPaid, Settlement>("stock")
             .AddHandler<ReservationPaid, Settlement>("stock")
-            .AddHandler<OrderEnded, Settlement>("stock")
-            .AddBatchHandler<ItemsSold, SalesProjection>(SalesProjection.Group);
+            .AddHandler<OrderEnded, Settlement>("stock");
 
+        redis.AddRecurringJob<DeleteOldSales>(DeleteOldSales.Job, "0 3 * * *", job => job.FreesMemory = true);
         redis.AddRecurringJob<Reminders>(Reminders.Job, "* * * * *", job =>
         {
             job.FreesMemory = true;

@@ -71,14 +71,16 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
         var watch = Stopwatch.StartNew();
         while (watch.Elapsed < s_rebuildTimeout)
         {
-            await Task.Delay(TimeSpan.FromMilliseconds(200), token);
-            var after = await s_http.GetFromJsonAsync<Sales>(url, token);
-            if (after!.Generation > before.Generation && after.UnitsSold >= before.UnitsSold)
+            // Nobody reads half-built figures: the request waits for the rebuild, and gets 503 if that takes too long.
+            using var rebuilt = await s_http.GetAsync(url, token);
+            if (rebuilt.StatusCode != HttpStatusCode.ServiceUnavailable)
             {
-                return $"Sofas sold: {before.UnitsSold} before the rebuild, and {after.UnitsSold} counted again from the events.";
+                var after = await rebuilt.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<Sales>(token);
+                return $"Sofas sold: {before.UnitsSold} before the rebuild, and {after!.UnitsSold} counted again from the events.";
             }
+            await Task.Delay(TimeSpan.FromSeconds(1), token);
         }
-        return "The rebuild is still running. Watch the lag in the row redis-group-sales.";
+        return "The rebuild is still running. The page for operators shows its progress.";
     }
 
     public async Task<string> ExceedRateLimitAsync(CancellationToken token)
@@ -141,7 +143,7 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
         return new HttpRequestMessage(method, url) { Headers = { Authorization = new("Bearer", key) } };
     }
 
-    private sealed record Sales(long UnitsSold, long Generation);
+    private sealed record Sales(long UnitsSold);
 
     private sealed record Product(string Sku, string Name, decimal Price, int Stock);
 }

@@ -32,7 +32,7 @@ internal sealed class ShopCommands(IDistributedApplicationBuilder builder, ShopK
             name: "rebuild-sales",
             title: "Rebuild the sales figures",
             icon: "History",
-            description: "Counts the sold items again from the first event, and compares the figures for the sofa.",
+            description: "Counts the sold items again from their histories, and compares the figures for the sofa.",
             context => ClientFor(context).RebuildSalesAsync(context.CancellationToken));
         orders.Add(
             name: "flood",

@@ -12,7 +12,7 @@ internal static class Preconditions
         "The product does not match If-Match or If-None-Match. Get it again for its current ETag.",
         statusCode: StatusCodes.Status412PreconditionFailed);
 
-    // The ETag includes LastSale. Otherwise, a sale followed by a delivery could produce an earlier ETag again.
+    // The ETag includes SaleCount. Otherwise, a sale followed by a delivery could produce an earlier ETag again.
     public static EntityTagHeaderValue TagOf(Product product)
     {
         var hash = SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(product));

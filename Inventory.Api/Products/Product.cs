@@ -30,7 +30,7 @@ public sealed record StockRequest(
 /// <param name="Price">The price of one item.</param>
 /// <param name="OnHand">The number of items in the warehouse, including reserved ones.</param>
 /// <param name="Reserved">The number of items that are reserved for orders that have not been paid yet.</param>
-/// <param name="LastSale">The sequence number of the product's latest <see cref="ItemsSold"/> event.</param>
+/// <param name="SaleCount">The number of times that items were sold, so that each sale changes the product's ETag.</param>
 /// <param name="IsWithdrawn">true if the product is no longer offered. It stays stored, because its open orders can still be paid.</param>
 internal sealed record Product(
     string Sku,
@@ -38,7 +38,7 @@ internal sealed record Product(
     decimal Price,
     long OnHand = 0,
     long Reserved = 0,
-    long LastSale = 0,
+    long SaleCount = 0,
     bool IsWithdrawn = false)
 {
     public long Available => Math.Max(0, OnHand - Reserved);

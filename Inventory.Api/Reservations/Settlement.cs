@@ -1,6 +1,7 @@
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Inventory.Products;
+using AspireRedis.Inventory.Sales;
 
 namespace AspireRedis.Inventory.Reservations;
 
@@ -9,7 +10,7 @@ namespace AspireRedis.Inventory.Reservations;
 /// one final commit cannot change them all. Each has a repeatable transaction instead.
 /// A duplicate event finds no open reservation, and changes nothing.
 /// </summary>
-internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, Quotas quotas)
+internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, Quotas quotas, TimeProvider clock)
     : IBatchHandler<OrderPaid>, IEventHandler<ReservationPaid>, IEventHandler<OrderEnded>
 {
     // During this time, a delayed request cannot reserve the items of a paid order again.
@@ -68,9 +69,8 @@ internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, Q
             product = product with
             {
                 OnHand = product.OnHand - quantity,
-                LastSale = product.LastSale + 1,
+                SaleCount = product.SaleCount + 1,
             };
-            tx.Publish(new ItemsSold(sku, product.LastSale, quantity));
         }
         tx.Save(product);
     }
@@ -105,6 +105,10 @@ internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, Q
                 .Select(ofHolder => Quotas.AddUnpaidAsync(tx, sku, ofHolder.Key, -ofHolder.Sum(items => items.Quantity)))
                 .ToList();
             updates.Add(ReduceStockAsync(tx, sku, quantity, isSold));
+            if (isSold)
+            {
+                updates.Add(MonthlySales.AppendAsync(tx, new ItemsSold(sku, Months.Of(clock.GetUtcNow()), quantity)));
+            }
             await Task.WhenAll(updates);
             return ended;
         }, options, cancellationToken);

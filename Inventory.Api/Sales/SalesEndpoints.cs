@@ -6,10 +6,8 @@ using Microsoft.AspNetCore.Http.HttpResults;
 
 namespace AspireRedis.Inventory.Sales;
 
-/// <summary>
-/// The number of items of a product that were sold. <c>Generation</c> increases each time the figures are rebuilt.
-/// </summary>
-internal sealed record SalesView(string Sku, long UnitsSold, long Generation);
+/// <summary>The number of items of a product that were sold in this month and the 12 months before it.</summary>
+internal sealed record SalesView(string Sku, long UnitsSold);
 
 /// <summary>Maps the endpoints for the sales figures.</summary>
 internal static class SalesEndpoints
@@ -19,15 +17,16 @@ internal static class SalesEndpoints
         var sales = routes.MapGroup("").WithTags("Products");
         sales.MapGet("/products/{sku}/sales", GetAsync)
             .AllowAnonymous()
-            .WithSummary("Returns the number of sold items.");
+            .WithSummary("Returns the number of items that were sold in this month and the 12 months before it.");
         sales.MapPost("/sales/rebuild", RebuildAsync)
             .RequireAuthorization(Policies.Operators)
-            .WithSummary("Counts all sold items again from the events. Until that has finished, the numbers are too low.");
+            .WithSummary("Counts all sold items again from the events. Until that has finished, requests for the figures wait.");
     }
 
     private static async Task<Results<Ok<SalesView>, ProblemHttpResult>> GetAsync(
         string sku,
         IRedisStore store,
+        TimeProvider clock,
         CancellationToken cancellationToken)
     {
         // A withdrawn product still has its figures.
@@ -36,29 +35,13 @@ internal static class SalesEndpoints
             return ProductEndpoints.UnknownSku(sku);
         }
         var sales = await store.GetAsync<ProductSales>(sku, cancellationToken);
-        sales ??= ProductSales.None(generation: 0);
-        return TypedResults.Ok(new SalesView(sku, sales.UnitsSold, sales.Generation));
+        sales ??= ProductSales.None;
+        return TypedResults.Ok(new SalesView(sku, sales.CountRecentUnits(clock.GetUtcNow())));
     }
 
-    private static async Task<Results<Accepted, ProblemHttpResult>> RebuildAsync(
-        IConsumerGroups groups, CancellationToken cancellationToken)
+    private static async Task<Accepted> RebuildAsync(IProjections projections, CancellationToken cancellationToken)
     {
-        try
-        {
-            await groups.RestartAsync(
-                "events:items-sold",
-                SalesProjection.Group,
-                StartPosition.Beginning,
-                cancellationToken);
-            return TypedResults.Accepted((string?)null);
-        }
-        catch (InvalidOperationException e)
-        {
-            return TypedResults.Problem(
-                e.Message,
-                statusCode: StatusCodes.Status409Conflict,
-                title: "Cannot rebuild",
-                type: ProblemTypes.HistoryIncomplete);
-        }
+        await projections.RebuildAsync<ProductSales>(cancellationToken);
+        return TypedResults.Accepted((string?)null);
     }
 }

@@ -17,10 +17,8 @@ public sealed record ReservationOverdue(string OrderId, string Sku);
 /// <summary>The answer to <see cref="ReservationOverdue"/> for a paid order, in case its <see cref="OrderPaid"/> was lost.</summary>
 public sealed record ReservationPaid(string OrderId, string Sku);
 
-/// <summary>
-/// Items of a product were sold, to one or more orders. The events of each product are numbered from 1.
-/// </summary>
-public sealed record ItemsSold(string Sku, long Number, long Quantity);
+/// <summary>Items of a product were sold, to one or more orders. <c>Month</c> is the first day of that month, in UTC.</summary>
+public sealed record ItemsSold(string Sku, DateOnly Month, long Quantity);
 
 /// <summary>Requests an email to the <see cref="Recipient"/> of an order.</summary>
 public sealed record EmailRequested(

@@ -35,7 +35,4 @@ public static class ProblemTypes
 
     /// <summary>409: A delivery or stock count with this ID already exists, but with another quantity.</summary>
     public const string StockChangeDiffers = "urn:aspireredis:problem:stock-change-differs";
-
-    /// <summary>409: The sales figures cannot be rebuilt, because some of their events were deleted.</summary>
-    public const string HistoryIncomplete = "urn:aspireredis:problem:history-incomplete";
 }

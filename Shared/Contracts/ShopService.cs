@@ -9,13 +9,14 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
 {
     /// <summary>Gets the service that owns the products and their stock.</summary>
     public static ShopService Inventory { get; } = new("Inventory.Api", new RedisAccessRules("inventory")
-        .Records("product", "stock-change", "reserved-items", "used-quota", "product-sales")
+        .Records("product", "stock-change", "reserved-items", "used-quota")
+        .Histories("monthly-sales")
+        .Projects("product-sales", "monthly-sales")
         .ListsKeys()
         .Locks("inventory_lock:")
         .Handles("stock", "events:order-paid", "events:order-ended")
-        .Jobs("reminders")
-        .Publishes("events:reservation-overdue")
-        .Handles("sales", "events:items-sold")
+        .Jobs("reminders", "delete-old-sales")
+        .Publishes("events:reservation-overdue", "events:items-sold")
         .Channels("product-changed"));
 
     /// <summary>Gets the service that owns the orders and serves the pages for customers and operators.</summary>
@@ -27,6 +28,8 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
         .Handles("payments", "events:order-placed", "events:payments")
         .Handles("timeouts", "events:reservation-overdue", "events:payments")
         .Publishes("events:order-paid", "events:order-ended", "events:items-sold", "email_stream")
+        // The page for operators shows the lag of the sales figures. This stream has no sales, and only names changed histories.
+        .Publishes("monthly-sales:changes")
         .Channels("order-changed")
         .RateLimits("orders")
         .IdempotencyKeys("orders"));

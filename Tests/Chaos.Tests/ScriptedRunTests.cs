@@ -114,7 +114,7 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
     }
 
     [Theory]
-    [InlineData(nameof(FaultKind.ClockBehindNaiveConsumer), nameof(ViolationKind.SalesMiscounted))]
+    [InlineData(nameof(FaultKind.ClockBehindNaiveConsumer), nameof(ViolationKind.MissingMail))]
     [InlineData(nameof(FaultKind.ReplaceSentinelsWithoutReset), nameof(ViolationKind.NotRecovered))]
     public async Task Checker_detects_earlier_library_bugs_when_they_are_reintroduced(string fault, string violation)
     {

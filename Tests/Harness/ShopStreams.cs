@@ -13,14 +13,17 @@ public sealed class ShopStreams(ShopPartitions partitions)
     /// <summary>Gets the partitions of the stream of <see cref="Contracts.OrderPaid"/>.</summary>
     public IReadOnlyList<string> OrderPaid => KeysOf("events:order-paid", partitions.Orders);
 
-    /// <summary>Gets the partitions of the stream from which Inventory.Api counts its sales.</summary>
-    public IReadOnlyList<string> ItemsSold => KeysOf("events:items-sold", partitions.Products);
+    /// <summary>Gets the partitions of the stream that wakes the projection of the sales figures.</summary>
+    public IReadOnlyList<string> SalesChanges => KeysOf("monthly-sales:changes", partitions.Products);
 
-    /// <summary>Gets the partitions of all streams. A handler publishes only to its own stream or to a later one.</summary>
+    /// <summary>Gets the partitions of the stream of <see cref="EmailRequested"/>.</summary>
+    public IReadOnlyList<string> Mails => KeysOf("email_stream", partitions.Orders);
+
+    /// <summary>Gets the partitions of all streams with a group. A handler publishes only to its own stream or to a later one.</summary>
     public IReadOnlyList<string> All =>
     [
         .. KeysOf("events:reservation-overdue", partitions.Products), .. OrderPlaced, .. KeysOf("events:payments", partitions.Orders),
-        .. OrderPaid, .. KeysOf("events:order-ended", partitions.Orders), .. ItemsSold, .. KeysOf("email_stream", partitions.Orders),
+        .. OrderPaid, .. KeysOf("events:order-ended", partitions.Orders), .. SalesChanges, .. Mails,
     ];
 
     /// <summary>Returns a key for each partition, such as <c>email_stream:{orders:0}</c>.</summary>

@@ -97,7 +97,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
         }
         Assert.Null(missedWaiter);
 
-        foreach (var group in new[] { "payments", "sales", "mailers" })
+        foreach (var group in new[] { "payments", "stock", "mailers" })
         {
             var row = page.Locator("#groups tbody tr", new() { HasText = group }).First;
             // After all events are handled, the group has no lag and no pending entries.

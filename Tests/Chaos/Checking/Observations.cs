@@ -38,7 +38,7 @@ internal sealed record StoredOrder(string OrderId, string UserId, string Status,
 /// <param name="Sku">The SKU.</param>
 /// <param name="Initial">The stock at the beginning of the run.</param>
 /// <param name="Left">The number of available items, or null if the product does not exist.</param>
-/// <param name="Counted">The number of sold items that the consumer group <c>sales</c> has counted.</param>
+/// <param name="Counted">The number of sold items that the projection <c>product-sales</c> has counted.</param>
 /// <param name="Reserved">The number of items that the product has reserved for unpaid orders.</param>
 /// <param name="Unpaid">The number of items that count against the customers' limits for unpaid items.</param>
 internal sealed record StoredProduct(string Sku, int Initial, int? Left, int Counted, int Reserved = 0, int Unpaid = 0);

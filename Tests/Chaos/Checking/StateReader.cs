@@ -54,7 +54,7 @@ internal sealed class StateReader : IAsyncDisposable
     /// <param name="initial">The stock at the beginning of the run, by SKU.</param>
     public async Task<IReadOnlyList<StoredProduct>> ProductsAsync(IReadOnlyDictionary<string, int> initial)
     {
-        var (products, sales) = (await ReadAsync<ProductRecord>("product"), await ReadAsync<SalesRecord>("product-sales"));
+        var (products, sales) = (await ReadAsync<ProductRecord>("product"), await ReadAsync<SalesRecord>("product-sales@v1"));
         var unpaid = (await ReadAsync<QuotaRecord>("used-quota")).ToLookup(items => items.Key.Split('/')[0], items => items.Value);
         return [.. initial.Keys.Select(sku => products.GetValueOrDefault(sku) is not { } product ? new(sku, initial[sku], null, 0)
             : new StoredProduct(sku, initial[sku], product.OnHand - product.Reserved, sales.GetValueOrDefault(sku)?.UnitsSold ?? 0,
@@ -105,7 +105,10 @@ internal sealed class StateReader : IAsyncDisposable
 
     private sealed record ProductRecord(int OnHand, int Reserved);
 
-    private sealed record SalesRecord(int UnitsSold);
+    private sealed record SalesRecord(Dictionary<string, int> UnitsByMonth)
+    {
+        public int UnitsSold => UnitsByMonth.Values.Sum();
+    }
 
     private sealed record QuotaRecord(int Count);
 

@@ -36,7 +36,7 @@ internal enum ViolationKind
     /// <summary>All events are handled, but items still count as reserved or unpaid.</summary>
     ItemsStillReserved,
 
-    /// <summary>The number of sales counted by the consumer group <c>sales</c> does not match the orders.</summary>
+    /// <summary>The number of sales counted by the projection <c>product-sales</c> does not match the orders.</summary>
     SalesMiscounted,
 
     /// <summary>A customer did not receive an email about a confirmed or rejected order.</summary>

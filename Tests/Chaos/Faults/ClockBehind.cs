@@ -15,7 +15,7 @@ namespace AspireRedis.Chaos.Faults;
 /// </summary>
 internal sealed class ClockBehind
 {
-    private const string Group = "sales";
+    private const string Group = "mailers";
     private const int LostEvents = 50;
 
     // Must exceed the number of new events that are published before the naive consumer has found enough duplicate IDs.
@@ -41,7 +41,8 @@ internal sealed class ClockBehind
         _naive = naive;
     }
 
-    private string NaiveStream => _streams.ItemsSold.Single();
+    // Nothing repairs a skipped email. Reminders would repair a skipped payment, and the next sale a skipped change of the figures.
+    private string NaiveStream => _streams.Mails.Single();
 
     /// <param name="topology">The topology of the servers.</param>
     /// <param name="primary">The current primary.</param>
@@ -55,7 +56,7 @@ internal sealed class ClockBehind
         await using var connection = await ConnectAsync(topology, primary);
 
         // The lost events are copies of a real one. On a slow machine, the shop may not have sold anything yet.
-        var sold = new ShopStreams(partitions).ItemsSold;
+        var sold = new ShopStreams(partitions).SalesChanges;
         await Eventually.TrueAsync(
             async () => (await Task.WhenAll(sold.Select(stream => connection.GetDatabase().StreamLengthAsync(stream)))).Sum() > 0,
             "the shop has sold an item");
@@ -84,7 +85,7 @@ internal sealed class ClockBehind
     private async Task AppendLostEventsAsync(IDatabase database)
     {
         var lasts = new List<(RedisKey Stream, StreamEntry Entry)>();
-        foreach (var stream in _naive ? _streams.ItemsSold : _streams.OrderPaid.Concat(_streams.OrderPlaced))
+        foreach (var stream in _naive ? _streams.Mails : _streams.OrderPaid.Concat(_streams.OrderPlaced))
         {
             if (await database.StreamRangeAsync(stream, count: 1, messageOrder: Order.Descending) is [var entry])
             {

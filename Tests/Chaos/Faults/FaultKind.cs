@@ -97,7 +97,7 @@ internal enum FaultKind
 
     /// <summary>
     /// A control experiment that runs only if requested. Like <see cref="ClockBehind"/>, but with a faulty consumer that identifies events
-    /// by their stream ID. The checker must report missing sales.
+    /// by their stream ID. The checker must report missing emails.
     /// </summary>
     ClockBehindNaiveConsumer,
 

@@ -18,8 +18,8 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
 
     private const string Tag = @"\{[^{}]+\}";
     private const string Id = "[0-9a-f]{32}";
-    private const string Stream = $"(events:(order-(placed|paid|ended)|payments|items-sold|reservation-overdue)|email_stream):{Tag}";
-    private const string Job = "(delete-old-orders|reminders|migrate-[a-z-]+)";
+    private const string Stream = $"(events:(order-(placed|paid|ended)|payments|items-sold|reservation-overdue)|email_stream|monthly-sales:changes):{Tag}";
+    private const string Job = "(delete-old-(orders|sales)|reminders|migrate-[a-z-]+)";
     private const string Lock = $"(inventory_lock|lock:[a-z-]+):{Tag}[^{{}}]*?";
 
     // The first kind that matches applies.
@@ -34,9 +34,11 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("notified mailbox", false, $"notified-mailbox:{Tag}:[0-9a-f]+"),
         new("abandoned lines of a caller", false, $"used-quota:{Tag}:[^/]+/abandoned/.+"),
         new("key for pseudonyms", false, $"(caller|mailbox)-key:{Tag}:current"),
-        new("product", false, $"(product|product-sales|stock-change):{Tag}:.+"),
+        new("product", false, $"(product|stock-change):{Tag}:.+"),
+        new("history of sales", false, $"monthly-sales:(history:|id:)?{Tag}:.+|index:monthly-sales:{Tag}:by-month"),
+        new("sales figures", false, $"product-sales@v(1:(state:)?|ersions:){Tag}.*|lock:product-sales@v1:.*:fence"),
         new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:(by-[a-z]+|paid|unpaid|is-offered/.+)|[^{{]+:(partitions|retention)"),
-        new("catalog of a record type", false, $"[a-z-]+:catalog:{Tag}:changes"),
+        new("catalog of a record type", false, $"[a-z-]+(@v1)?:catalog:{Tag}:changes"),
         new("recurring job", false, $"(job|(index:)?recurring-job-[a-z]+):{Tag}[:/]{Job}.*"),
         new("queue of a recurring job", false, $"(recurring-job-queue:|group:recurring-job-){Job}:.+"),
         new("instances of a consumer group", false, $"{Stream}:(instances|handler|state|commits):.+"),
@@ -46,7 +48,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("lease or its queue", true, Lock),
         new("rate limit", true, "ratelimit:.+"),
         new("unfinished work", true, $"{Stream}:(scheduled?|confirmed|queue:.+)|used-quota:.+|index:reserved-items:.+"),
-        new("busy consumers of a group", true, $"group:[a-z-]+:{Tag}:owners"),
+        new("busy consumers of a group", true, $"group:[^:]+:{Tag}:owners"),
         new("switchover", true, "redis:switchover"),
     ];
 

@@ -10,7 +10,7 @@ namespace AspireRedis.Shop.Tests.Endpoints;
 public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopFixture>
 {
     private const string Mails = ShopSystem.Mails;
-    private const string Sales = ShopSystem.Sales;
+    private const string EndedOrders = "events:order-ended";
 
     private readonly ShopSystem _shop = fixture.Shop;
 
@@ -45,15 +45,15 @@ public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopF
     public async Task Operator_page_shows_consumer_groups_dead_letters_and_locks_of_all_services()
     {
         var mark = Guid.NewGuid().ToString("N");
-        await _shop.Database.StreamAddAsync(_shop.StreamOf(Sales, mark), [new("schema_version", 0), new("mark", mark)]);
+        await _shop.Database.StreamAddAsync(_shop.StreamOf(EndedOrders, mark), [new("schema_version", 0), new("mark", mark)]);
         await Eventually.HoldsAsync(async () => Assert.Equal(
-            ["sales"],
-            (await SearchAsync(Sales, "dead", mark)).Select(letter => letter.GetProperty("group").GetString()).Order()),
+            ["stock"],
+            (await SearchAsync(EndedOrders, "dead", mark)).Select(letter => letter.GetProperty("group").GetString()).Order()),
             "the group of Inventory.Api has a dead letter");
 
         var groups = (await GetAsync("overview")).GetProperty("streams").EnumerateArray()
             .SelectMany(stream => stream.GetProperty("groups").EnumerateArray());
-        Assert.Equal(["mailers", "payments", "sales", "stock", "timeouts"],
+        Assert.Equal(["mailers", "payments", "product-sales@v1", "stock", "timeouts"],
             groups.Select(group => group.GetProperty("group").GetString()).Distinct().Order());
         await using var lease = await _shop.InventoryInstance.Get<ILeaseProvider>().AcquireAsync(_shop.Partitions.StockLockOf(mark));
         Assert.Contains(mark, $"{await GetAsync("locks")}", StringComparison.Ordinal);
@@ -74,7 +74,7 @@ public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopF
                 var instances = (await GetAsync("overview")).GetProperty("instances").EnumerateArray();
                 var jobs = instances.SelectMany(instance => instance.GetProperty("jobs").EnumerateArray());
                 names = [.. jobs.Select(job => job.GetProperty("name").GetString()).Distinct().Order()];
-                Assert.Equal("delete-old-orders reminders", string.Join(' ', names));
+                Assert.Equal("delete-old-orders delete-old-sales reminders", string.Join(' ', names));
             },
             "the services have reported their own jobs, and no idle job for migrations");
 

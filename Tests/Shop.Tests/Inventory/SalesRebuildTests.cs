@@ -1,7 +1,4 @@
 using System.Net;
-using System.Net.Http.Json;
-using System.Text.Json;
-using AspireRedis.Contracts;
 using AspireRedis.Harness;
 using AspireRedis.Shop.Tests.Topologies;
 
@@ -19,6 +16,10 @@ public sealed class SalesRebuildTests
         await SellAsync(busy, orders: 10);
         await shop.WaitForUnitsSoldAsync(quiet, 10);
 
+        // Only a rebuild from the histories can restore this row, because its product sells no more and its events are gone.
+        Assert.True(await shop.Database.KeyDeleteAsync($"product-sales@v1:{shop.Partitions.Products.TagOf(quiet)}:{quiet}"));
+        await Task.WhenAll(shop.StreamsOf(ShopSystem.Sales).Select(stream => shop.Database.StreamTrimAsync(stream, 0)));
+
         var selling = SellAsync(busy, orders: 30);
         await Eventually.TrueAsync(async () => await shop.UnitsSoldAsync(busy) > 20, "the sale has begun");
         using var rebuilding = await shop.Inventory.PostAsync("/sales/rebuild", null);
@@ -27,13 +28,6 @@ public sealed class SalesRebuildTests
         Assert.Equal(HttpStatusCode.Accepted, rebuilding.StatusCode);
         await shop.AssertItemsAsync(quiet, available: 90, sold: 10);
         await shop.AssertItemsAsync(busy, available: 920, sold: 80);
-        Assert.Equal(1, (await shop.Inventory.GetFromJsonAsync<JsonElement>($"/products/{quiet}/sales")).GetProperty("generation").GetInt32());
-        // A rebuild of a long history would otherwise fill Redis.
-        Assert.Empty(await shop.KeysAsync("handled:*sales*"));
-
-        await Task.WhenAll(shop.StreamsOf(ShopSystem.Sales).Select(stream => shop.Database.StreamTrimAsync(stream, 1)));
-        using var refused = await shop.Inventory.PostAsync("/sales/rebuild", null);
-        await refused.AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.HistoryIncomplete);
 
         async Task SellAsync(string sku, int orders)
         {

@@ -1,28 +1,56 @@
-using AspireRedis.Contracts;
+using System.Net;
+using AspireRedis.Coordination;
 using AspireRedis.Inventory.Sales;
+using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Shop.Tests.Inventory;
 
 [Trait("Speed", "Fast")]
 public sealed class SalesTests
 {
-    [Theory]
-    [InlineData("1 2 3", 111, "")]
-    [InlineData("1 1 2 1 2", 11, "")]
-    [InlineData("3 3", 100, "1 2")]
-    [InlineData("4 2 2 4", 1010, "1 3")]
-    [InlineData("4 2 1 3 1 3", 1111, "")]
-    public void Sales_figures_count_each_event_once_in_any_order(string arrivals, long sold, string missing)
+    [Fact]
+    public async Task Sales_figures_cover_13_months_before_and_after_a_deletion_and_a_rebuild()
     {
-        long[] quantities = [1, 10, 100, 1000];
-        var sales = ProductSales.None(generation: 0);
+        await using var shop = await ShopSystem.StartInMemoryAsync(isManual: false);
+        var store = shop.InventoryInstance.Get<IRedisStore>();
+        var sku = await shop.NewProductAsync(stock: 100);
+        await SellAsync(quantity: 1);
+        await SkipMonthsAsync(1);
+        await SellAsync(quantity: 2);
+        await SellAsync(quantity: 4);
 
-        foreach (var number in arrivals.Split(' ').Select(int.Parse))
+        await SkipMonthsAsync(11);
+        Assert.Equal(7, await shop.UnitsSoldAsync(sku));
+        Assert.Equal([1, 6], await ListMonthsAsync());
+
+        await SkipMonthsAsync(1);
+        Assert.Equal(6, await shop.UnitsSoldAsync(sku));
+        Assert.Equal([6], await ListMonthsAsync());
+
+        using var rebuilding = await shop.Inventory.PostAsync("/sales/rebuild", null);
+        Assert.Equal(HttpStatusCode.Accepted, rebuilding.StatusCode);
+        await shop.WaitForUnitsSoldAsync(sku, 6);
+        Assert.Single((await store.GetAsync<ProductSales>(sku))!.UnitsByMonth);
+
+        async Task SellAsync(int quantity)
         {
-            sales = sales.Add(new ItemsSold("mug", number, quantities[number - 1]));
+            var order = await shop.PlaceOrderAsync(OrderRequest.For(sku, quantity));
+            await shop.WaitForStatusAsync(order.OrderId, "confirmed");
         }
 
-        Assert.Equal(sold, sales.UnitsSold);
-        Assert.Equal(missing, string.Join(' ', sales.Missing));
+        // AdvanceAsync would run the shop's jobs for each minute. After a jump, each job runs once.
+        async Task SkipMonthsAsync(int count)
+        {
+            var clock = (FakeTimeProvider)shop.Memory.Clock;
+            var month = Months.Of(clock.GetUtcNow()).AddMonths(count);
+            clock.SetUtcNow(new DateTimeOffset(month, new TimeOnly(hour: 4, minute: 0), TimeSpan.Zero));
+            await shop.WaitUntilSettledAsync();
+        }
+
+        async Task<IEnumerable<long>> ListMonthsAsync()
+        {
+            var page = await store.ListAsync<MonthlySales>(MonthlySales.ByMonth);
+            return page.Items.Select(item => item.Value.UnitsSold);
+        }
     }
 }

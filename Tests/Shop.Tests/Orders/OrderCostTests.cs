@@ -53,7 +53,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
     public async Task Single_order_uses_a_bounded_number_of_commands()
     {
         // Concurrent orders share commands. How many depends on the speed of the machine, so orders.redis_commands
-        // in the benchmark measures that. A single order shares no consumer calls with others, so it needs about 280 commands.
+        // in the benchmark measures that. A single order shares no consumer calls with others, so it needs about 300 commands.
         var sku = await _shop.NewProductAsync(stock: 100);
         await PlaceManyAsync(sku, 1);
         Dictionary<string, double> fewest = [];
@@ -73,7 +73,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         string[] sentByTest = ["info", "xinfo|groups", "xpending", "xrevrange"];
         var ofOrder = fewest.Where(command => !sentByTest.Contains(command.Key)).ToDictionary();
         output.WriteLine($"{ofOrder.Values.Sum()} commands: {string.Join(' ', ofOrder.Where(command => command.Value > 0))}");
-        Assert.InRange(ofOrder.Values.Sum(), 1, 290);
+        Assert.InRange(ofOrder.Values.Sum(), 1, 311);
     }
 
     [Fact]
@@ -97,7 +97,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         Assert.InRange(added.Where(kind => kind.Key.Lifetime > s_hour).Sum(kind => kind.Value), 1, 2000);
         var permanent = added.Where(kind => kind.Key.Lifetime > TimeSpan.FromDays(1)).ToList();
         Assert.InRange(permanent.Sum(kind => kind.Value), 1, 900);
-        Assert.InRange(permanent.Where(kind => kind.Key.Name != ShopSystem.Sales).Sum(kind => kind.Value), 1, 830);
+        Assert.InRange(permanent.Where(kind => kind.Key.Name != "monthly-sales:history").Sum(kind => kind.Value), 1, 830);
     }
 
     [Fact]
@@ -225,8 +225,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         var stream = ShopSystem.Streams.FirstOrDefault(name => _shop.StreamsOf(name).Contains(key));
         if (stream is not null)
         {
-            var period = _shop.OrdersInstance.Get<IConfiguration>().GetValue<TimeSpan>("Redis:StreamRetentionPeriod");
-            return stream is ShopSystem.Sales ? TimeSpan.MaxValue : period;
+            return _shop.OrdersInstance.Get<IConfiguration>().GetValue<TimeSpan>("Redis:StreamRetentionPeriod");
         }
         var timeToLive = await _shop.Database.KeyTimeToLiveAsync(key);
         return timeToLive is null ? TimeSpan.MaxValue : TimeSpan.FromHours(Math.Ceiling(timeToLive.Value.TotalHours));

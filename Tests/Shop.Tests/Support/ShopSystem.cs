@@ -29,6 +29,7 @@ public sealed class ShopSystem : IAsyncDisposable
     public const string Payments = "events:payments";
     public const string OverdueReservations = "events:reservation-overdue";
     public const string Sales = "events:items-sold";
+    public const string SalesChanges = "monthly-sales:changes";
     public const string Mails = "email_stream";
 
     /// <summary>The time limit for each condition. It is long, because test machines are often busy.</summary>
@@ -36,7 +37,7 @@ public sealed class ShopSystem : IAsyncDisposable
 
     /// <summary>All streams. Handlers publish only to later ones in this list. A payment can request a refund in its own stream.</summary>
     public static readonly string[] Streams =
-        [OverdueReservations, OrderEvents, Payments, Payments, "events:order-paid", "events:order-ended", Sales, Mails];
+        [OverdueReservations, OrderEvents, Payments, Payments, "events:order-paid", "events:order-ended", Sales, SalesChanges, Mails];
 
     private static int s_skus;
 
@@ -442,7 +443,8 @@ public sealed class ShopSystem : IAsyncDisposable
         Assert.True(refused.Count == 0, string.Join('\n', refused));
     }
 
-    private Partitions PartitionsOf(string stream) => stream is OverdueReservations or Sales ? Partitions.Products : Partitions.Orders;
+    private Partitions PartitionsOf(string stream)
+        => stream is OverdueReservations or Sales or SalesChanges ? Partitions.Products : Partitions.Orders;
 
     /// <summary>Waits until assertions hold. In memory, they must hold as soon as all work is done.</summary>
     private async Task UntilAsync(Func<Task> assertions, string what)

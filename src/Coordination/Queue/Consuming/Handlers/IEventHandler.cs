@@ -82,15 +82,12 @@ public sealed record EventContext(string EventId) : AttemptContext
     /// <summary>Gets the name of the consumer group.</summary>
     public string Group { get; init; } = "";
 
-    /// <summary>
-    /// Gets the number of times that the group was restarted or deleted before this delivery. Store it with the data that you rebuild:
-    /// start afresh if it is higher than the stored one, and ignore the event if it is lower.
-    /// </summary>
-    public long Generation { get; init; }
-
     /// <summary>Gets the Redis key of the stream or partition that the event was read from.</summary>
     public string Stream { get; init; } = "";
 
     /// <summary>Gets the id of the entry in <see cref="Stream"/>.</summary>
     public string EntryId { get; init; } = "";
+
+    /// <summary>Gets the number of times that the group was restarted or deleted before this delivery.</summary>
+    internal long Generation { get; init; }
 }
