@@ -182,6 +182,29 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
         }, "the page shows the blocked record");
     }
 
+    [Fact]
+    public async Task Metrics_have_the_lag_of_a_running_version_but_not_that_of_an_unused_one()
+    {
+        // The gauges belong to the process, so no other test uses these versions.
+        await using (var old = await StartAsync(redis => redis.AddSources().AddFigures(version: 71)))
+        {
+            await old.Store.ListAsync<TeamFigures>("all");
+        }
+
+        using var telemetry = new Telemetry();
+        await using var app = await StartAsync(redis => redis.AddHistories().AddFigures(version: 72));
+        await app.Store.OpenAsync(10);
+
+        await Eventually.TrueAsync(() => HasLag("team-figures@v72"), "the lag is measured");
+        Assert.False(HasLag("team-figures@v71"));
+
+        bool HasLag(string group)
+        {
+            telemetry.Observe();
+            return telemetry.With(group).Exists(measurement => measurement.Name == "redis.stream.lag");
+        }
+    }
+
     private static RedisCoordinationBuilder Project(RedisCoordinationBuilder redis) => redis.AddSources().AddFigures().AddTicketRows();
 
     private Task<TestHost> StartAsync(Action<RedisCoordinationBuilder> configure, string? user = null)

@@ -120,7 +120,8 @@ internal sealed class StreamMaintenance(
             return;
         }
 
-        var statuses = await monitor.ReadAsync(stream, part, stopping).ConfigureAwait(false);
+        var all = await monitor.ReadAsync(stream, part, stopping).ConfigureAwait(false);
+        var statuses = all.Where(IsMeasuredHere).ToList();
         var previous = _sampled.GetValueOrDefault(part, []);
         Forget(part, previous.ExceptBy(statuses.Select(status => status.Group), status => status.Group));
         _sampled[part] = statuses;
@@ -130,6 +131,10 @@ internal sealed class StreamMaintenance(
             LogNewLoss(part, status, previous.FirstOrDefault(earlier => earlier.Group == status.Group));
         }
     }
+
+    // Only its own instances measure a projection. Otherwise, the backlog of an unused version would raise alerts.
+    private bool IsMeasuredHere(ConsumerGroupStatus status)
+        => !ChangeStream.MayRest(status.Stream, status.Group, status.SilentFor) || ownGroups.Contains(new(status.Stream, status.Group));
 
     private void LogNewLoss(StreamPart part, ConsumerGroupStatus status, ConsumerGroupStatus? previous)
     {
