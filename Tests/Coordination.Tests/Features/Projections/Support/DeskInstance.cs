@@ -88,7 +88,7 @@ internal sealed class DeskInstance(int version, ProjectionDefect defect) : IAsyn
 
     private async Task<CommitOutcome> CommitAsync(IStorage real, Commit commit)
     {
-        foreach (var key in commit.Reads.Keys.Where(key => commit.Records.Count > 0 && IsUnchecked(key)).ToList())
+        foreach (var key in commit.Reads.Keys.Where(IsUnchecked).ToList())
         {
             commit.Reads.Remove(key);
         }
