@@ -26,6 +26,9 @@ switch (args)
     case ["starve", .. var rest]:
         StarveCommand.Run(rest);
         break;
+    case ["faulty-telemetry", .. var rest]:
+        StarveCommand.RunWithFaultyTelemetry(rest);
+        break;
     case ["child", .. var rest]:
         await HoldingCommands.ChildAsync(rest);
         break;
@@ -68,7 +71,7 @@ switch (args)
         break;
     default:
         Console.Error.WriteLine("lease | queue | permits | consume | child | port | bank | contend | stream-worker | partitions | job | "
-            + "starve | count | project | tenants | plain | region-operator | region-stalling-switch | region-agent");
+            + "starve | faulty-telemetry | count | project | tenants | plain | region-operator | region-stalling-switch | region-agent");
         return 2;
 }
 return 0;

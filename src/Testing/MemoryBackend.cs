@@ -40,7 +40,7 @@ internal sealed class MemoryBackend(
 
     public IRateLimiters RateLimiters => _rateLimiters;
 
-    public IChannels Channels { get; } = new MemoryChannels(state, types.Channels, loggers.CreateLogger<RedisChannels>());
+    public IChannels Channels { get; } = new MemoryChannels(state, types.Channels, loggers.CreateSafeLogger<RedisChannels>());
 
     public IConsumerGroups ConsumerGroups { get; } = new MemoryConsumerGroups(state, types.Events);
 

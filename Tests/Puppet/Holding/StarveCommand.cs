@@ -2,10 +2,11 @@ using System.Collections.Concurrent;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Puppet.Holding;
 
-/// <summary>Starts each kind of work that has a deadline, and then blocks all threads of the pool forever.</summary>
+/// <summary>Starts each kind of work that has a deadline, and then breaks the thread pool or the telemetry.</summary>
 internal static class StarveCommand
 {
     private const int KindsOfWork = 7;
@@ -16,12 +17,48 @@ internal static class StarveCommand
 
     // The token of the latest attempt of each kind of work.
     private static readonly ConcurrentDictionary<string, CancellationToken> s_tokens = [];
+    private static volatile bool s_isPoolBlocked;
 
-    /// <summary>Prints "cancelled NAME" for each token that reports its cancellation. Argument: <c>CONNECTION</c>.</summary>
+    /// <summary>
+    /// Blocks all threads of the pool forever, and prints "cancelled NAME" for each token that reports its cancellation.
+    /// Argument: <c>CONNECTION</c>.
+    /// </summary>
     public static void Run(string[] arguments)
     {
+        var tokens = StartWork(arguments[0], logger: null);
+        BlockThreadPool();
+        PrintCancellations(tokens);
+    }
+
+    /// <summary>
+    /// Breaks the logger and the listeners, and prints "broken". After all cancellations, repairs them, and prints "resumed"
+    /// when the work runs again. Arguments: <c>CONNECTION block|throw</c>.
+    /// </summary>
+    public static void RunWithFaultyTelemetry(string[] arguments)
+    {
+        using var telemetry = new FaultyTelemetry(blocks: arguments[1] == "block");
+        var listeners = telemetry.AddListeners();
+        var tokens = StartWork(arguments[0], telemetry);
+        telemetry.Break();
+        Console.WriteLine("broken");
+        PrintCancellations(tokens);
+
+        telemetry.Repair();
+        string[] resuming = ["lock", "leader", "job", "ordered"];
+        SpinWait.SpinUntil(() => resuming.All(name => !s_tokens[name].IsCancellationRequested));
+        Console.WriteLine("resumed");
+        GC.KeepAlive(listeners);
+    }
+
+    private static KeyValuePair<string, CancellationToken>[] StartWork(string connection, ILoggerProvider? logger)
+    {
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Configuration["ConnectionStrings:redis"] = arguments[0];
+        builder.Configuration["ConnectionStrings:redis"] = connection;
+        if (logger is not null)
+        {
+            builder.Logging.AddProvider(logger);
+        }
+
         AddWork(builder.Services.AddRedisCoordinationCore());
         var host = builder.Build();
         host.Start();
@@ -30,8 +67,11 @@ internal static class StarveCommand
         events.PublishAsync(new Unordered()).GetAwaiter().GetResult();
 
         SpinWait.SpinUntil(() => s_tokens.Count == KindsOfWork && !s_tokens.Values.Any(token => token.IsCancellationRequested));
-        var tokens = s_tokens.ToArray();
-        BlockThreadPool();
+        return s_tokens.ToArray();
+    }
+
+    private static void PrintCancellations(KeyValuePair<string, CancellationToken>[] tokens)
+    {
         foreach (var (name, token) in tokens)
         {
             token.WaitHandle.WaitOne();
@@ -62,6 +102,7 @@ internal static class StarveCommand
 
     private static void BlockThreadPool()
     {
+        s_isPoolBlocked = true;
         var threads = Environment.ProcessorCount;
         ThreadPool.SetMinThreads(threads, threads);
         ThreadPool.SetMaxThreads(threads, threads);
@@ -81,7 +122,7 @@ internal static class StarveCommand
 
     private static void BlockUnlessOnThreadPool()
     {
-        if (!Thread.CurrentThread.IsThreadPoolThread)
+        if (!Thread.CurrentThread.IsThreadPoolThread && s_isPoolBlocked)
         {
             Thread.Sleep(Timeout.Infinite);
         }
@@ -116,9 +157,15 @@ internal static class StarveCommand
             // On a busy machine, the lease can expire before the test has begun.
             while (true)
             {
-                await using var lease = await leases.AcquireAsync("lock", new LeaseOptions { Ttl = s_ttl }, stoppingToken);
-                await WorkAsync("lock", lease.LostToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await HoldAsync(stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(TimeSpan.FromMilliseconds(100), stoppingToken);
             }
+        }
+
+        private async Task HoldAsync(CancellationToken stoppingToken)
+        {
+            await using var lease = await leases.AcquireAsync("lock", new LeaseOptions { Ttl = s_ttl }, stoppingToken);
+            await WorkAsync("lock", lease.LostToken);
         }
     }
 }

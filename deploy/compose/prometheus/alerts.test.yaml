@@ -23,7 +23,7 @@ tests:
       - {series: 'redis_stream_silence_seconds{messaging_consumer_group_name="mailers"}', values: 60x10 61x10}
       - {series: 'redis_stream_dead_letters{messaging_destination_name="mails"}', values: 0x10 1x10}
       - {series: 'redis_stream_lost{messaging_destination_name="mails"}', values: 0x10 250x10}
-      - {series: 'redis_stream_vanished_total{messaging_destination_name="orders"}', values: 0x10 1x10}
+      - {series: 'redis_stream_lost{messaging_destination_name="orders"}', values: 0x10 1x10}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 10m, exp_samples: []}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})

@@ -88,9 +88,7 @@ groups:
           runbook: docs/guides/runbooks.md#dead-letters
 
       - alert: StreamEventsLost
-        expr: >
-          max by (messaging_destination_name) (redis_stream_lost) > 0
-          or sum by (messaging_destination_name) (increase(redis_stream_vanished_total[1h])) > 0
+        expr: max by (messaging_destination_name) (redis_stream_lost) > 0
         labels: {severity: critical}
         annotations:
           summary: Events of {{ $labels.messaging_destination_name }} were deleted before a group had handled them.

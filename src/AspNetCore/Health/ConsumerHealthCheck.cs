@@ -67,7 +67,7 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
 
         if (status?.LostEntries > 0)
         {
-            yield return $"At least {status.LostEntries} entries of {stream} were deleted before group {group} had read them.";
+            yield return $"At least {status.LostEntries} entries of {stream} were deleted before group {group} had handled them.";
         }
 
         if (status?.DeadLetters > options.MaxDeadLetters)

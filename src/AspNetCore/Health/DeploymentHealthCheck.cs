@@ -9,7 +9,7 @@ namespace AspireRedis.AspNetCore;
 
 /// <summary>
 /// Runs one of the library's health checks. Each is healthy in a standby region, and fails if Redis does not respond
-/// within two seconds.
+/// within two seconds. A check first waits up to five seconds for the first attempt to connect.
 /// </summary>
 internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvider services, string name) : IHealthCheck
 {
@@ -60,6 +60,13 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
         {
             // A standby has no primary and does no work. The health check 'region' reports its state.
             return HealthCheckResult.Healthy("This region is a standby.");
+        }
+
+        if (!root.Backend.IsInMemory)
+        {
+            // The first attempt to connect may still be running. If it fails, the check below reports the reason.
+            await Redis.Deployment.Connected.WaitAsync(RedisPrimary.DefaultRetryTimeout, cancellationToken)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
         using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(2), root.Clock);

@@ -74,6 +74,6 @@ internal static partial class ServiceFindings
     [GeneratedRegex(@"(?<=\.) ")]
     private static partial Regex EndOfSentence();
 
-    [GeneratedRegex(@"(dead letters|is paused|had read them)\.$")]
+    [GeneratedRegex(@"(dead letters|is paused|had handled them)\.$")]
     private static partial Regex AlsoInStreamFindings();
 }

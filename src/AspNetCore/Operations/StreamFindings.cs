@@ -47,7 +47,7 @@ internal static class StreamFindings
 
     private static Finding DescribeLoss(ConsumerGroupStatus group)
     {
-        var text = $"The group {group.Group} of {group.Stream} has lost at least {Finding.Count(group.LostEntries, "unread event")}. "
+        var text = $"The group {group.Group} of {group.Stream} has lost at least {Finding.Count(group.LostEntries, "event")}. "
             + "Find the client that uses MAXLEN, XTRIM or XDEL on this stream";
         return Finding.Severe(text, "events", new { State = "done", group.Stream, group.Group });
     }

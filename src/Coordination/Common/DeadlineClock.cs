@@ -35,15 +35,18 @@ internal sealed class DeadlineClock : TimeProvider
         => clock == System || !HasOwnTimers(clock) ? s_instance : clock;
 
     /// <summary>Runs code that may call the application: at once, or on the thread pool if this is the deadline thread.</summary>
+    /// <remarks>Its exceptions are ignored, because they would end the process.</remarks>
     public static void RunElsewhere(Action action)
     {
         if (IsCurrentThread)
         {
-            ThreadPool.UnsafeQueueUserWorkItem(static queued => queued(), action, preferLocal: false);
+            ThreadPool.UnsafeQueueUserWorkItem(Run, action, preferLocal: false);
             return;
         }
 
-        action();
+        Run(action);
+
+        static void Run(Action action) => SafeTelemetry.IgnoreFailure(action, static action => action());
     }
 
     /// <summary>Creates a timer that fires once. It ignores <paramref name="period"/>.</summary>

@@ -106,8 +106,9 @@ internal abstract class Lease : IAsyncDisposable
 
         // A renewal may still be running. This is harmless, because Redis does not renew a released lease.
         _timer.Dispose();
+        var releasing = ReleaseAsync();
         Telemetry.Held(Clock.GetElapsedTime(_acquiredAt));
-        if (!await ReleaseAsync().ConfigureAwait(false))
+        if (!await releasing.ConfigureAwait(false))
         {
             Telemetry.ReleaseFailed(this);
         }
@@ -150,14 +151,15 @@ internal abstract class Lease : IAsyncDisposable
             Volatile.Write(ref _validUntil, Math.Min(_validUntil, Clock.GetTimestamp()));
         }
 
+        // The holder's callbacks run on other threads, so that an exception in one of them cannot prevent the release
+        // of the lease.
+        _ = Lost.CancelAsync();
+
+        // This comes last, because a logger or a listener can block.
         if (!_isAbandoned)
         {
             DeadlineClock.RunElsewhere(() => Telemetry.Lost(this));
         }
-
-        // The holder's callbacks run on other threads, so that an exception in one of them cannot prevent the release
-        // of the lease.
-        _ = Lost.CancelAsync();
     }
 
     /// <summary>Resets the TTL of the lease in Redis.</summary>

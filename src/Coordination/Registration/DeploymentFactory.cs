@@ -37,7 +37,7 @@ internal static class DeploymentFactory
 
         var options = CreateOptions(provider, connectionName, text, map);
         var loggers = provider.GetRequiredService<ILoggerFactory>();
-        var watch = new AddressWatch(text, loggers.CreateLogger<AddressWatch>());
+        var watch = new AddressWatch(text, loggers.CreateSafeLogger<AddressWatch>());
         RedisConnectionString.FollowCredentials(configuration, FindForSameAddress, options);
 
         var isCluster = RedisConnectionString.IsOfCluster(text, out _);

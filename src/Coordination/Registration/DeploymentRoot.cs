@@ -170,5 +170,5 @@ internal sealed class DeploymentRoot
     private ConsumerGroupOptions OptionsOf(string group)
         => _application.GetRequiredService<IOptionsFactory<ConsumerGroupOptions>>().Create(Id.OptionsNameOf(group));
 
-    private ILogger<T> Logger<T>() => _application.GetRequiredService<ILogger<T>>();
+    private SafeLogger<T> Logger<T>() => new(_application.GetRequiredService<ILogger<T>>());
 }

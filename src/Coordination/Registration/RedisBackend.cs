@@ -20,12 +20,12 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
         TimeProvider clock,
         ILoggerFactory loggers)
     {
-        var audit = new ReceiptAudit(deployment, id.ServiceKey, clock, loggers.CreateLogger<ReceiptAudit>());
+        var audit = new ReceiptAudit(deployment, id.ServiceKey, clock, loggers.CreateSafeLogger<ReceiptAudit>());
         Writer = new DurableWriter(deployment, writerOptions) { Audit = audit };
-        _leases = new RedisLeaseProvider(deployment, Writer, clock, loggers.CreateLogger<RedisLeaseProvider>());
-        _sharedLeases = new SharedLeaseProvider(deployment, clock, loggers.CreateLogger<SharedLeaseProvider>());
-        _semaphores = new SemaphoreProvider(deployment, clock, loggers.CreateLogger<SemaphoreProvider>());
-        _rateLimiters = new RedisRateLimiters(deployment, clock, loggers.CreateLogger<RedisRateLimiters>());
+        _leases = new RedisLeaseProvider(deployment, Writer, clock, loggers.CreateSafeLogger<RedisLeaseProvider>());
+        _sharedLeases = new SharedLeaseProvider(deployment, clock, loggers.CreateSafeLogger<SharedLeaseProvider>());
+        _semaphores = new SemaphoreProvider(deployment, clock, loggers.CreateSafeLogger<SemaphoreProvider>());
+        _rateLimiters = new RedisRateLimiters(deployment, clock, loggers.CreateSafeLogger<RedisRateLimiters>());
 
         Deployment = deployment;
         Durability = new DefaultDurability(deployment, types.Options.Durability);
@@ -35,9 +35,9 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
         JobClock = new RedisJobClock(deployment);
         LeaseInspector = new LeaseInspector(deployment, Instances.CountWaitersAsync);
         Inspector = new DeploymentInspector(deployment);
-        Channels = new RedisChannels(deployment, types.Channels, clock, loggers.CreateLogger<RedisChannels>());
+        Channels = new RedisChannels(deployment, types.Channels, clock, loggers.CreateSafeLogger<RedisChannels>());
         Commands = new RedisCommands(deployment, Writer, Durability, _leases);
-        GroupMonitor = new GroupMonitor(deployment, loggers.CreateLogger<GroupMonitor>());
+        GroupMonitor = new GroupMonitor(deployment, loggers.CreateSafeLogger<GroupMonitor>());
         ConsumerGroups = CreateConsumerGroups(types.Events);
         DeadLetters = CreateDeadLetters(types.Events);
     }

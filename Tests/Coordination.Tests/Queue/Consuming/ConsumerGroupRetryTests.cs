@@ -183,9 +183,22 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
+    public async Task Failed_entry_that_is_deleted_before_it_becomes_a_dead_letter_counts_as_lost()
+    {
+        await using var host = await TestHost.StartAsync(redis.ConnectionString, app => app
+            .ConfigureEvent<Numbered>(events => events.Stream = "{no-letter}")
+            .AddHandler<Numbered, DeletingHandler>("g"));
+
+        await host.Events.PublishAsync(new Numbered(0));
+
+        await Eventually.TrueAsync(
+            async () => await host.Get<IConsumerGroups>().DescribeAsync("{no-letter}", "g") is { LostEntries: 1, DeadLetters: 0 },
+            "the entry counts as lost");
+    }
+
+    [Fact]
     public async Task Entry_deleted_while_it_waits_for_a_retry_is_reported_and_frees_its_key()
     {
-        using var measured = new StreamMeasurements("{dropped}");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{dropped}").With(events => events.OrderingKey = _ => "all");
         await client.PublishAsync(topic, [new Numbered(0), new Numbered(1)]);
@@ -198,7 +211,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
         await client.Database.ExecuteAsync("XGROUP", "DELCONSUMER", topic.Key, "g", "(backlog)");
 
         await group.AcknowledgedAsync(1);
-        Assert.Equal(1, measured.Sum("redis.stream.vanished"));
+        Assert.Equal(1, (await client.GroupsOf(topic).DescribeAsync(topic.Name, "g"))!.LostEntries);
         Assert.False(await client.Database.KeyExistsAsync("{dropped}:dead"));
     }
 
@@ -230,5 +243,14 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
 
         var waited = clock.Elapsed - failed;
         Assert.True(waited >= 2.5 * minIdle, $"after {waited}");
+    }
+
+    private sealed class DeletingHandler(RedisDeployment deployment) : IEventHandler<Numbered>, IGiveUpHandler<Numbered>
+    {
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken)
+            => throw new PermanentFailureException("The event is invalid.");
+
+        public Task HandleGiveUpAsync(Numbered message, EventContext context, string reason, CancellationToken cancellationToken)
+            => deployment.Database.StreamDeleteAsync(context.Stream, [context.EntryId]);
     }
 }

@@ -58,13 +58,45 @@ public abstract class OtherClientCases : IAsyncLifetime
         await _service.UntilHealthAsync("consumers", HealthStatus.Degraded, $"At least 250 entries of {Name} were deleted before group g");
         await Eventually.TrueAsync(() => measured.Last("redis.stream.lost") == 250, "the metric has the number");
         await Eventually.TrueAsync(() => LogOf(LogLevel.Error).Any(line => line.Contains($"250 entries of {Key}")), "the error is logged");
-        Assert.StartsWith($"The group g of {Name} has lost at least 250 unread events", Assert.Single(await FindingsAsync(page)));
+        Assert.StartsWith($"The group g of {Name} has lost at least 250 events", Assert.Single(await FindingsAsync(page)));
 
         var overAnHourAgo = DateTimeOffset.UtcNow.AddMinutes(-61).ToUnixTimeMilliseconds();
         await Redis.HashSetAsync(StreamKeys.StateOf(Key, "g"), "lost", $"250 {overAnHourAgo}");
 
         Assert.Equal(0, await LostAsync());
         await _service.UntilHealthAsync("consumers", HealthStatus.Healthy);
+    }
+
+    [Fact]
+    public async Task Entries_that_are_trimmed_after_they_were_read_ahead_are_reported()
+    {
+        var trimmed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var login = await Servers.AddUserAsync(new RedisAccessRules(Name).Handles("g", Name));
+        _service = Keep(await TestHost.StartAsync($"{ConnectionString},{login}", app => app
+            .ConfigureEvent<Numbered>(events =>
+            {
+                events.Stream = Name;
+                events.FairnessKey = _ => "tenant";
+                events.OrderingKey = _ => "all";
+            })
+            .AddHandler<Numbered, WaitingHandler>("g")
+            .Services.AddSingleton(_handled).AddSingleton(trimmed)));
+        var page = await StartPageAsync();
+        await Task.WhenAll(Enumerable.Range(0, 200).Select(number => _service.Events.PublishAsync(new Numbered(number))));
+        await Eventually.TrueAsync(
+            async () => !_handled.IsEmpty && (await Redis.StreamPendingAsync(Key, "g")).PendingMessageCount == 200,
+            "the group has read all entries");
+
+        await Redis.ExecuteAsync("XTRIM", (RedisKey)Key, "MAXLEN", 0);
+        trimmed.SetResult();
+        await _service.Events.PublishAsync(new Numbered(200));
+
+        await Eventually.TrueAsync(() => _handled.Contains(200), "the group goes on with a new event");
+        Assert.Equal(199, await LostAsync());
+        await _service.UntilHealthAsync("consumers", HealthStatus.Degraded, $"At least 199 entries of {Name} were deleted");
+        await Eventually.HoldsAsync(
+            async () => Assert.StartsWith($"The group g of {Name} has lost at least 199 events", Assert.Single(await FindingsAsync(page))),
+            "the page has one finding");
     }
 
     [Theory]
@@ -371,6 +403,15 @@ public abstract class OtherClientCases : IAsyncLifetime
     {
         // A negative period also covers the entries of the current millisecond.
         return await new StreamTrimmer(_service.Get<RedisDeployment>()).TrimAsync(Key, -s_minute);
+    }
+
+    private sealed class WaitingHandler(ConcurrentQueue<int> handled, TaskCompletionSource gate) : IEventHandler<Numbered>
+    {
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken)
+        {
+            handled.Enqueue(message.Number);
+            return gate.Task.WaitAsync(cancellationToken);
+        }
     }
 
     private sealed class Handler(ConcurrentQueue<int> handled) : IEventHandler<Numbered>

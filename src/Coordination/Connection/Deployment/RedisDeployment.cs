@@ -188,7 +188,7 @@ public sealed class RedisDeployment : IAsyncDisposable
 
         if (!string.IsNullOrEmpty(own.ServiceName))
         {
-            var follower = new SentinelFollower(own, loggers.CreateLogger<SentinelFollower>(), TimeProvider.System)
+            var follower = new SentinelFollower(own, loggers.CreateSafeLogger<SentinelFollower>(), TimeProvider.System)
             {
                 IsRegionSettled = guard is null ? null : () => guard.IsSettled,
             };

@@ -88,6 +88,6 @@ internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
         public void Dispose() => Clear();
 
         private void Count(int change)
-            => s_count.Add(change, new KeyValuePair<string, object?>("redis.job.name", name));
+            => s_count.AddSafely(change, [new("redis.job.name", name)]);
     }
 }

@@ -36,7 +36,7 @@ internal sealed class JobAttempt(
         var start = clock.GetTimestamp();
         var ending = new CancellationSignal();
         using var timeLimit = new CancellationTokenSource(job.Options.TimeLimit, DeadlineClock.For(clock));
-        using var onTimeLimit = timeLimit.Token.Register(ending.Cancel);
+        using var onTimeLimit = timeLimit.Token.UnsafeRegister(_ => ending.Cancel(), state: null);
         using var onInterruption = ending.Follow(interrupted);
         using var onLoss = ILeaseHandle.LossOf(lease) is { } loss ? ending.Follow(loss) : lease.LostToken.Register(ending.Cancel);
         using var ended = new CancellationTokenSource();
@@ -79,7 +79,7 @@ internal sealed class JobAttempt(
 
         var duration = clock.GetElapsedTime(start);
         var outcome = result.Outcome.ToString().ToLowerInvariant();
-        s_duration.Record(duration.TotalSeconds, new("redis.job.name", job.Name), new("redis.job.outcome", outcome));
+        s_duration.RecordSafely(duration.TotalSeconds, [new("redis.job.name", job.Name), new("redis.job.outcome", outcome)]);
         await ended.CancelAsync().ConfigureAwait(false);
         await watching.ConfigureAwait(false);
         return result with { Duration = duration };

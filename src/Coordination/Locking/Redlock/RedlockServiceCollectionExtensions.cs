@@ -65,7 +65,7 @@ public static class RedlockServiceCollectionExtensions
         }
 
         var clock = services.GetRequiredService<TimeProvider>();
-        return new RedlockProvider(options, clock, services.GetService<ILogger<RedlockProvider>>());
+        return new RedlockProvider(options, clock, services.GetService<ILoggerFactory>()?.CreateSafeLogger<RedlockProvider>());
     }
 
     private static RedlockOptions ReadOptions(IConfiguration? configuration, string connectionName)

@@ -38,20 +38,18 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
 
     private bool _hasBegun;
 
-    public ILogger Logger { get; } = logger;
+    public ILogger Logger { get; } = new SafeLogger<LeaseTelemetry>(logger);
 
     /// <summary>Acquires a lease, and records the span and the metrics of the call.</summary>
     public async Task<ILease?> AcquireAsync(string resource, TimeProvider clock, Func<Activity?, Task<ILease?>> acquire)
     {
-        using var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
-            SpanName(resource),
-            ActivityKind.Client);
+        var activity = CoordinationDiagnostics.ActivitySource.StartActivity(SpanName(resource), ActivityKind.Client);
         if (!_hasBegun)
         {
             // Create the counters with the value 0. Otherwise, a dashboard that shows rates would miss the first event.
             _hasBegun = true;
-            s_lost.Add(0, _kind);
-            s_fenceRejections.Add(0, _kind);
+            s_lost.AddSafely(0, [_kind]);
+            s_fenceRejections.AddSafely(0, [_kind]);
         }
 
         Describe(activity, resource);
@@ -76,7 +74,9 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
         }
         finally
         {
+            // If a listener threw here, the caller would not get the lease, and nobody would release it.
             Record(activity, outcome, clock.GetElapsedTime(start));
+            activity.StopSafely();
         }
     }
 
@@ -95,18 +95,18 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     /// <summary>Counts a caller as waiting until the result is disposed.</summary>
     public Wait CountWaiter(string resource, Activity? activity, int? position)
     {
-        s_contentions.Add(1, _kind);
+        s_contentions.AddSafely(1, [_kind]);
         _waiters.Add(resource, 1);
         activity?.AddEvent(new ActivityEvent("lease.contended"));
         activity?.SetTag("redis.lock.queue_position", position);
         return new Wait(this, resource, activity, Stopwatch.GetTimestamp());
     }
 
-    public void Held(TimeSpan time) => s_hold.Record(time.TotalSeconds, _kind);
+    public void Held(TimeSpan time) => s_hold.RecordSafely(time.TotalSeconds, [_kind]);
 
     public void Lost(Lease lease)
     {
-        s_lost.Add(1, _kind);
+        s_lost.AddSafely(1, [_kind]);
         Logger.LogWarning(
             "The lease {Resource} was lost while it was held: it expired, or another client acquired it.",
             lease.Resource);
@@ -125,7 +125,7 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
 
     public void FenceRejection(Lease lease)
     {
-        s_fenceRejections.Add(1, _kind);
+        s_fenceRejections.AddSafely(1, [_kind]);
         Activity.Current?.AddEvent(new ActivityEvent("lease.fence_rejection"));
         Logger.LogWarning(
             "A write under the lease {Resource} was rejected because its fencing token {FencingToken} is stale.",
@@ -150,7 +150,7 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     {
         activity?.SetTag("redis.lock.outcome", outcome);
         var tag = new KeyValuePair<string, object?>("redis.lock.outcome", outcome);
-        s_wait.Record(waited.TotalSeconds, _kind, tag);
+        s_wait.RecordSafely(waited.TotalSeconds, [_kind, tag]);
     }
 
     /// <summary>The wait of one caller.</summary>

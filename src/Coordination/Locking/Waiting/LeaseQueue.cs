@@ -87,7 +87,8 @@ internal sealed class LeaseQueue(
         do
         {
             cancellationToken.ThrowIfCancellationRequested();
-            var owner = _waiters.NewOwner(script.Deployment.PrimaryOf(keys), options);
+            var primary = await script.Deployment.PrimaryOfAsync(keys, cancellationToken).ConfigureAwait(false);
+            var owner = _waiters.NewOwner(primary, options);
             var waiter = new LeaseWaiter(resource, keys, owner, options, deadline);
             var lease = await WaitOrLeaveAsync(waiter, activity, cancellationToken).ConfigureAwait(false);
             if (lease is null)

@@ -79,6 +79,12 @@ internal sealed class Consumer
         _group.Stopping = stopping;
         using var stopped = new CancellationTokenSource();
         using var registration = stopping.Register(Wake);
+
+        // The loop also cancels the handlers after the drain timeout, but it may be waiting for a logger or a thread.
+        var never = Timeout.InfiniteTimeSpan;
+        var clock = DeadlineClock.For(TimeProvider.System);
+        using var drain = Background.Start(() => clock.CreateTimer(_ => CancelForShutdown(), state: null, never, never));
+        using var onStop = stopping.Register(() => drain.Change(_group.Options.DrainTimeout, never));
         var watching = _queue.WatchAsync(number => _partitions[number].Notify(), stopped.Token);
         try
         {
@@ -117,6 +123,8 @@ internal sealed class Consumer
             await _changed.WaitAsync(SleepMilliseconds(), CancellationToken.None).ConfigureAwait(false);
         }
     }
+
+    private void CancelForShutdown() => Array.ForEach(_partitions, partition => partition.CancelForShutdown());
 
     private bool HasStopped(bool isOutOfTime)
     {
@@ -159,8 +167,7 @@ internal sealed class Consumer
 
             if (mustCancel)
             {
-                run.IsCancelledByShutdown |= !run.Limit.Token.IsCancellationRequested;
-                run.Cancel();
+                run.CancelForShutdown();
             }
             else if (run.MayStall && (IsStopping || run.Age > EventRun.MaxAge))
             {

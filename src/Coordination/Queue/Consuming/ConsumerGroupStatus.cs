@@ -41,7 +41,7 @@ public sealed record ConsumerGroupStatus(
     /// <remarks>A pause has no effect on such a group, and it has neither retries nor dead letters.</remarks>
     public bool IsExternal { get; init; }
 
-    /// <summary>Gets the number of entries that another client has deleted before the group had read them.</summary>
+    /// <summary>Gets the number of entries that another client has deleted before the group had handled them.</summary>
     /// <remarks>
     /// The number can be too low until the group has caught up. It returns to 0 an hour after the last loss. It is always 0 for the group
     /// of another program.

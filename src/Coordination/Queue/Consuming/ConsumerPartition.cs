@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Queue;
 
 /// <summary>
 /// Keeps a consumer's runs from one partition, and decides when to call the queue there. Only the consumer's loop may
-/// use it, except for <see cref="Notify"/>.
+/// use it, except for <see cref="Notify"/> and <see cref="CancelForShutdown"/>.
 /// </summary>
 internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, StreamPart part, Action wake)
 {
@@ -17,7 +17,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
     // A partition whose reply is later than usual by this time gives its reserved workers to the others.
     private static readonly TimeSpan s_maxLateness = TimeSpan.FromMilliseconds(500);
 
-    // Only the loop changes the runs, so it needs their lock only for changes. The timer of the cut-off reads them.
+    // Only the loop changes the runs, so it needs their lock only for changes. The timers of deadlines read them.
     private readonly Dictionary<string, EventRun> _runs = [];
     private ITimer? _cutOffTimer;
     private Call? _call;
@@ -92,6 +92,9 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
         _isStopping = true;
         _heartbeatAt = Now;
     }
+
+    /// <summary>Cancels all handlers. Safe for concurrent use.</summary>
+    public void CancelForShutdown() => CopyRuns().ForEach(run => run.CancelForShutdown());
 
     public void ExchangeIfDue(int workers, int runLength, CancellationToken stopped)
     {
@@ -191,14 +194,8 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
     /// <summary>Cancels the handlers that must not run twice at once. Safe for concurrent use.</summary>
     private void CutOff()
     {
-        List<EventRun> runs;
-        lock (_runs)
-        {
-            runs = [.. _runs.Values];
-        }
-
         var cancelled = 0;
-        foreach (var run in runs)
+        foreach (var run in CopyRuns())
         {
             if (run.IsExclusive && run.CutOff())
             {
@@ -209,6 +206,14 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
         if (cancelled > 0)
         {
             DeadlineClock.RunElsewhere(() => ReportCutOff(cancelled));
+        }
+    }
+
+    private List<EventRun> CopyRuns()
+    {
+        lock (_runs)
+        {
+            return [.. _runs.Values];
         }
     }
 
@@ -332,7 +337,7 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
 
             if (decision.Outcome == EntryOutcome.DeadLettered)
             {
-                StreamMetrics.DeadLettered.Add(1, StreamTelemetry.Tags(part, group.Name));
+                StreamMetrics.DeadLettered.AddSafely(1, StreamTelemetry.Tags(part, group.Name));
                 group.DeadLetterLogger.LogError(
                     "Entry {EntryId} of {Stream} was moved to {DeadLetters}: {Reason}",
                     id, part.Key, StreamKeys.DeadLettersOf(part.Key), decision.Attempts!.GivenUp!.Text);

@@ -55,8 +55,8 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
 
     public bool HasEnded { get; private set; }
 
-    /// <summary>Gets or sets a value indicating whether the shutdown has cancelled the handler, which may still clean up.</summary>
-    public bool IsCancelledByShutdown { get; set; }
+    /// <summary>Gets a value indicating whether the shutdown has cancelled the handler, which may still clean up.</summary>
+    public bool IsCancelledByShutdown { get; private set; }
 
     /// <summary>Gets a value indicating whether <see cref="CutOff"/> has cancelled the run, and no instance has taken it over.</summary>
     public bool IsCutOff { get; private set; }
@@ -233,6 +233,15 @@ internal sealed class EventRun(GroupContext group, StreamPart part, string id, l
 
             Shorten();
             Limit.Interrupt();
+        }
+    }
+
+    public void CancelForShutdown()
+    {
+        lock (_lock)
+        {
+            IsCancelledByShutdown |= !Limit.Token.IsCancellationRequested;
+            Cancel();
         }
     }
 

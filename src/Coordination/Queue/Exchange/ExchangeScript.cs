@@ -97,8 +97,9 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
     private static void WriteTime(Utf8JsonWriter json, string name, TimeSpan time)
         => json.WriteNumber(name, (long)Math.Ceiling(time.TotalMilliseconds));
 
-    private static byte CodeOf(DeliveryDecision decision) => decision.Outcome switch
+    private static byte CodeOf(DeliveryDecision decision, QueuedEvent entry) => decision.Outcome switch
     {
+        EntryOutcome.Skipped when entry.IsDeleted => (byte)'l',
         EntryOutcome.Handled or EntryOutcome.Skipped => (byte)'d',
         EntryOutcome.Running => (byte)'k',
         EntryOutcome.DeadLettered => (byte)'x',
@@ -167,7 +168,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
     {
         json.WriteStartObject();
         json.WriteString("run", report.Run.Id);
-        json.WriteString("codes", Array.ConvertAll(report.Decisions, CodeOf));
+        json.WriteString("codes", report.Decisions.Zip(report.Run.Events, CodeOf).ToArray());
         WriteMarks(json, report, keys);
         json.WriteStartObject("details");
         for (var i = 0; i < report.Decisions.Length; i++)

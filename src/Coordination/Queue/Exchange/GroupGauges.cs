@@ -35,7 +35,7 @@ internal static class GroupGauges
             "redis.stream.lost",
             () => Observe<long>(static status => status.LostEntries),
             "{message}",
-            "Entries that were deleted before the group had read them. Returns to 0 an hour after the last loss.");
+            "Entries that were deleted before the group had handled them. Returns to 0 an hour after the last loss.");
         meter.CreateObservableGauge(
             "redis.stream.dead_letters",
             ObserveDeadLetters,

@@ -7,7 +7,7 @@
 --   1 if the group is paused;
 --   the ms until the next timer is due, or -1 if there is none;
 --   the number of consumers if the group belongs to another program, or -1;
---   the number of entries that were recently deleted before the group had read them.
+--   the number of entries that were recently deleted before the group had handled them.
 -- From entry-ids.lua: fields_of.
 -- From queue-keys.lua: blocked, dead_letters, group, info, large, now, ready, schedule, size_of, state, stream, unreadable.
 -- From read-count.lua: read_count.
@@ -59,20 +59,17 @@ local function last_external_read()
   return latest
 end
 
--- Returns the number of entries that were deleted before the group had read them. It starts again at 0 after an hour without a loss.
+-- Adds the entries that were deleted unread to the recent losses, and returns these. settle.lua adds those that were read.
 -- The library itself deletes only entries that all groups have read, so its trimming and erasure never count.
-local function count_lost(unread, read_field, lost_field)
-  local HOUR = 3600000
-  local earlier, found_at = string.match(lost_field or '', '^(%d+) (%d+)$')
-  local total = earlier and now - found_at < HOUR and tonumber(earlier) or 0
-
+local function count_lost(unread, read_field)
+  local total = read_count.recent_losses()
   local last_read_id = info['last-delivered-id']
   local counted = read_count.parse(read_field, last_read_id)
   local passed, is_exact = read_count.measure(fields_of(redis.call('XINFO', 'STREAM', stream)), last_read_id, unread)
   local new_field = read_count.format(last_read_id, passed)
   if counted and passed > counted then
     total = total + passed - counted
-    redis.pcall('HSET', state, 'read', new_field, 'lost', string.format('%.0f %.0f', total, now))
+    redis.pcall('HSET', state, 'read', new_field, 'lost', read_count.format_losses(total))
   elseif is_exact and passed ~= counted then
     -- The count was unknown, for example because the group has started in the middle of the stream.
     redis.pcall('HSET', state, 'read', new_field)
@@ -80,8 +77,8 @@ local function count_lost(unread, read_field, lost_field)
   return total
 end
 
-local is_managed, is_paused, seen, remembered, read_field, lost_field =
-  unpack(redis.call('HMGET', state, 'managed', 'paused', 'seen', 'many-unread', 'read', 'lost'))
+local is_managed, is_paused, seen, remembered, read_field =
+  unpack(redis.call('HMGET', state, 'managed', 'paused', 'seen', 'many-unread', 'read'))
 local next_timer = tonumber(redis.call('ZRANGE', schedule, 0, 0, 'WITHSCORES')[2])
 local until_timer = next_timer and math.max(0, next_timer - now) or -1
 local age, queued, waiting_since = -1, 0, next_timer or now
@@ -109,5 +106,5 @@ if lag ~= 0 and not is_managed then seen = last_external_read() end
 local silence = lag == 0 and -1 or math.max(0, now - math.max(waiting_since, seen or 0))
 local pending = math.max(0, info['pending'] - queued)
 local external = is_managed and -1 or info['consumers']
-local lost = is_managed and count_lost(unread, read_field, lost_field) or 0
+local lost = is_managed and count_lost(unread, read_field) or 0
 return { lag, pending, age, redis.call('XLEN', dead_letters), silence, is_managed and is_paused and 1 or 0, until_timer, external, lost }

@@ -5,7 +5,7 @@
 -- It applies only while that is the group's last delivered id. So a group that another client moves raises no false alarm.
 --
 -- From entry-ids.lua: fields_of, id_before.
--- From queue-keys.lua: state, stream.
+-- From queue-keys.lua: now, state, stream.
 local read_count = {}
 
 function read_count.format(last_read_id, count)
@@ -30,6 +30,18 @@ function read_count.measure(facts, last_read_id, unread)
     unread = facts['length']
   end
   return facts['entries-added'] - (unread or facts['length']), unread ~= nil
+end
+
+-- Returns the number of entries that were deleted before the group had handled them, from the field 'lost' of its state.
+-- The number starts again at 0 after an hour without a loss.
+function read_count.recent_losses()
+  local HOUR = 3600000
+  local count, found_at = string.match(redis.call('HMGET', state, 'lost')[1] or '', '^(%d+) (%d+)$')
+  return count and now - found_at < HOUR and tonumber(count) or 0
+end
+
+function read_count.format_losses(count)
+  return string.format('%.0f %.0f', count, now)
 end
 
 -- Initializes the count of a new group that starts after an id or at '$'. Earlier deletions do not count as its losses.

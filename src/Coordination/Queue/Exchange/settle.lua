@@ -4,6 +4,7 @@
 -- From entry-ids.lua: id_before.
 -- From queue-functions.lua: assign, call_for_all, push, ticket_of.
 -- From queue-keys.lua: all_groups, BACKLOG, dead_letters, delayed, formats, group, holds, info, runs, slots, state, stream, unreadable.
+-- From read-count.lua: read_count.
 local function new_settler(call, tickets, notes, held_until)
   local settler = {}
   --@include archive-marks
@@ -11,7 +12,7 @@ local function new_settler(call, tickets, notes, held_until)
 
   -- A commit checks this text to learn that its handler still has the event. See EventRun.FenceVersion.
   local RUN_HEADER = '0000000000000000 '
-  local DONE, KEEP, DEAD = string.byte('dkx', 1, 3)
+  local DONE, KEEP, DEAD, LOST = string.byte('dkxl', 1, 4)
   local NO_DETAILS = {}
 
   local settings = call.settings
@@ -25,6 +26,7 @@ local function new_settler(call, tickets, notes, held_until)
 
   -- These changes are collected until flush(), so that many short runs need no more commands than one long run.
   local finished_ids, saved_runs, deleted_runs = {}, {}, {}
+  local lost_count = 0
 
   local function decode_run(record)
     return record and cmsgpack.unpack(string.sub(record, #RUN_HEADER + 1))
@@ -70,6 +72,10 @@ local function new_settler(call, tickets, notes, held_until)
     call_for_all('HSET', runs, saved_runs)
     call_for_all('HDEL', runs, deleted_runs)
     finished_ids, saved_runs, deleted_runs = {}, {}, {}
+    if lost_count > 0 then
+      redis.call('HSET', state, 'lost', read_count.format_losses(read_count.recent_losses() + lost_count))
+      lost_count = 0
+    end
     tickets.flush()
   end
 
@@ -86,7 +92,10 @@ local function new_settler(call, tickets, notes, held_until)
   -- Returns false if Redis refuses the dead letter, for example because its key has another type.
   local function add_dead_letter(id, detail)
     local entry = redis.call('XRANGE', stream, id, id)[1]
-    if not entry then return true end
+    if not entry then
+      lost_count = lost_count + 1
+      return true
+    end
     local stack_trace = has_room_for_stack_trace() and notes.cause_of(id, detail) or ''
     if detail.eventId then dead_letter.set_event_id(entry[2], detail.eventId) end
     local fields = dead_letter.format(group, entry, detail.attempts.givenUp, stack_trace, call.now)
@@ -133,7 +142,8 @@ local function new_settler(call, tickets, notes, held_until)
     for i, id in ipairs(run.ids) do
       if id ~= '' then
         local code, lane, detail = string.byte(codes, i), run.lanes[i] or '', details[id] or NO_DETAILS
-        if code == DONE or (code == DEAD and add_dead_letter(id, detail)) then
+        if code == LOST then lost_count = lost_count + 1 end
+        if code == DONE or code == LOST or (code == DEAD and add_dead_letter(id, detail)) then
           push(finished_ids, id)
           finished_count = finished_count + 1
           is_open[lane] = is_open[lane] or false

@@ -30,8 +30,10 @@ internal sealed class AddressTopology : OwnConnectionTopology
     public static AddressTopology Open(ConfigurationOptions options, ILoggerFactory loggers)
     {
         var forCluster = options.Clone();
-        var replyTimeout = TimeSpan.FromMilliseconds(options.AsyncTimeout / 2);
-        var address = new AddressFollower(options.Tunnel, replyTimeout, loggers.CreateLogger<AddressFollower>(), TimeProvider.System);
+
+        // The check waits behind the other commands. With a shorter timeout, it would cut off a large transfer.
+        var replyTimeout = TimeSpan.FromMilliseconds(options.AsyncTimeout);
+        var address = new AddressFollower(options.Tunnel, replyTimeout, loggers.CreateSafeLogger<AddressFollower>(), TimeProvider.System);
         options.Tunnel = address;
         return new AddressTopology(options, address, forCluster, loggers);
     }

@@ -11,6 +11,9 @@ internal sealed class ClusterTopology : DeploymentTopology
     private readonly RedisPrimary _unknownShard;
     private readonly ConcurrentDictionary<ClusterShard, RedisPrimary> _primaries = new();
 
+    // Each health check waits for this task, but only the first ones may be delayed.
+    private Task? _firstAttempt;
+
     public ClusterTopology(ConfigurationOptions options, ILoggerFactory loggers)
     {
         if (!string.IsNullOrEmpty(options.ServiceName) || options.Proxy != Proxy.None || options.DefaultDatabase is not (null or 0))
@@ -21,7 +24,7 @@ internal sealed class ClusterTopology : DeploymentTopology
                 nameof(options));
         }
 
-        Cluster = new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), TimeProvider.System);
+        Cluster = new ClusterFollower(options, loggers.CreateSafeLogger<ClusterFollower>(), TimeProvider.System);
         _unknownShard = new RedisPrimary(
             () => throw RedisFailure.NotConnected(ExplainMissingShard()), () => options, owner: PrimaryOf, index: -1);
     }
@@ -68,7 +71,7 @@ internal sealed class ClusterTopology : DeploymentTopology
     public override bool Owns(RedisPrimary primary) => primary == _unknownShard || _primaries.Values.Contains(primary);
 
     public override Task WaitUntilConnectedAsync()
-        => Task.WhenAny(Cluster.TopologyReady, Task.Delay(RedisPrimary.DefaultRetryTimeout, Cluster.Clock));
+        => _firstAttempt ??= Task.WhenAny(Cluster.TopologyReady, Task.Delay(RedisPrimary.DefaultRetryTimeout, Cluster.Clock));
 
     public override ValueTask DisposeAsync() => Cluster.DisposeAsync();
 

@@ -77,7 +77,6 @@ internal sealed class Worker(GroupContext group, Action wake)
         var queued = run.Events[index];
         if (queued.IsDeleted)
         {
-            StreamMetrics.Vanished.Add(1, StreamTelemetry.Tags(run.Part, group.Name));
             group.Logger.LogError(
                 "Entry {EntryId} of {Stream} was deleted before group {Group} had handled it.",
                 queued.Id, run.Part.Key, group.Name);

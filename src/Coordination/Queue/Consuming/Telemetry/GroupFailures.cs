@@ -52,7 +52,7 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
 
         var tags = StreamTelemetry.Tags(part, group);
         tags.Add("redis.stream.work", work);
-        StreamMetrics.Failures.Add(1, tags);
+        StreamMetrics.Failures.AddSafely(1, tags);
 
         logger.Log(
             isRepeated ? LogLevel.Debug : level.Value,

@@ -48,8 +48,8 @@ internal sealed class HandlerTelemetry(GroupContext group)
         var name = NameOf(outcome);
         var tags = _tags[part.Number ?? 0];
         tags.Add("redis.stream.outcome", name);
-        StreamMetrics.Handled.Add(count, tags);
-        s_duration.Record(group.Clock.GetElapsedTime(started).TotalSeconds, tags);
+        StreamMetrics.Handled.AddSafely(count, tags);
+        s_duration.RecordSafely(group.Clock.GetElapsedTime(started).TotalSeconds, tags);
         activity?.SetTag("redis.stream.outcome", name);
     }
 
@@ -62,7 +62,7 @@ internal sealed class HandlerTelemetry(GroupContext group)
         }
 
         var delay = startedAt - delivery.Context.OccurredAt;
-        StreamMetrics.DeliveryDuration.Record(Math.Max(0, delay.TotalSeconds), _tags[delivery.Run.Part.Number ?? 0]);
+        StreamMetrics.DeliveryDuration.RecordSafely(Math.Max(0, delay.TotalSeconds), _tags[delivery.Run.Part.Number ?? 0]);
     }
 
     private static string NameOf(EntryOutcome outcome) => outcome switch

@@ -17,9 +17,6 @@ internal static class StreamMetrics
         "{message}",
         "Pending entries taken from a silent consumer.");
 
-    public static readonly Counter<long> Vanished = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.stream.vanished", "{message}", "Entries that were deleted from the stream while they were pending.");
-
     public static readonly Counter<long> Failures = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.stream.failures",
         "{failure}",
@@ -36,10 +33,10 @@ internal static class StreamMetrics
     /// </summary>
     public static void Begin(TagList tags)
     {
-        Counter<long>[] rare = [DeadLettered, Retries, Reclaimed, Vanished];
+        Counter<long>[] rare = [DeadLettered, Retries, Reclaimed];
         foreach (var counter in rare)
         {
-            counter.Add(0, tags);
+            counter.AddSafely(0, tags);
         }
     }
 
@@ -52,12 +49,12 @@ internal static class StreamMetrics
         }
 
         var tags = StreamTelemetry.Tags(part, group);
-        Reclaimed.Add(reclaimed, tags);
-        Retries.Add(retries, tags);
+        Reclaimed.AddSafely(reclaimed, tags);
+        Retries.AddSafely(retries, tags);
         if (skipped > 0)
         {
             tags.Add("redis.stream.outcome", "skipped");
-            Handled.Add(skipped, tags);
+            Handled.AddSafely(skipped, tags);
         }
     }
 }

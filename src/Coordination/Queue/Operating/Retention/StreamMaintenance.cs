@@ -144,7 +144,7 @@ internal sealed class StreamMaintenance(
         }
 
         logger.LogError(
-            "At least {Lost} entries of {Stream} were deleted before group {Group} had read them. "
+            "At least {Lost} entries of {Stream} were deleted before group {Group} had handled them. "
             + "Find the client that uses MAXLEN, XTRIM or XDEL on this key, and publish the events again.",
             status.LostEntries, part.Key, status.Group);
     }
