@@ -30,10 +30,11 @@ public sealed class UnsuitableServerTests
         await using var own = await OwnServers.StartAsync();
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
         await using var host = await TestHost.StartAsync(own.ConnectionString);
-        await Task.WhenAll(Enumerable.Range(0, 5000).Select(number => admin.Database.StringSetAsync($"key:{number}", number)));
+        await Task.WhenAll(Enumerable.Range(0, 25_000).Select(number => admin.Database.StringSetAsync($"key:{number}", number)));
 
-        // The server replies to other clients once in 1,024 commands of the file, and waits 1 ms after each command.
-        await admin.Database.ExecuteAsync("CONFIG", "SET", "key-load-delay", 1000);
+        // The server replies to other clients once in 1,024 commands of the file, and waits 0.2 ms after each command.
+        // A new connection needs several of these turns before it can read the state.
+        await admin.Database.ExecuteAsync("CONFIG", "SET", "key-load-delay", 200);
         await admin.Database.ExecuteAsync("CONFIG", "REWRITE");
         await own.Server.StopAsync();
         var starting = own.Server.StartAsync();
