@@ -25,6 +25,6 @@ public static class SagaBuilderExtensions
     {
         ArgumentNullException.ThrowIfNull(rules);
         var stream = SagaLayout.StreamOf(name);
-        return rules.Records(name).Handles(SagaLayout.GroupOf(name), stream).WithProgressOfSagas(stream);
+        return rules.Records(name).Handles(SagaLayout.GroupOf(name), stream).WithKeysBeside(stream, SagaStore.KindsOfKeys);
     }
 }

@@ -15,7 +15,7 @@ public sealed class NameIsolationTests : IAsyncLifetime
     private static readonly string[] s_triedNames =
     [
         .. s_namesWithColon, "syn", "sync:{own}", "sync:{own}:more", "events:sync", "events:sync:prices",
-        "syn*", "syn?", "syn[c]", "sync:history", "sync:north", "sync:{default}", "sync:{own}:queue", "sync:{numbers:1}",
+        "syn*", "syn?", "syn[c]", "sync:history", "sync:list", "sync:north", "sync:{default}", "sync:{own}:queue", "sync:{numbers:1}",
         "job", "leader", "leader:sync", "lock", "index", "index:sync", "events", "saga", "ratelimit", "group-rate", "outbox",
         "recurring-job-state", "recurring-job-queue", "recurring-job-sync", "dead", "queue", "state", "changes", "sync@v1", "sync:id",
     ];
@@ -85,7 +85,6 @@ public sealed class NameIsolationTests : IAsyncLifetime
     [InlineData("index")]
     [InlineData("events")]
     [InlineData("ratelimit")]
-    [InlineData("saga")]
     [InlineData("recurring-job-state")]
     public void Record_cannot_have_the_first_part_of_the_library_keys_as_its_name(string name)
     {

@@ -8,14 +8,9 @@ internal static partial class AccessNames
     /// <summary>The words in the keys <c>NAME:KIND:TAG:ID</c> that belong to a type of records.</summary>
     public static readonly string[] KindsOfRecordKeys = ["catalog", "history", "id", "migration"];
 
-    /// <summary>The words in the keys <c>saga:NAME:KIND:TAG:ID</c>.</summary>
-    public static readonly string[] KindsOfSagaKeys = ["progress", "cancellation", "signals", "signal-id", "list"];
-
     // The first parts of the keys that the library stores for all services.
     private static readonly string[] s_bookkeeping = ["commit", "fence", "group", "handled", "idempotency", "redis"];
-    private static readonly string[] s_streamPrefixes = ["events", "saga"];
-    private static readonly string[] s_firstParts
-        = [.. s_bookkeeping, .. s_streamPrefixes, "index", "job", "leader", "lock", "ratelimit"];
+    private static readonly string[] s_firstParts = [.. s_bookkeeping, "events", "index", "job", "leader", "lock", "ratelimit"];
 
     // The words that follow a name in its other keys. More of them follow the name of a stream that has a hash tag.
     private static readonly string[] s_laterParts = [.. KindsOfRecordKeys, "partitions", "retention", "commits"];
@@ -52,6 +47,10 @@ internal static partial class AccessNames
         Refuse(names, name => BeginsLikeLibraryKeys(name) && !HasStreamPrefix(name), "the keys of the library begin with it");
         Refuse(names, ContinuesShorterName, "the keys of a shorter name begin with it");
     }
+
+    /// <summary>Checks the name <c>PREFIX:NAME</c> of a stream that also has the keys <c>PREFIX:NAME:KIND:TAG:ID</c>.</summary>
+    public static void CheckStreamWithKinds(string stream, string[] kinds)
+        => Refuse([stream], name => name.Split(':').Skip(2).Any(kinds.Contains), "the keys of a shorter name begin with it");
 
     public static void CheckGroup(string name)
     {
@@ -92,7 +91,7 @@ internal static partial class AccessNames
 
     private static bool BeginsLikeLibraryKeys(string name) => s_firstParts.Contains(name.Split(':')[0]) || IsOfJobs(name);
 
-    private static bool HasStreamPrefix(string name) => s_streamPrefixes.Contains(name.Split(':')[0]);
+    private static bool HasStreamPrefix(string name) => name.Split(':')[0] == "events";
 
     private static bool IsOfJobs(string name) => name.StartsWith(RecordType.JobPrefix, StringComparison.Ordinal);
 
@@ -101,11 +100,6 @@ internal static partial class AccessNames
     {
         var parts = name.Split(':');
         var laterParts = parts.Skip(HasStreamPrefix(name) ? 2 : 1);
-        if (parts[0] == "saga" && laterParts.Any(KindsOfSagaKeys.Contains))
-        {
-            return true;
-        }
-
         var partsAfterHashTag = parts.SkipWhile(part => !part.Contains('}', StringComparison.Ordinal));
         return laterParts.Any(s_laterParts.Contains) || partsAfterHashTag.Any(s_partsAfterHashTag.Contains);
     }

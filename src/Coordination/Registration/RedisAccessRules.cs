@@ -239,9 +239,12 @@ public sealed class RedisAccessRules
         return string.Join(' ', selectors.Prepend(Connection));
     }
 
-    /// <summary>Allows the keys that sagas store beside their stream.</summary>
-    internal RedisAccessRules WithProgressOfSagas(string stream)
-        => With($"{Strings} {Hashes} {SortedSets}", AccessNames.KindsOfSagaKeys, kind => [$"~{stream}:{kind}:{{*"]);
+    /// <summary>Allows the keys <c>STREAM:KIND:TAG:ID</c>, which another package stores beside its stream.</summary>
+    internal RedisAccessRules WithKeysBeside(string stream, string[] kinds)
+    {
+        AccessNames.CheckStreamWithKinds(stream, kinds);
+        return With($"{Strings} {Hashes} {SortedSets}", kinds, kind => [$"~{stream}:{kind}:{{*"]);
+    }
 
     /// <summary>Returns the patterns for the keys that contain the entries of a stream.</summary>
     private static string[] PartsOf(string stream) => [.. s_partitionTags.Select(tag => $"{stream}:{tag}"), stream];

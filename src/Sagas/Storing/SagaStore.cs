@@ -9,6 +9,9 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class SagaStore(RedisStore store, SagaLayout type)
 {
+    /// <summary>The kinds in all keys of a saga. The rules of a Redis user allow only these.</summary>
+    public static readonly string[] KindsOfKeys = ["progress", "cancellation", "signals", "signal-id", "list"];
+
     private const int PageSize = 50;
     private const int IdsPerRead = 1000;
     private const string CancelledByOperator = "An operator has cancelled the saga.";
