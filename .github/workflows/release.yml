@@ -6,28 +6,47 @@ on:
     tags: ['v*']
 
 permissions:
-  contents: write
+  contents: read
 
 jobs:
   release-checks:
     uses: ./.github/workflows/release-checks.yml
 
-  release:
+  build:
     needs: release-checks
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
         with:
-          # The build and the tests do not need the token, which can write to the repository.
+          # The build and the tests do not need the token.
           persist-credentials: false
       - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
         with:
           global-json-file: global.json
       - run: eng/release "$GITHUB_REF_NAME"
       - run: ./test --all
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: release
+          path: artifacts/release
+          if-no-files-found: error
+
+  # Only this job can write to the repository, so it runs no code of the repository or of its dependencies.
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with:
+          name: release
+          path: artifacts/release
       - run: >-
           gh release create "$GITHUB_REF_NAME" artifacts/release/*nupkg --verify-tag --notes-file artifacts/release/notes.md
           --prerelease=${{ contains(github.ref_name, '-') }}
         env:
+          GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}

@@ -15,7 +15,8 @@ public static class ApiReference
     /// </summary>
     public static void MapApiReference(this WebApplication app)
     {
-        app.MapOpenApi().AllowAnonymous();
+        // ASP.NET Core keeps each requested name in memory for ever. Without the route parameter, it takes the name from the query.
+        app.MapOpenApi("/openapi/{documentName:regex(^v1$)}.json").AllowAnonymous();
         if (app.Environment.IsDevelopment())
         {
             app.MapScalarApiReference(options => options.DisableDefaultFonts().DisableAgent().DisableMcp().DisableTelemetry())

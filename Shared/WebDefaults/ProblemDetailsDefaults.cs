@@ -6,6 +6,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
 using AspireRedis.Regions;
+using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Diagnostics;
 using Microsoft.AspNetCore.Http.Metadata;
 using Polly;
@@ -42,6 +43,7 @@ internal static class ProblemDetailsDefaults
             StatusCodeSelector = StatusOf,
             SuppressDiagnosticsCallback = ReplaceDiagnostics,
         });
+        app.Use(IgnoreLostCallerAsync);
         app.UseStatusCodePages();
         app.Use(RequireUtf8);
         app.Use(RefuseRepeatedParameters);
@@ -51,13 +53,34 @@ internal static class ProblemDetailsDefaults
     /// <remarks><see cref="RedisExceptionHandler"/> explains the failures of Redis.</remarks>
     private static string? ExplainUnavailability(Exception exception) => exception switch
     {
-        HttpRequestException or IOException or SocketException or ExecutionRejectedException
+        HttpRequestException or HttpIOException or SocketException or ExecutionRejectedException
+            or IOException { InnerException: SocketException }
             or OperationCanceledException { InnerException: TimeoutException }
             or OperationCanceledException { CancellationToken.CanBeCanceled: false }
             => "Another service did not respond. The outcome is unknown. Try again.",
         TimeoutException => "The request took too long. The outcome is unknown. Try again.",
         _ => null,
     };
+
+    // The exception handler ignores these exceptions only if RequestAborted is cancelled, which Kestrel does a moment later.
+    private static async Task IgnoreLostCallerAsync(HttpContext context, RequestDelegate next)
+    {
+        try
+        {
+            await next(context);
+        }
+        catch (Exception e) when (IsLostCaller(e) || IsLostCaller(e.InnerException))
+        {
+            if (!context.Response.HasStarted)
+            {
+                context.Response.StatusCode = StatusCodes.Status499ClientClosedRequest;
+            }
+            context.Abort();
+        }
+
+        // Only the server throws these. The connections to other services and to Redis fail with other exceptions.
+        static bool IsLostCaller(Exception? e) => e is ConnectionResetException or ConnectionAbortedException;
+    }
 
     // Only status 500 indicates a bug, which needs a stack trace in the log.
     private static bool ReplaceDiagnostics(ExceptionHandlerSuppressDiagnosticsContext context)

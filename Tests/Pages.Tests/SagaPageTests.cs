@@ -8,6 +8,17 @@ namespace AspireRedis.Pages.Tests;
 
 public sealed class SagaPageTests(Chromium chromium) : IClassFixture<Chromium>
 {
+    [Fact]
+    public async Task List_of_sagas_is_audited_without_control_characters()
+    {
+        await using var host = await PageHost.StartAsync();
+        using var travel = await StartTravelAsync(host, trip => trip.Step<BookHotel>("hotel"));
+
+        await Eventually.HoldsAsync(() => host.QueryAsync("sagas?name=trip&status=running&step=a%1B[2K%08b"), "the page knows the saga");
+
+        Assert.Contains("vic from 127.0.0.1 read /operations/api/sagas with name=trip, status=running, step=a [2K b.", host.Audit);
+    }
+
     [ProgramFact(RequiredProgram.Chromium)]
     public async Task Operator_retries_cancels_and_skips_in_a_saga_of_another_service()
     {

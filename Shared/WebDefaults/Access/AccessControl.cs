@@ -11,9 +11,9 @@ public static class AccessControlExtensions
 {
     private const string Customer = "sub";
 
-    /// <summary>Returns the customer ID from the caller's token. Returns null for guests, operators and services.</summary>
+    /// <summary>Returns the customer ID from the caller's token. Returns null for guests, and for callers with a permission.</summary>
     public static string? CustomerId(this ClaimsPrincipal user)
-        => user.Has(Permissions.Operator) || user.Has(Permissions.Service) ? null : user.FindFirstValue(Customer);
+        => Permissions.All.Any(user.Has) ? null : user.FindFirstValue(Customer);
 
     /// <summary>Returns whether the caller is an operator, or is signed in as this customer.</summary>
     public static bool IsOperatorOr(this ClaimsPrincipal user, string? customer)

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Diagnostics;
 
@@ -5,7 +6,7 @@ namespace AspireRedis.WebDefaults;
 
 /// <summary>Logs operators' changes, their reads of personal data, and a limited number of refused requests.</summary>
 /// <remarks>Add it before the exception handler, because a failed request can change data.</remarks>
-internal sealed class AuditLog : IMiddleware
+internal sealed partial class AuditLog : IMiddleware
 {
     private const int MaxTextLength = 200;
 
@@ -21,8 +22,8 @@ internal sealed class AuditLog : IMiddleware
         _ofUsers = new ThrottledLogger(_all, "refusals of signed-in callers", clock);
     }
 
-    /// <summary>Returns the beginning of a caller's text, without line breaks that could forge a log entry.</summary>
-    public static string Clean(string text) => text[..Math.Min(text.Length, MaxTextLength)].ReplaceLineEndings(" ");
+    /// <summary>Returns the beginning of a caller's text, without control characters that could forge or hide a log entry.</summary>
+    public static string Clean(string text) => ControlCharacter().Replace(text[..Math.Min(text.Length, MaxTextLength)], " ");
 
     public async Task InvokeAsync(HttpContext context, RequestDelegate next)
     {
@@ -41,6 +42,9 @@ internal sealed class AuditLog : IMiddleware
                 context.Response.StatusCode);
         }
     }
+
+    [GeneratedRegex(@"[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]")]
+    private static partial Regex ControlCharacter();
 
     private static bool HasPersonalData(HttpContext context)
     {

@@ -10,6 +10,8 @@ internal static class Permissions
     public const string Metrics = "shop.metrics";
     public const string Service = "shop.service";
 
+    public static readonly string[] All = [Operator, Viewer, Metrics, Service];
+
     public static bool Has(this ClaimsPrincipal user, string permission)
         => user.FindAll("scope").Any(claim => claim.Value.Split(' ').Contains(permission));
 }

@@ -76,6 +76,30 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
         }
     }
 
+    [Theory]
+    [InlineData("shop.viewer")]
+    [InlineData("shop.metrics")]
+    public async Task Token_with_a_scope_of_the_shop_is_no_customer(string scope)
+    {
+        using var response = await SendAsync("Orders.Api", "GET", "/orders", shop.Issuer.Issue(Customer, scope));
+
+        await response.AssertProblemAsync(HttpStatusCode.Forbidden);
+    }
+
+    [Fact]
+    public async Task Audit_log_contains_no_control_characters()
+    {
+        var token = shop.Issuer.Issue("eve\e[2K\b\u009b\u202e\u2028!", "shop.operator");
+
+        using var response = await SendAsync("Orders.Api", "DELETE", "/orders/%1Bc%08", token);
+
+        await Eventually.HoldsAsync(() =>
+        {
+            Assert.Contains("eve [2K    ! from 127.0.0.1: DELETE /orders/%1Bc%08 was answered with 404.", shop.Audit);
+            return Task.CompletedTask;
+        }, "the request is logged");
+    }
+
     [Fact]
     public async Task Audit_log_records_changes_made_by_operators()
     {

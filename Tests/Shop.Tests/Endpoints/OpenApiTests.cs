@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
 using System.Text.RegularExpressions;
@@ -28,6 +29,20 @@ public sealed class OpenApiTests(MemoryShopFixture fixture)
 
         Assert.Single(placing.GetProperty("parameters").EnumerateArray(), header => header.GetProperty("name").ValueEquals("Idempotency-Key"));
         Assert.Equal(["200", "201", "400", "409", "410", "422"], placing.GetProperty("responses").EnumerateObject().Select(r => r.Name).Order());
+    }
+
+    [Fact]
+    public async Task Only_the_existing_document_has_a_route()
+    {
+        foreach (var api in new[] { _shop.Orders, _shop.Inventory })
+        {
+            using var unknown = await api.GetAsync("/openapi/other.json");
+            using var withQuery = await api.GetAsync("/openapi/v1.json?documentName=other");
+
+            // The endpoint would keep the name in memory, and answer with plain text.
+            await unknown.AssertProblemAsync(HttpStatusCode.NotFound);
+            Assert.Equal(HttpStatusCode.OK, withQuery.StatusCode);
+        }
     }
 
     [Fact]

@@ -62,7 +62,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
     {
         var log = new LogLines();
         await using var app = Build(
-            routes => routes.MapGet("/customers", string () => throw new IOException()).HasPersonalData(),
+            routes => routes.MapGet("/customers", string () => throw new HttpRequestException()).HasPersonalData(),
             services => services.AddLogging(logging => logging.AddProvider(log)));
         await app.StartAsync();
         using var client = app.GetTestClient();
@@ -136,7 +136,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
             routes =>
             {
                 routes.MapGet("/closed", () => "");
-                routes.MapGet("/outage", _ => throw new IOException()).AllowAnonymous();
+                routes.MapGet("/outage", _ => throw new HttpRequestException()).AllowAnonymous();
                 routes.MapGet("/bug", _ => throw new FormatException()).AllowAnonymous();
             },
             services => services

@@ -33,6 +33,7 @@ public sealed class UnavailabilityTests
         new RedisOutcomeUnknownException(new IOException()),
         s_full,
         new HttpRequestException("Connection refused"),
+        new HttpIOException(HttpRequestError.ResponseEnded),
     ];
 
     public static TheoryData<Exception> LocalRefusals =>

@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
 using System.Net;
 using AspireRedis.Harness;
 using AspireRedis.ServiceDefaults;
@@ -7,13 +9,21 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Shop.Tests.Faults;
 
-/// <summary>Counts the attempts that the services' HTTP client makes for one request.</summary>
-public sealed class ServiceRetryTests : IDisposable
+/// <summary>Records the attempts that the services' HTTP client makes. The instances of the other service have the ports 1, 2, 3.</summary>
+public sealed class ServiceRetryTests : IAsyncLifetime
 {
     private readonly CancellationTokenSource _customer = new();
-    private int _attempts;
+    private readonly ConcurrentQueue<Uri> _attempts = [];
+    private WebApplication _app = null!;
+    private HttpClient _client = null!;
 
-    public void Dispose() => _customer.Dispose();
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    public async Task DisposeAsync()
+    {
+        _customer.Dispose();
+        await _app.DisposeAsync();
+    }
 
     [Theory]
     [InlineData(HttpStatusCode.ServiceUnavailable, 0, 4)]
@@ -22,49 +32,112 @@ public sealed class ServiceRetryTests : IDisposable
     [InlineData(HttpStatusCode.TooManyRequests, 1, 1)]
     public async Task Refusal_is_retried_only_if_its_delay_is_short(HttpStatusCode status, int seconds, int expectedAttempts)
     {
-        using var response = await SendAsync(_ => Refusal(status, seconds));
+        Start(instances: 1, (_, _) => Refusal(seconds, status));
 
-        Assert.Equal(expectedAttempts, _attempts);
+        using var response = await SendAsync();
+
+        Assert.Equal(expectedAttempts, _attempts.Count);
         Assert.Equal(status, response.StatusCode);
         Assert.Equal(TimeSpan.FromSeconds(seconds), response.Headers.RetryAfter?.Delta);
     }
 
-    [Fact]
-    public async Task Service_that_does_not_answer_gets_thirty_attempts()
+    [Theory]
+    [InlineData(1, 6)]
+    [InlineData(2, 7)]
+    public async Task Service_that_does_not_answer_gets_a_few_attempts_over_one_second(int instances, int expectedAttempts)
     {
-        await Assert.ThrowsAsync<HttpRequestException>(() => SendAsync(_ => throw new HttpRequestException()));
+        Start(instances, (_, _) => throw new HttpRequestException());
+        var watch = Stopwatch.StartNew();
 
-        Assert.Equal(30, _attempts);
+        await Assert.ThrowsAsync<HttpRequestException>(() => SendAsync());
+
+        Assert.Equal(expectedAttempts, _attempts.Count);
+        // Each of the five timers can fire a few milliseconds early.
+        Assert.InRange(watch.ElapsedMilliseconds, 950, long.MaxValue);
+    }
+
+    [Fact]
+    public async Task Lost_connections_and_refusals_share_one_limit_of_attempts()
+    {
+        Start(instances: 1, (_, _) => _attempts.Count % 2 == 0 ? Refusal(seconds: 0) : throw new HttpRequestException());
+
+        using var response = await SendAsync();
+
+        Assert.Equal(6, _attempts.Count);
+    }
+
+    [Fact]
+    public async Task Each_attempt_goes_to_the_next_address_whatever_other_calls_do()
+    {
+        Start(instances: 3, (_, _) => throw new HttpRequestException());
+
+        var calls = Enumerable.Range(0, 30).Select(number => SendAsync($"/{number}"));
+        await Task.WhenAll(calls.Select(call => Assert.ThrowsAsync<HttpRequestException>(() => call)));
+
+        var ports = _attempts.GroupBy(url => url.AbsolutePath, url => url.Port).Select(call => string.Concat(call));
+        Assert.Equal([("12312312", 10), ("23123123", 10), ("31231231", 10)], ports.CountBy(order => order).Select(ToTuple).Order());
+
+        static (string, int) ToTuple(KeyValuePair<string, int> count) => (count.Key, count.Value);
+    }
+
+    [Fact]
+    public async Task Caller_gets_the_last_delay_after_all_addresses_have_asked_for_a_long_one()
+    {
+        Start(instances: 3, (_, _) => Refusal(seconds: 60 - _attempts.Count));
+
+        using var response = await SendAsync();
+
+        Assert.Equal([1, 2, 3], _attempts.Select(url => url.Port).Order());
+        Assert.Equal(TimeSpan.FromSeconds(57), response.Headers.RetryAfter?.Delta);
+    }
+
+    [Fact]
+    public async Task Address_with_a_long_delay_is_never_tried_again()
+    {
+        Start(instances: 2, (port, _) => port == 1 ? Refusal(seconds: 20) : throw new HttpRequestException());
+
+        using var response = await SendAsync();
+
+        Assert.Equal([1, 2, 2, 2, 2, 2, 2], _attempts.Select(url => url.Port).Order());
+        Assert.Equal(TimeSpan.FromSeconds(20), response.Headers.RetryAfter?.Delta);
+    }
+
+    [Fact]
+    public async Task Refusals_with_a_long_delay_do_not_open_the_circuit_breaker()
+    {
+        Start(instances: 1, (_, _) => Refusal(seconds: 20));
+
+        for (var i = 0; i < 50; i++)
+        {
+            using var response = await SendAsync();
+        }
+
+        Assert.Equal(50, _attempts.Count);
     }
 
     [Theory]
-    [InlineData(3, 12)]
-    [InlineData(10, 30)]
-    public async Task Lost_connections_and_refusals_share_one_limit_of_attempts(int attemptsPerRefusal, int expectedAttempts)
+    [InlineData("/a%20b/c?d=%2F", "http://127.0.0.1:1/a%20b/c?d=%2F")]
+    [InlineData("https+http://other//elsewhere.example/", "http://127.0.0.1:1//elsewhere.example/")]
+    [InlineData("http://unlisted.example:81/a", "http://unlisted.example:81/a")]
+    [InlineData("https+http://unlisted/a", "https://unlisted/a")]
+    [InlineData("http://[::1]/a", "http://[::1]/a")]
+    public async Task Attempt_keeps_the_path_and_the_query(string url, string expected)
     {
-        using var response = await SendAsync(_ => _attempts % attemptsPerRefusal == 0
-            ? Refusal(HttpStatusCode.ServiceUnavailable, seconds: 0)
-            : throw new HttpRequestException());
+        Start(instances: 1, (_, _) => new HttpResponseMessage(HttpStatusCode.OK));
 
-        Assert.Equal(expectedAttempts, _attempts);
-    }
+        using var response = await SendAsync(url);
 
-    [Fact]
-    public async Task Request_succeeds_although_round_robin_keeps_choosing_the_stopped_instance()
-    {
-        using var response = await SendAsync(_ => _attempts <= 20
-            ? throw new HttpRequestException(HttpRequestError.ConnectionError)
-            : new HttpResponseMessage(HttpStatusCode.OK));
-
-        Assert.Equal(HttpStatusCode.OK, response.StatusCode);
+        Assert.Equal(expected, Assert.Single(_attempts).AbsoluteUri);
     }
 
     [Fact]
     public async Task Post_is_never_retried()
     {
-        await Assert.ThrowsAsync<HttpRequestException>(() => SendAsync(_ => throw new HttpRequestException(), HttpMethod.Post));
+        Start(instances: 2, (_, _) => throw new HttpRequestException());
 
-        Assert.Equal(1, _attempts);
+        await Assert.ThrowsAsync<HttpRequestException>(() => SendAsync(method: HttpMethod.Post));
+
+        Assert.Single(_attempts);
     }
 
     [Theory]
@@ -72,41 +145,50 @@ public sealed class ServiceRetryTests : IDisposable
     [InlineData(HttpStatusCode.ServiceUnavailable)]
     public async Task Running_attempt_is_the_last_one_after_the_customer_has_left(HttpStatusCode status)
     {
-        using var response = await SendAsync(attemptToken =>
+        Start(instances: 2, (_, attemptToken) =>
         {
             _customer.Cancel();
             attemptToken.ThrowIfCancellationRequested();
-            return new HttpResponseMessage(status);
+            return Refusal(seconds: 20, status);
         });
 
-        Assert.Equal(1, _attempts);
+        using var response = await SendAsync();
+
+        Assert.Single(_attempts);
         Assert.Equal(status, response.StatusCode);
     }
 
-    private static HttpResponseMessage Refusal(HttpStatusCode status, int seconds)
+    private static HttpResponseMessage Refusal(int seconds, HttpStatusCode status = HttpStatusCode.ServiceUnavailable)
         => new(status) { Headers = { RetryAfter = new(TimeSpan.FromSeconds(seconds)) } };
 
-    private async Task<HttpResponseMessage> SendAsync(Func<CancellationToken, HttpResponseMessage> answer, HttpMethod? method = null)
+    private void Start(int instances, Func<int, CancellationToken, HttpResponseMessage> answer)
     {
         var builder = WebApplication.CreateBuilder();
-        builder.Configuration["services:other:http:0"] = "http://127.0.0.1:1";
+        for (var port = 1; port <= instances; port++)
+        {
+            builder.Configuration[$"services:other:http:{port - 1}"] = $"http://127.0.0.1:{port}";
+        }
         builder.Logging.ClearProviders();
         builder.AddServiceDefaults();
-        builder.Services.AddServiceClient("other").ConfigurePrimaryHttpMessageHandler(() => new OtherService(token =>
-        {
-            _attempts++;
-            return answer(token);
-        }));
-        await using var app = builder.Build();
-        using var client = app.Services.GetRequiredService<IHttpClientFactory>().CreateClient("other");
-        using var request = new HttpRequestMessage(method ?? HttpMethod.Put, "/");
-        request.StopRetriesOn(_customer.Token);
-        return await client.SendAsync(request).WaitAsync(Eventually.DefaultBound);
+        builder.Services.AddServiceClient("other").ConfigurePrimaryHttpMessageHandler(() => new OtherService(_attempts, answer));
+        _app = builder.Build();
+        _client = _app.Services.GetRequiredService<IHttpClientFactory>().CreateClient("other");
     }
 
-    private sealed class OtherService(Func<CancellationToken, HttpResponseMessage> answer) : HttpMessageHandler
+    private async Task<HttpResponseMessage> SendAsync(string url = "/", HttpMethod? method = null)
+    {
+        using var request = new HttpRequestMessage(method ?? HttpMethod.Put, url);
+        request.StopRetriesOn(_customer.Token);
+        return await _client.SendAsync(request).WaitAsync(Eventually.DefaultBound);
+    }
+
+    private sealed class OtherService(ConcurrentQueue<Uri> attempts, Func<int, CancellationToken, HttpResponseMessage> answer)
+        : HttpMessageHandler
     {
         protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
-            => Task.FromResult(answer(cancellationToken));
+        {
+            attempts.Enqueue(request.RequestUri!);
+            return Task.FromResult(answer(request.RequestUri!.Port, cancellationToken));
+        }
     }
 }

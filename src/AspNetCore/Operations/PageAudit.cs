@@ -1,4 +1,5 @@
 using System.Security.Claims;
+using System.Text.RegularExpressions;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Authorization.Infrastructure;
@@ -8,7 +9,7 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.AspNetCore.Operations;
 
 /// <summary>Logs each action and each read of application data, and a limited number of refusals. Safe for concurrent use.</summary>
-internal sealed class PageAudit(ILogger logger, TimeProvider clock) : IAuthorizationRequirementData
+internal sealed partial class PageAudit(ILogger logger, TimeProvider clock) : IAuthorizationRequirementData
 {
     private const int MaxTextLength = 300;
 
@@ -61,7 +62,7 @@ internal sealed class PageAudit(ILogger logger, TimeProvider clock) : IAuthoriza
     public void LogRead(HttpContext context)
     {
         // Logs only known parameters, so that padding cannot push them out of the entry.
-        string[] names = ["name", "id", "stream", "group", "state", "search"];
+        string[] names = ["name", "id", "stream", "group", "state", "status", "step", "search"];
         var query = context.Request.Query;
         var selection = names.Where(query.ContainsKey).Select(name => $"{name}={Clean(query[name].ToString())}");
         logger.LogInformation(
@@ -74,8 +75,11 @@ internal sealed class PageAudit(ILogger logger, TimeProvider clock) : IAuthoriza
 
     private static string NameOf(HttpContext context) => Clean(UserOf(context) ?? "A user without a name");
 
-    // Logs no line breaks, so that a crafted text cannot forge a log entry.
-    private static string Clean(string text) => text[..Math.Min(text.Length, MaxTextLength)].ReplaceLineEndings(" ");
+    // A line break could forge a log entry, and an escape sequence could hide one in a terminal.
+    private static string Clean(string text) => ControlCharacter().Replace(text[..Math.Min(text.Length, MaxTextLength)], " ");
+
+    [GeneratedRegex(@"[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]")]
+    private static partial Regex ControlCharacter();
 
     private Task LogIfRefusedAsync(HttpContext context)
     {

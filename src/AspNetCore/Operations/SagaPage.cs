@@ -19,9 +19,9 @@ internal static class SagaPage
     {
         var query = scope.Query;
         var store = Open(scope, query["name"]);
+        scope.LogRead();
         if (query["id"] is [{ } id])
         {
-            scope.LogRead();
             return await DescribeAsync(scope, store, id).ConfigureAwait(false);
         }
 

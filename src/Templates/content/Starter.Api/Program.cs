@@ -46,7 +46,7 @@ app.MapOperatorPage(configure: page =>
 });
 
 // Exactly one buyer gets a seat, however many instances run. The record and the timer are committed together.
-app.MapPost("/seats/{id}/hold", (string id, string buyer, IRedisStore store) =>
+app.MapPost("/seats/{id:maxlength(64)}/hold", (string id, string buyer, IRedisStore store) =>
     store.TransactAsync(async tx =>
     {
         if (await tx.GetAsync<Seat>(id) is not null)
