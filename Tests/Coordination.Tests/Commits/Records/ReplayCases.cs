@@ -255,7 +255,7 @@ public abstract class ReplayCases : TestHosts
         }
     }
 
-    /// <summary>Stores a long history with the first version, and returns the store of the second, which counts each amount twice.</summary>
+    /// <summary>Stores a long history with version 1. Returns the store of version 2, which counts each amount twice.</summary>
     protected async Task<IRedisStore> StartBothVersionsAsync(int count = LongHistory)
     {
         await StartAsync(DeclareFirstVersion);
