@@ -35,13 +35,17 @@ public static class RedisClientBuilderExtensions
     /// connection string names another address than at the start.
     /// </item>
     /// <item>
-    /// <c>consumers</c> is degraded if a consumer group exceeds a limit in the section <c>Consumer:Health</c>.
+    /// <c>consumers</c> is degraded if a consumer group exceeds a limit in the section <c>Consumer:Health</c>, if
+    /// another service has used its name for ten minutes, or if an earlier release has left work in a group that no service runs.
     /// </item>
     /// <item>
     /// <c>jobs</c> is degraded if a recurring job is overdue, stuck, skipped or given up, or a leader service is stuck
     /// or has just failed.
     /// </item>
-    /// <item><c>records</c> is degraded while <see cref="IRecordMigrations"/> lists a migration.</item>
+    /// <item>
+    /// <c>records</c> is degraded while <see cref="IRecordMigrations"/> lists a migration, and after a record type was refused
+    /// because its name belongs to another class.
+    /// </item>
     /// </list>
     /// <para>In a standby region (package AspireRedis.Regions), all of them are healthy.</para>
     /// <para>

@@ -29,7 +29,8 @@ internal sealed class SagaRegistration<T>(RedisCoordinationBuilder redis, SagaBu
         options.Events[GetType()] = _saga.Describe(options.Records[typeof(T)].Partitions).ToEventOptions();
         if (_saga.Steps.Count > 0)
         {
-            options.Handlers.Add(new HandlerRegistration(GetType(), SagaLayout.GroupOf(_saga.Name), CreateRoute));
+            var group = SagaLayout.GroupOf(_saga.Name);
+            options.Handlers.Add(new HandlerRegistration(GetType(), group, CreateRoute) { ReportsStrandedWork = true });
         }
     }
 

@@ -143,7 +143,7 @@ public sealed class InMemoryRedis
         }
 
         var end = clock.GetUtcNow() + period;
-        await CheckMigrationsAsync(cancellationToken).ConfigureAwait(false);
+        await CheckHostsAsync(cancellationToken).ConfigureAwait(false);
         await WaitUntilIdleAsync(cancellationToken).ConfigureAwait(false);
         for (var now = clock.GetUtcNow(); now < end; now = clock.GetUtcNow())
         {
@@ -152,7 +152,7 @@ public sealed class InMemoryRedis
             await WaitUntilIdleAsync(cancellationToken).ConfigureAwait(false);
         }
 
-        await CheckMigrationsAsync(cancellationToken).ConfigureAwait(false);
+        await CheckHostsAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -241,8 +241,8 @@ public sealed class InMemoryRedis
     }
 
     // With Redis, a timer does this. Here, that timer would slow down each test that advances the clock by days.
-    private Task CheckMigrationsAsync(CancellationToken cancellationToken)
-        => Task.WhenAll(State.RunningHosts.Select(host => host.Migrations.CheckAsync(cancellationToken)));
+    private Task CheckHostsAsync(CancellationToken cancellationToken)
+        => Task.WhenAll(State.RunningHosts.Select(host => host.CheckAsync(cancellationToken)));
 
     private void ThrowIfEventsWereLost()
     {

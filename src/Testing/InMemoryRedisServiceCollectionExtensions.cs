@@ -102,6 +102,7 @@ public static class InMemoryRedisServiceCollectionExtensions
             Migrations = root.Migrations,
             Projections = root.Projections,
             JobStore = root.JobStore,
+            Groups = root.GroupWatcher,
         };
     }
 }

@@ -44,6 +44,8 @@ internal sealed class MemoryBackend(
 
     public IConsumerGroups ConsumerGroups { get; } = new MemoryConsumerGroups(state, types.Events);
 
+    public IGroupDirectory GroupDirectory { get; } = new MemoryGroupDirectory(state);
+
     public IDeadLetters DeadLetters { get; } = new MemoryDeadLetters(state, types.Events);
 
     public Task<ConsumerGroupStatus?> SampleGroupAsync(EventStream stream, string group, CancellationToken cancellationToken)

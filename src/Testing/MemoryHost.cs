@@ -14,16 +14,23 @@ internal sealed class MemoryHost(MemoryState state, IRecurringJobs jobs) : IHost
 
     public required JobStore JobStore { get; init; }
 
+    public required GroupWatcher Groups { get; init; }
+
     public bool HasStopped { get; private set; }
 
-    public Task StartAsync(CancellationToken cancellationToken)
+    public async Task StartAsync(CancellationToken cancellationToken)
     {
         state.Change(() => state.Hosts.Add(this));
+        await Task.WhenAll(state.RunningHosts.Select(host => host.Groups.CheckAsync(cancellationToken))).ConfigureAwait(false);
 
         // This stores the jobs. Otherwise, a test could advance its clock first, and the jobs would miss their
         // occurrences.
-        return jobs.ListAsync(cancellationToken);
+        await jobs.ListAsync(cancellationToken).ConfigureAwait(false);
     }
+
+    /// <summary>Checks the migrations and the consumer groups.</summary>
+    public Task CheckAsync(CancellationToken cancellationToken)
+        => Task.WhenAll(Migrations.CheckAsync(cancellationToken), Groups.CheckAsync(cancellationToken));
 
     public Task StopAsync(CancellationToken cancellationToken)
     {

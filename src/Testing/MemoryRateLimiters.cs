@@ -21,7 +21,7 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
         ArgumentNullException.ThrowIfNull(partition);
         limit.Validate();
 
-        var key = RedisRateLimiters.KeyOf(limit.Policy, partition);
+        var key = RedisRateLimiters.KeyOf(limit.Policy, partition, limit.Service);
         return new Limiter(new LimitPartition(limit with { LocalShare = 1 }, key, () => s_available, _locals, TimeProvider.System));
     }
 

@@ -67,6 +67,9 @@ internal sealed class MemoryState
     /// </summary>
     public HashSet<EventTypes> Publishers { get; } = [];
 
+    /// <summary>Gets the consumer groups that each service has run.</summary>
+    public HashSet<(string Service, KnownGroup Group)> KnownGroups { get; } = [];
+
     public List<MemoryHost> Hosts { get; } = [];
 
     public List<MemoryHost> RunningHosts => Read(() => Hosts.FindAll(host => !host.HasStopped));

@@ -154,6 +154,6 @@ public sealed class RateLimitTests(LimitedShopFixture fixture) : IClassFixture<L
     private async Task<string> KeyOfAsync(string address)
     {
         var hash = await _shop.OrdersInstance.Get<Pseudonyms>().OfAsync(address, CancellationToken.None);
-        return $"ratelimit:orders:{{{hash}}}:token-bucket";
+        return $"ratelimit:orders:Orders.Api:{{{hash}}}:token-bucket";
     }
 }

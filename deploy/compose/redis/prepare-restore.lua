@@ -52,7 +52,7 @@ each_key('*:schedule', 'zset', function(schedule)
 end)
 
 -- The write permits of the regions and the reports of the instances describe a deployment that no longer exists.
-for _, pattern in ipairs({ 'redis:region', 'redis:region:*', 'redis:{instances}*' }) do
+for _, pattern in ipairs({ 'redis:region', 'redis:region:*', 'redis:{instances}', 'redis:{instances}:*' }) do
   for _, key in ipairs(redis.call('KEYS', pattern)) do redis.call('DEL', key) end
 end
 

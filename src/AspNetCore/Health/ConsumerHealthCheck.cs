@@ -15,7 +15,8 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
         var found = await Task.WhenAll(queries).ConfigureAwait(false);
         var problems = found.SelectMany(ofGroup => ofGroup);
         var forgottenGroups = root.Maintenance?.Problems ?? [];
-        return DeploymentHealthCheck.ResultOf([.. root.Consumers.Failures, .. problems, .. forgottenGroups, .. FindStuckChannels()]);
+        return DeploymentHealthCheck.ResultOf(
+            [.. root.Consumers.Failures, .. root.GroupWatcher.Problems, .. problems, .. forgottenGroups, .. FindStuckChannels()]);
     }
 
     private IEnumerable<string> FindStuckChannels()

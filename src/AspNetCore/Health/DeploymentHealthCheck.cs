@@ -100,7 +100,8 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
         "consumers" => await new ConsumerHealthCheck(root, Get<ConsumerHealthOptions>()).CheckAsync(deadline).ConfigureAwait(false),
         "sagas" => await new SagaHealthCheck(root.Store, root.Clock).CheckAsync(deadline).ConfigureAwait(false),
         "jobs" => ResultOf(root.JobService.Problems),
-        "records" => ResultOf(root.MigrationsAndBuilds.Unfinished.Select(migration => migration.Description)),
+        "records" => ResultOf(
+            root.Types.Records.Refusals.Concat(root.MigrationsAndBuilds.Unfinished.Select(migration => migration.Description))),
         _ => throw new UnreachableException(),
     };
 

@@ -21,8 +21,8 @@ public static class RateLimitPolicyExtensions
     /// <summary>
     /// Adds a rate limiting policy for each section in <c>RateLimits</c>. A section contains the settings of a
     /// <see cref="TokenBucketLimit"/>, and its name is the policy name for <c>RequireRateLimiting</c>. All instances of
-    /// the service share the limits. Each signed-in user has a separate limit. For anonymous callers, each IP address
-    /// has one.
+    /// the service share the limits, but a service with another application name has its own. Each signed-in user has a
+    /// separate limit. For anonymous callers, each IP address has one.
     /// </summary>
     /// <remarks>
     /// The application also needs <c>AddRedisCoordination</c>, and <c>UseRateLimiter</c> after
@@ -52,7 +52,7 @@ public static class RateLimitPolicyExtensions
         {
             if (policy.GetChildren().Any())
             {
-                AddPolicy(builder.Services, policy, isEnabled, context => CallerOf(context, hashAddress));
+                AddPolicy(builder, policy, isEnabled, context => CallerOf(context, hashAddress));
             }
         }
 
@@ -74,7 +74,7 @@ public static class RateLimitPolicyExtensions
     }
 
     private static void AddPolicy(
-        IServiceCollection services,
+        IHostApplicationBuilder builder,
         IConfigurationSection section,
         bool isEnabled,
         Func<HttpContext, string> callerOf)
@@ -82,12 +82,13 @@ public static class RateLimitPolicyExtensions
         var limit = new TokenBucketLimit
         {
             Policy = section.Key,
+            Service = builder.Environment.ApplicationName,
             TokenLimit = 0,
             TokensPerPeriod = 0,
         };
         section.Bind(limit);
 
-        services.AddOptions<RateLimiterOptions>().Configure<IRateLimiters>((options, limiters) =>
+        builder.Services.AddOptions<RateLimiterOptions>().Configure<IRateLimiters>((options, limiters) =>
         {
             Validate(limit, section.Path, limiters);
             if (isEnabled)

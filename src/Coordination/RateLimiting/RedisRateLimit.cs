@@ -33,6 +33,9 @@ public abstract record RedisRateLimit
     /// </summary>
     public int QueueLimit { get; init; }
 
+    /// <summary>Gets the service to which the limit belongs; null if all services share it.</summary>
+    internal string? Service { get; init; }
+
     /// <summary>Gets the maximum time that a caller waits in the queue. Default 30 s.</summary>
     internal TimeSpan QueueTimeout { get; init; } = TimeSpan.FromSeconds(30);
 

@@ -48,7 +48,7 @@ internal sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
         ArgumentNullException.ThrowIfNull(partition);
         ObjectDisposedException.ThrowIf(_disposed, this);
         limit.Validate();
-        var key = KeyOf(limit.Policy, partition);
+        var key = KeyOf(limit.Policy, partition, limit.Service);
         var limited = new LimitPartition(limit, key, () => AvailabilityOf(key), _locals, _clock);
         if (limit is TimedRateLimit timed)
         {
@@ -80,20 +80,22 @@ internal sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns the key prefix of a partition, <c>ratelimit:POLICY:{PARTITION}</c>. Customers may choose partition
-    /// names. A name that is long or has unusual characters is therefore replaced by <c>~</c> and its SHA-256 hash.
+    /// Returns the key prefix of a partition, <c>ratelimit:POLICY:{PARTITION}</c> or <c>ratelimit:POLICY:SERVICE:{PARTITION}</c>.
+    /// Customers may choose partition names. A name that is long or has unusual characters is therefore replaced by <c>~</c> and
+    /// its SHA-256 hash.
     /// </summary>
-    internal static string KeyOf(string policy, string partition)
+    internal static string KeyOf(string policy, string partition, string? service = null)
     {
+        var prefix = service is null ? $"ratelimit:{policy}" : $"ratelimit:{policy}:{Uri.EscapeDataString(service)}";
         var isPlain = partition.Length is > 0 and <= MaxPlainPartition
             && partition.All(c => char.IsAsciiLetterOrDigit(c) || "-_.:@%/+=".Contains(c, StringComparison.Ordinal));
         if (isPlain)
         {
-            return $"ratelimit:{policy}:{{{partition}}}";
+            return $"{prefix}:{{{partition}}}";
         }
 
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes(partition));
-        return $"ratelimit:{policy}:{{~{Convert.ToHexStringLower(hash)}}}";
+        return $"{prefix}:{{~{Convert.ToHexStringLower(hash)}}}";
     }
 
     private RedisAvailability AvailabilityOf(RedisKey key)

@@ -78,6 +78,15 @@ internal sealed class DeploymentRoot
         Projections = new ProjectionService(Store, backend.ConsumerGroups, backend.Region, Logger<ProjectionService>());
         Store.Projections = Projections;
         MigrationsAndBuilds = new MigrationsAndBuilds(Migrations, Projections);
+        GroupWatcher = new GroupWatcher(
+            Migrations.DescribeInstance().Service,
+            types.Options.Handlers,
+            types.Events,
+            backend.GroupDirectory,
+            backend.SampleGroupAsync,
+            backend.Region,
+            Clock,
+            Logger<GroupWatcher>());
     }
 
     public DeploymentId Id { get; }
@@ -91,6 +100,8 @@ internal sealed class DeploymentRoot
     public RedisStore Store { get; }
 
     public ConsumerGroupService Consumers => _consumers.Value;
+
+    public GroupWatcher GroupWatcher { get; }
 
     public JobStore JobStore { get; }
 
@@ -125,6 +136,7 @@ internal sealed class DeploymentRoot
             Maintenance,
             new BareNameMonitor(deployment, Types.Events, Clock, Logger<BareNameMonitor>()),
             new IndexSweeper(deployment, Store, Logger<IndexSweeper>()),
+            GroupWatcher,
             Migrations,
         ];
     }
@@ -146,6 +158,7 @@ internal sealed class DeploymentRoot
         Types.Events,
         Store.Extensions,
         Consumers,
+        GroupWatcher,
         JobService,
         Migrations,
         MigrationsAndBuilds,

@@ -29,6 +29,8 @@ internal interface IBackend
 
     IConsumerGroups ConsumerGroups { get; }
 
+    IGroupDirectory GroupDirectory { get; }
+
     IDeadLetters DeadLetters { get; }
 
     /// <summary>Returns the running instances of all services; null while some may be missing.</summary>

@@ -52,7 +52,12 @@ public sealed class RedisAccessRules
         ArgumentException.ThrowIfNullOrWhiteSpace(user);
         var keys = new UserKeys(user);
         User = user;
-        _grants = [("+get +set", $"~{keys.ReceiptPrefix}*"), ("+hget +hset +hdel +hgetall", $"~{keys.Reports}")];
+        _grants =
+        [
+            ("+get +set", $"~{keys.ReceiptPrefix}*"),
+            ("+hget +hset +hdel +hgetall", $"~{keys.Reports}"),
+            ("+hvals +hset +hdel", $"~{keys.GroupsPrefix}*"),
+        ];
     }
 
     private RedisAccessRules(string user, (string, string)[] grants)

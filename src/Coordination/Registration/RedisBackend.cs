@@ -27,6 +27,9 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
         _semaphores = new SemaphoreProvider(deployment, clock, loggers.CreateSafeLogger<SemaphoreProvider>());
         _rateLimiters = new RedisRateLimiters(deployment, clock, loggers.CreateSafeLogger<RedisRateLimiters>());
 
+        var channels = new RedisChannels(deployment, types.Channels, clock, loggers.CreateSafeLogger<RedisChannels>());
+        types.Channels.OnFirstUse(channels.WarnIfSharedWithOtherDatabases);
+
         Deployment = deployment;
         Durability = new DefaultDurability(deployment, types.Options.Durability);
         Instances = new InstanceReports(deployment);
@@ -35,10 +38,11 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
         JobClock = new RedisJobClock(deployment);
         LeaseInspector = new LeaseInspector(deployment, Instances.CountWaitersAsync);
         Inspector = new DeploymentInspector(deployment);
-        Channels = new RedisChannels(deployment, types.Channels, clock, loggers.CreateSafeLogger<RedisChannels>());
+        Channels = channels;
         Commands = new RedisCommands(deployment, Writer, Durability, _leases);
         GroupMonitor = new GroupMonitor(deployment, loggers.CreateSafeLogger<GroupMonitor>());
         ConsumerGroups = CreateConsumerGroups(types.Events);
+        GroupDirectory = new RedisGroupDirectory(deployment, Instances);
         DeadLetters = CreateDeadLetters(types.Events);
     }
 
@@ -79,6 +83,8 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
     public IChannels Channels { get; }
 
     public IConsumerGroups ConsumerGroups { get; }
+
+    public IGroupDirectory GroupDirectory { get; }
 
     public IDeadLetters DeadLetters { get; }
 

@@ -83,7 +83,7 @@ public sealed class RedisCoordinationBuilder
     /// </typeparam>
     /// <param name="group">
     /// The name of the consumer group. Each group gets every event, and its instances share the work. A group can have
-    /// one handler for each event type; a second one makes the host's start fail.
+    /// one handler for each event type; a second one makes the host's start fail. Each service needs its own group names.
     /// </param>
     /// <param name="configure">Configures the group, for all its event types; null for the defaults.</param>
     public RedisCoordinationBuilder AddHandler<TEvent, THandler>(
@@ -253,7 +253,8 @@ public sealed class RedisCoordinationBuilder
             ConfigureGroup(handler.Group, configure);
         }
 
-        return Configure(options => options.Handlers.Add(handler));
+        var ofApplication = handler with { Assembly = typeof(THandler).Assembly.GetName().Name, ReportsStrandedWork = true };
+        return Configure(options => options.Handlers.Add(ofApplication));
     }
 
     /// <summary>Reserves the name of a leader service or a job, and lets its constructor request the lease.</summary>

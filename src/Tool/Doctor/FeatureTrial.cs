@@ -83,8 +83,12 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
             .Record<Counter>(record => record.Name($"{_name}-counter"))
             .ConfigureEvent<TrialEvent>(events => events.Stream = _name)
             .ConfigureChannel<TrialMessage>(channel => channel.Name = _name)
-            .AddHandler<TrialEvent, FeatureTrial>(_name);
+            .AddHandler<TrialEvent, FeatureTrial>(_name)
+            .Configure(LeaveNoListOfGroups);
         return builder.Build();
+
+        static void LeaveNoListOfGroups(RedisCoordinationOptions options)
+            => options.Handlers[0] = options.Handlers[0] with { ReportsStrandedWork = false };
     }
 
     private T Get<T>()

@@ -10,7 +10,7 @@ namespace AspireRedis.Coordination;
 /// </summary>
 /// <param name="name">The name of the stream or record type.</param>
 /// <param name="partitions">The partitions; null for the default partition.</param>
-/// <param name="type">The class whose name is stored with the partitions; null if there is none.</param>
+/// <param name="type">The class whose name and assembly are stored with the partitions; null if there is none.</param>
 /// <param name="isNamed">true if the application has chosen the name, so that other classes may share it.</param>
 internal sealed class PartitionLayout(string name, Partitions? partitions, Type? type = null, bool isNamed = false)
 {
@@ -20,8 +20,12 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     private static readonly RedisScript s_storeScript
         = RedisScript.Load<PartitionLayout>("store-partitions", repeatable: true);
 
+    // Two services can have classes with the same full name, for example if neither has a namespace.
+    private readonly string? _owner = type is null ? null : $"{type} in the assembly {type.Assembly.GetName().Name}";
+
     private long _nextCheck;
     private volatile bool _isStored;
+    private volatile string? _refusal;
 
     /// <summary>Gets the hash tags of the partitions, ordered by number.</summary>
     public IReadOnlyList<string> Tags { get; }
@@ -36,8 +40,11 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     public string Remedy { get; init; }
         = "Configure the same partitions in every service. To change them, use a new name.";
 
-    /// <summary>Gets the text that Redis stores: the description, and the name of the class if there is one.</summary>
-    public string Text => type is null ? Description : $"{Description}\t{type}";
+    /// <summary>Gets the text that Redis stores: the description, and the class if there is one.</summary>
+    public string Text => _owner is null ? Description : $"{Description}\t{_owner}";
+
+    /// <summary>Gets the error if the last comparison found that the name belongs to another class; otherwise, null.</summary>
+    public string? Refusal => _refusal;
 
     public Partitions? Partitions => partitions;
 
@@ -121,16 +128,16 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     {
         if (stored is null)
         {
+            _refusal = null;
             return;
         }
 
         var parts = stored.Split('\t');
-        if (type is not null && !isNamed && parts is [_, var owner] && owner != type.ToString())
+        var refusal = FindRefusal(parts.ElementAtOrDefault(1));
+        _refusal = refusal;
+        if (refusal is not null)
         {
-            throw new InvalidOperationException(
-                $"'{name}' belongs to the class {owner} in Redis, but this process uses it for {type}. "
-                + "Configure a Name: another one for separate data, "
-                + "or the same one if the class has moved or shares the data.");
+            throw new InvalidOperationException(refusal);
         }
 
         if (parts[0] != Description)
@@ -154,6 +161,18 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
             database => database.StringGetAsync(Key, CommandFlags.DemandMaster),
             repeatable: true,
             cancellationToken).ConfigureAwait(false);
+    }
+
+    private string? FindRefusal(string? storedOwner)
+    {
+        if (isNamed || _owner is null || storedOwner is null || storedOwner == _owner)
+        {
+            return null;
+        }
+
+        return $"'{name}' belongs to the class {storedOwner}, but this process uses it for {_owner}. "
+            + "Configure a Name with Record<T>: another one for separate data, "
+            + $"or '{name}' if the class has moved or shares the data.";
     }
 
     private async Task RecheckAsync(RedisDeployment deployment, bool store)

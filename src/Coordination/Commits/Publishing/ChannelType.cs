@@ -42,8 +42,21 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, RedisChannelOptions
 {
     private readonly ConcurrentDictionary<Type, ChannelType> _types = new();
     private readonly ConcurrentDictionary<string, Type> _names = new(StringComparer.Ordinal);
+    private Action? _onFirstUse;
 
     public IEnumerable<ChannelType> All => _types.Values;
+
+    /// <summary>Runs an action once: now if the application has configured a channel, and otherwise when it first uses one.</summary>
+    public void OnFirstUse(Action action)
+    {
+        if (configured.Count > 0)
+        {
+            action();
+            return;
+        }
+
+        _onFirstUse = action;
+    }
 
     /// <exception cref="InvalidOperationException">The type has no valid and unique name.</exception>
     public ChannelType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);
@@ -59,6 +72,7 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, RedisChannelOptions
             throw TypeName.Clash(name, owner, type);
         }
 
+        Interlocked.Exchange(ref _onFirstUse, null)?.Invoke();
         return new ChannelType(name, options.Capacity, json.GetTypeInfo(type));
     }
 }

@@ -10,6 +10,7 @@ internal sealed class EventTypes
     private readonly Lock _lock = new();
     private readonly ConcurrentDictionary<Type, EventType> _types = new();
     private readonly ConcurrentDictionary<string, EventStream> _streams = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, EventStream> _formerStreams = new(StringComparer.Ordinal);
     private readonly IReadOnlyDictionary<Type, EventOptions> _configured;
     private readonly HashSet<Type> _handled;
     private readonly JsonSerializerOptions _json;
@@ -81,7 +82,15 @@ internal sealed class EventTypes
     public EventStream StreamOf(string stream)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(stream);
-        return _streams.GetValueOrDefault(stream) ?? new EventStream(stream, null);
+        return _streams.GetValueOrDefault(stream) ?? _formerStreams.GetValueOrDefault(stream) ?? new EventStream(stream, null);
+    }
+
+    /// <summary>Adds a stream that an earlier release has used, so that its groups can be inspected and deleted.</summary>
+    /// <returns>The stream that this instance uses for the name.</returns>
+    public EventStream AddFormerStream(EventStream stream)
+    {
+        _formerStreams.TryAdd(stream.Name, stream);
+        return StreamOf(stream.Name);
     }
 
     /// <summary>Returns a copy without event types that also contains the streams of other instances.</summary>

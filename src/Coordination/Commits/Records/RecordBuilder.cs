@@ -11,8 +11,8 @@ public sealed partial class RecordBuilder<T>
 
     /// <summary>Sets the name with which the Redis keys start. The default is the type's name in kebab case.</summary>
     /// <remarks>
-    /// A default name belongs to the first class that writes to it. Set the name before you rename that class or change its namespace,
-    /// or to share the records with a class of another service.
+    /// A default name belongs to the first class that writes to it. Set the name before you rename that class, or change its
+    /// namespace or assembly. Also set it to share the records with a class of another service.
     /// </remarks>
     /// <param name="name">The name, without braces.</param>
     /// <exception cref="ArgumentException">The name is empty.</exception>

@@ -15,4 +15,10 @@ internal sealed record UserKeys(string User)
 
     /// <summary>Gets the hash with the reports of the user's instances.</summary>
     public string Reports => $"{Reporters}:{_escaped}";
+
+    /// <summary>Gets the prefix of the hashes that list the consumer groups of the user's services.</summary>
+    public string GroupsPrefix => $"{Reporters}-groups:{_escaped}:";
+
+    /// <summary>Returns the hash with the consumer groups that any release of a service has run.</summary>
+    public string GroupsOf(string service) => GroupsPrefix + service;
 }

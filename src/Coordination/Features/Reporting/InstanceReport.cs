@@ -23,6 +23,9 @@ internal sealed record InstanceReport(
     /// <summary>Gets the waiters for locks. Most of them wait inside the instance, where Redis cannot see them.</summary>
     public LockContention[]? Locks { get; init; }
 
+    /// <summary>Gets the assemblies of the application's handlers in each group.</summary>
+    public HandlerReport[]? Handlers { get; init; }
+
     /// <summary>Gets the time at which Redis stored the report, by the server's clock.</summary>
     public DateTimeOffset? At { get; init; }
 
@@ -32,6 +35,10 @@ internal sealed record InstanceReport(
     /// <summary>Gets a value indicating whether the instance has recently ended in its first seconds, without a shutdown.</summary>
     [JsonIgnore]
     public bool HasCrashedEarly { get; init; }
+
+    /// <summary>Gets a value indicating whether the report is younger than <see cref="InstanceReports.MaxAge"/>.</summary>
+    [JsonIgnore]
+    public bool IsRecent { get; init; }
 
     /// <summary>Gets the key of the hash from which the report was read.</summary>
     [JsonIgnore]
@@ -50,6 +57,7 @@ internal sealed record InstanceReport(
         return Streams.All(stream => IsName(stream?.Name))
             && Extensions.All(extension => IsName(extension?.Name) && extension.Steps.All(IsName))
             && Groups.All(group => group is not null)
+            && (Handlers ?? []).All(handler => handler is not null)
             && Jobs.All(job => IsName(job?.Name))
             && RecordChanges.Values.All(changes => changes?.All(change => change is not null) == true)
             && Migrations.All(migration => migration?.BlockingRecords?.All(record => record is not null) == true)
@@ -80,6 +88,8 @@ internal sealed record StreamReport(string Name, Partitions? Partitions, bool Us
     public EventStream ToStream() => new(Name, Partitions, UsesNameAsKey);
 }
 
+internal sealed record HandlerReport(ConsumerGroupRegistration Group, string Assembly);
+
 /// <summary>The options that another instance needs to change a job.</summary>
 internal sealed record JobReport(string Name, TimeSpan OverdueAfter, bool FreesMemory);
 
@@ -87,4 +97,5 @@ internal sealed record FailedCheck(string Name, string? Description, bool IsUnhe
 
 [JsonSourceGenerationOptions(RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
 [JsonSerializable(typeof(InstanceReport))]
+[JsonSerializable(typeof(KnownGroup))]
 internal sealed partial class ReportJson : JsonSerializerContext;

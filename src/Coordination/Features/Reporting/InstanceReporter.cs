@@ -18,6 +18,7 @@ internal sealed class InstanceReporter(
     EventTypes events,
     IReadOnlyList<IStoreExtension> extensions,
     ConsumerGroupService consumers,
+    GroupWatcher groups,
     JobService jobs,
     RecordMigrations migrations,
     MigrationsAndBuilds progress,
@@ -42,7 +43,8 @@ internal sealed class InstanceReporter(
 
     public InstanceReport Describe()
     {
-        var streamReports = events.Streams.Select(StreamReport.Of);
+        var streamReports = events.Streams.Select(StreamReport.Of).UnionBy(groups.StrandedStreams, stream => stream.Name);
+        var handlers = groups.OwnGroups.SelectMany(own => own.Assemblies, (own, assembly) => new HandlerReport(own.Group, assembly));
         var jobReports = jobs.Monitors
             .Select(monitor => monitor.Job)
             .Where(job => !migrations.IsIdleJob(job))
@@ -61,6 +63,7 @@ internal sealed class InstanceReporter(
             Migrations: progress.Unfinished,
             FailedChecks: _failedChecks)
         {
+            Handlers = [.. handlers],
             Uptime = _startBeganAt is { } began ? clock.GetElapsedTime(began) : null,
 
             // The name of a lock can contain personal data, and all services can read the reports.
@@ -136,7 +139,7 @@ internal sealed class InstanceReporter(
             return await probe(cancellationToken).ConfigureAwait(false);
         }
 
-        var problems = consumers.Failures.Union(jobs.Problems);
+        var problems = consumers.Failures.Union(groups.Problems).Union(jobs.Problems);
         return [.. problems.Select(problem => new FailedCheck("background work", problem))];
     }
 

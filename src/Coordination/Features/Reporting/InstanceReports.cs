@@ -29,15 +29,21 @@ internal sealed class InstanceReports(RedisDeployment deployment)
     public string OwnIdPrefix { get; } = Guid.NewGuid().ToString("N");
 
     /// <summary>Returns the running instances; null if the list may be incomplete.</summary>
+    public async Task<List<InstanceReport>?> ListRunningAsync(CancellationToken cancellationToken)
+    {
+        var reports = await ReadAllAsync(cancellationToken).ConfigureAwait(false);
+        return IsComplete(reports) ? reports.FindAll(report => report.IsRunning) : null;
+    }
+
+    /// <summary>Returns true if each running instance has a current report.</summary>
     /// <remarks>
     /// After an outage or a data loss, the report of a running instance can be stale or missing. The list is therefore trusted
     /// only if this instance's own reports are uninterrupted, which shows that the others have had time to report too.
     /// </remarks>
-    public async Task<List<InstanceReport>?> ListRunningAsync(CancellationToken cancellationToken)
+    public bool IsComplete(List<InstanceReport> reports)
     {
-        var reports = await ReadAllAsync(cancellationToken).ConfigureAwait(false);
         var own = reports.Find(report => report.Id.StartsWith(OwnIdPrefix, StringComparison.Ordinal));
-        return own is { IsUninterrupted: true } ? reports.FindAll(report => report.IsRunning) : null;
+        return own is { IsUninterrupted: true };
     }
 
     /// <summary>Returns the number of running instances of a group.</summary>
@@ -159,7 +165,7 @@ internal sealed class InstanceReports(RedisDeployment deployment)
                 return null;
             }
 
-            return report with { At = at, Key = key, IsUninterrupted = isUninterrupted };
+            return report with { At = at, Key = key, IsRecent = now - at < MaxAge, IsUninterrupted = isUninterrupted };
         }
         catch (Exception e) when (e is JsonException or FormatException or OverflowException or ArgumentException)
         {

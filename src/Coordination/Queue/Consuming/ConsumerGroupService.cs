@@ -8,7 +8,17 @@ namespace AspireRedis.Coordination;
 
 /// <summary>A handler that the application has added.</summary>
 internal sealed record HandlerRegistration(
-    Type Event, string Group, Func<EventType, IServiceScopeFactory, EventRoute> CreateRoute);
+    Type Event, string Group, Func<EventType, IServiceScopeFactory, EventRoute> CreateRoute)
+{
+    /// <summary>
+    /// Gets the simple name of the assembly with the application's handler. It is null for the library's own handlers, whose groups
+    /// any service may run.
+    /// </summary>
+    public string? Assembly { get; init; }
+
+    /// <summary>Gets a value indicating whether a later release reports the work that it leaves in the group.</summary>
+    public bool ReportsStrandedWork { get; init; }
+}
 
 /// <summary>A consumer group that an instance runs.</summary>
 internal sealed record ConsumerGroupRegistration(string Stream, string Group);

@@ -1,0 +1,349 @@
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination.Tests.Features.Reporting;
+
+/// <summary>Tests the names that two services, or two releases of a service, share by accident.</summary>
+public abstract class TwoServicesCases : TestHosts
+{
+    protected const string OldStream = "events:invoice-due";
+
+    protected static readonly TimeSpan OverAMinute = TimeSpan.FromSeconds(61);
+
+    private string _nextService = "";
+
+    protected List<IHost> Running { get; } = [];
+
+    [Fact]
+    public async Task Record_class_with_the_same_full_name_in_another_assembly_is_refused()
+    {
+        var api = await DeployAsync("Api");
+        var billing = await DeployAsync("Billing");
+        var rentalOfApi = OtherAssembly.Declare<RentalBase>("Api", "Rental");
+        await SetRentalAsync(api, rentalOfApi, "Riding");
+
+        var refusal = await Assert.ThrowsAsync<InvalidOperationException>(
+            () => SetRentalAsync(billing, OtherAssembly.Declare<RentalBase>("Billing", "Rental"), "Unpaid"));
+
+        Assert.Contains("belongs to the class Rental in the assembly Api", refusal.Message, StringComparison.Ordinal);
+        Assert.Equal("Riding", await (Task<string>)OtherAssembly.Call(ReadStatusAsync<RentalBase>, rentalOfApi, api)!);
+        var health = await HealthAsync(billing, "records");
+        Assert.Equal((HealthStatus.Degraded, refusal.Message), (health.Status, health.Description));
+        Assert.Equal(HealthStatus.Healthy, (await HealthAsync(api, "records")).Status);
+    }
+
+    [Fact]
+    public async Task Record_class_stays_usable_in_a_new_version_of_its_assembly()
+    {
+        var old = await DeployAsync("Api");
+        await SetRentalAsync(old, OtherAssembly.Declare<RentalBase>("Api, Version=1.0.0.0", "Rental"), "Riding");
+        var next = await DeployAsync("Api");
+        var rental = OtherAssembly.Declare<RentalBase>("Api, Version=2.0.0.0", "Rental");
+
+        Assert.Equal("Riding", await (Task<string>)OtherAssembly.Call(ReadStatusAsync<RentalBase>, rental, next)!);
+    }
+
+    [Fact]
+    public async Task Services_that_share_a_group_warn_at_once_and_degrade_after_ten_minutes()
+    {
+        var api = await DeployAsync("Api", redis => AddHandlerFrom("Api", redis, "returns"));
+        var billing = await DeployAsync("Billing", redis => AddHandlerFrom("Billing", redis, "returns"));
+
+        await PassAsync(TimeSpan.Zero);
+        var warning = Assert.Single(WarningsOf(api));
+        Assert.StartsWith(
+            $"The services Api (handlers in Api) and Billing (handlers in Billing) both run the group 'returns' of {OldStream}",
+            warning,
+            StringComparison.Ordinal);
+
+        await PassAsync(TimeSpan.FromMinutes(9));
+        await AssertHealthyAsync(api, billing);
+
+        await PassAsync(OverAMinute);
+        await AssertDegradedAsync(api, warning);
+        await AssertDegradedAsync(billing, warning);
+        Assert.Equal([warning], WarningsOf(api));
+        Assert.Equal([warning], WarningsOf(billing));
+
+        await StopAsync(billing);
+        await PassAsync(TimeSpan.Zero);
+        await AssertHealthyAsync(api);
+    }
+
+    [Fact]
+    public async Task Services_may_share_a_handler_a_job_and_a_saga_or_use_their_own_groups()
+    {
+        var api = await DeployAsync("Api", redis => AddWork(redis, "Api"));
+        var billing = await DeployAsync("Billing", redis => AddWork(redis, "Billing"));
+
+        await PassAsync(TimeSpan.FromMinutes(11));
+
+        AssertNoAlarm(api, billing);
+
+        static void AddWork(RedisCoordinationBuilder redis, string service)
+        {
+            AddHandlerFrom(service, redis, group: service);
+            AddHandlerFrom("Shared", redis, "audit");
+            redis.AddRecurringJob<Handler>("report", "0 0 29 2 *");
+            redis.AddSaga<Trip>(saga => saga.Step<Book>("book"));
+        }
+    }
+
+    [Fact]
+    public async Task Release_that_adds_a_handler_from_another_assembly_is_no_clash()
+    {
+        var old = await DeployAsync("Api", redis => AddHandlerFrom("Module", redis, "billing"));
+        var next = await DeployAsync("Api", redis =>
+        {
+            AddHandlerFrom("Module", redis, "billing");
+            redis.ConfigureEvent<PaymentDue>(events => events.Stream = OldStream).AddHandler<PaymentDue, Idle<PaymentDue>>("billing");
+        });
+
+        await PassAsync(TimeSpan.FromMinutes(11));
+
+        AssertNoAlarm(old, next);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Work_of_a_renamed_event_is_reported_until_it_is_handled(bool isTimer)
+    {
+        await StrandAsync(Handle<InvoiceDue>, isTimer);
+        var next = await DeployAsync("Billing", Handle<PaymentDue>);
+        await PassAsync(TimeSpan.FromSeconds(20));
+        AssertNoAlarm(next);
+
+        await PassAsync(OverAMinute);
+        await PassAsync(OverAMinute);
+        var warning = Assert.Single(WarningsOf(next));
+        Assert.StartsWith($"The group 'billing' of {OldStream} has waiting events or overdue timers", warning, StringComparison.Ordinal);
+        await AssertDegradedAsync(next, warning);
+
+        var rollback = await DeployAsync("Billing", Handle<InvoiceDue>);
+        await Eventually.TrueAsync(
+            async () => await GroupsOf(next).DescribeAsync(OldStream, "billing") is { Lag: 0, Pending: 0 }, "the work is handled");
+        await PassAsync(TimeSpan.Zero);
+        await AssertHealthyAsync(next);
+
+        await StopAsync(rollback);
+        await PassAsync(OverAMinute);
+        await AssertHealthyAsync(next);
+    }
+
+    [Fact]
+    public async Task Stranded_group_of_a_partitioned_stream_is_reported_until_it_is_deleted()
+    {
+        await StrandAsync(redis =>
+        {
+            redis.Partition("invoices", 4).Event<InvoiceDue>(due => due.Id);
+            Handle<InvoiceDue>(redis);
+        });
+        var next = await DeployAsync("Billing");
+        await PassAsync(OverAMinute);
+        await AssertDegradedAsync(next, OldStream);
+
+        Assert.True(await GroupsOf(next).DeleteAsync(OldStream, "billing"));
+
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                await PassAsync(TimeSpan.Zero);
+                await AssertHealthyAsync(next);
+            },
+            "the health recovers");
+        Assert.Empty(await next.Services.Deployment().Backend.GroupDirectory.ListKnownAsync("Billing", default));
+    }
+
+    [Fact]
+    public async Task Group_that_has_moved_to_another_service_is_not_stranded()
+    {
+        await StrandAsync(Handle<InvoiceDue>);
+        var next = await DeployAsync("Billing");
+        await GroupsOf(next).PauseAsync(OldStream, "billing");
+        await DeployAsync("Invoices", Handle<InvoiceDue>);
+
+        await PassAsync(OverAMinute);
+
+        AssertNoAlarm(next);
+    }
+
+    [Fact]
+    public async Task Service_does_not_report_the_group_of_another_service()
+    {
+        await StrandAsync(Handle<InvoiceDue>);
+        var other = await DeployAsync("Api", Handle<PaymentDue>);
+
+        await PassAsync(OverAMinute);
+
+        AssertNoAlarm(other);
+    }
+
+    [Fact]
+    public async Task Removed_saga_is_reported_but_a_removed_job_or_projection_is_not()
+    {
+        var old = await DeployAsync("Trips", redis => redis
+            .AddSaga<Trip>(saga => saga.Step<Book>("book"))
+            .Record<Invoice>(record => record.StartsWith<InvoiceDue>(due => new Invoice(due.Id)))
+            .Record<InvoiceRow>(record => record
+                .Projects<Invoice>(new InvoiceRow(IsDue: false), invoice => invoice.On<InvoiceDue>((_, _) => new InvoiceRow(IsDue: true))))
+            .AddRecurringJob<Handler>("report", "0 0 29 2 *"));
+        await RetireAsync(old);
+        await old.Store().WriteAsync(tx => tx.Start("7", new Trip("Rome")));
+        await old.Store().TransactAsync(tx => tx.AppendAsync<Invoice>("7", new InvoiceDue("7")));
+        Assert.True(await old.Services.GetRequiredService<IRecurringJobs>().RunNowAsync("report"));
+        var next = await DeployAsync("Trips");
+
+        await PassAsync(OverAMinute);
+
+        Assert.Contains("'saga-trip' of saga:trip", Assert.Single(WarningsOf(next)), StringComparison.Ordinal);
+    }
+
+    protected static void Handle<TEvent>(RedisCoordinationBuilder redis)
+        where TEvent : class
+        => redis.AddHandler<TEvent, Idle<TEvent>>("billing");
+
+    protected static void AddHandlerFrom(string assembly, RedisCoordinationBuilder redis, string group)
+    {
+        var handler = OtherAssembly.Declare<Idle<InvoiceDue>>(assembly, "Handler");
+        OtherAssembly.Call(redis.AddHandler<InvoiceDue, Idle<InvoiceDue>>, handler, group, null);
+    }
+
+    protected static List<string> WarningsOf(IHost host)
+    {
+        var lines = host.Services.GetRequiredService<LogLines>().Lines;
+        var warnings = lines.Where(line => line.Level >= LogLevel.Warning && line.Category == typeof(GroupWatcher).FullName);
+        return [.. warnings.Select(line => line.Text)];
+    }
+
+    protected static async Task AssertDegradedAsync(IHost host, string text)
+    {
+        var health = await HealthAsync(host, "consumers");
+        Assert.Equal(HealthStatus.Degraded, health.Status);
+        Assert.Contains(text, health.Description, StringComparison.Ordinal);
+    }
+
+    protected static async Task AssertHealthyAsync(params IHost[] hosts)
+    {
+        foreach (var host in hosts)
+        {
+            var health = await HealthAsync(host, "consumers");
+            Assert.True(health.Status == HealthStatus.Healthy, health.Description);
+        }
+    }
+
+    /// <summary>Lets all running hosts check their groups, before and after the time passes.</summary>
+    protected abstract Task PassAsync(TimeSpan time);
+
+    protected abstract void UseDeployment(HostApplicationBuilder builder);
+
+    protected override void Connect(HostApplicationBuilder builder)
+    {
+        var log = new LogLines();
+        builder.Environment.ApplicationName = _nextService;
+        builder.Logging.AddProvider(log);
+        builder.Services.AddSingleton(log);
+        UseDeployment(builder);
+    }
+
+    protected async Task<IHost> DeployAsync(string service, Action<RedisCoordinationBuilder>? configure = null)
+    {
+        _nextService = service;
+        var host = await StartAsync(configure);
+        Running.Add(host);
+        return host;
+    }
+
+    protected virtual Task StopAsync(IHost host)
+    {
+        Running.Remove(host);
+        return host.StopAsync();
+    }
+
+    /// <summary>Runs and stops a release of the service Billing, which leaves an <see cref="InvoiceDue"/> behind.</summary>
+    protected async Task StrandAsync(Action<RedisCoordinationBuilder> configure, bool isTimer = false)
+    {
+        var old = await DeployAsync("Billing", configure);
+        await RetireAsync(old);
+        await old.Store().WriteAsync(tx =>
+        {
+            if (isTimer)
+            {
+                tx.Schedule(new InvoiceDue("7"), TimeSpan.FromMilliseconds(1));
+                return;
+            }
+
+            tx.Publish(new InvoiceDue("7"));
+        });
+    }
+
+    private async Task RetireAsync(IHost host)
+    {
+        foreach (var own in host.Services.Deployment().Consumers.Registrations)
+        {
+            await Eventually.TrueAsync(
+                async () => await GroupsOf(host).DescribeAsync(own.Stream, own.Group) is not null, "the group exists");
+        }
+
+        await PassAsync(TimeSpan.Zero);
+        await StopAsync(host);
+    }
+
+    private static void AssertNoAlarm(params IHost[] hosts)
+    {
+        Assert.Empty(hosts.SelectMany(WarningsOf));
+        Assert.Empty(hosts.SelectMany(host => host.Services.Deployment().GroupWatcher.Problems));
+    }
+
+    private static IConsumerGroups GroupsOf(IHost host) => host.Services.GetRequiredService<IConsumerGroups>();
+
+    private static async Task<HealthReportEntry> HealthAsync(IHost host, string name)
+    {
+        var report = await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync(check => check.Name == name);
+        return report.Entries[name];
+    }
+
+    private static Task SetRentalAsync(IHost host, Type rental, string status)
+        => (Task)OtherAssembly.Call(SetStatusAsync<RentalBase>, rental, host, status)!;
+
+    private static Task SetStatusAsync<TRental>(IHost host, string status)
+        where TRental : RentalBase, new()
+        => host.Store().WriteAsync(tx => tx.Set("r1", new TRental { Status = status }));
+
+    private static async Task<string> ReadStatusAsync<TRental>(IHost host)
+        where TRental : RentalBase
+    {
+        var rental = await host.Store().GetAsync<TRental>("r1");
+        return rental!.Status;
+    }
+
+    public sealed record InvoiceDue(string Id);
+
+    public sealed record PaymentDue(string Id);
+
+    public sealed record Invoice(string Id);
+
+    public sealed record InvoiceRow(bool IsDue);
+
+    public sealed record Trip(string City);
+
+    public class RentalBase
+    {
+        public string Status { get; init; } = "";
+    }
+
+    public class Idle<TEvent> : IEventHandler<TEvent>
+        where TEvent : class
+    {
+        public Task HandleAsync(TEvent message, EventContext context, CancellationToken cancellationToken) => Task.CompletedTask;
+    }
+
+    private sealed class Book : IStep<Trip>
+    {
+        public Task<Next<Trip>> RunAsync(Trip state, StepContext context, CancellationToken cancellationToken)
+            => throw new NotSupportedException("No test runs this step.");
+    }
+}

@@ -1,0 +1,66 @@
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Regions.Tests.Operations;
+
+[Trait("Speed", "Long")]
+public sealed class StandbyGroupTests
+{
+    private const string Stream = "events:invoice-due";
+
+    private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(3);
+
+    [Fact]
+    public async Task Only_the_active_region_reports_stranded_work()
+    {
+        await using var regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(1));
+        await regions.StartAgentAsync(TwoRegions.A);
+        await regions.StartAgentAsync(TwoRegions.B);
+        await regions.UntilAttachedAsync();
+        using var first = await StartServiceAsync(regions, TwoRegions.A);
+        using var second = await StartServiceAsync(regions, TwoRegions.B);
+        await Eventually.HoldsAsync(() => StrandAnEventAsync(first.Services.Deployment()), "the region accepts writes", s_bound);
+
+        await Eventually.TrueAsync(() => ProblemsOf(first).Any(), "the active region reports the event", s_bound);
+        Assert.Empty(ProblemsOf(second));
+
+        await regions.CreateOperator(TwoRegions.A).SwitchAsync(TwoRegions.B);
+
+        await Eventually.TrueAsync(() => !ProblemsOf(first).Any(), "the new standby has cleared the alarm", s_bound);
+        await Eventually.TrueAsync(() => ProblemsOf(second).Any(), "the new active region reports the event", s_bound);
+        Assert.Contains(Stream, Assert.Single(ProblemsOf(second)), StringComparison.Ordinal);
+        await Task.WhenAll(first.StopAsync(), second.StopAsync());
+    }
+
+    private static IEnumerable<string> ProblemsOf(IHost host) => host.Services.Deployment().GroupWatcher.Problems;
+
+    /// <summary>Leaves a group with a waiting event, as an earlier release of the service would.</summary>
+    private static async Task StrandAnEventAsync(DeploymentRoot root)
+    {
+        await root.Backend.ConsumerGroups.CreateAsync(Stream, "former", StartPosition.Beginning);
+        await root.Store.WriteAsync(tx => tx.Publish(new InvoiceDue("7")));
+        var group = new KnownGroup(new StreamReport(Stream, Partitions: null), "former");
+        await root.Backend.GroupDirectory.RememberAsync("Billing", group, CancellationToken.None);
+    }
+
+    private static async Task<IHost> StartServiceAsync(TwoRegions regions, string region)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "Billing" });
+        builder.Configuration.AddJsonFile(regions.ConfigurationFor(region));
+        builder.Configuration["ConnectionStrings:redis"] = regions[region].ConnectionString;
+        builder.AddRedisRegion();
+        builder.Services.AddRedisCoordinationCore().AddHandler<InvoiceDue, Idle>("current");
+        var host = builder.Build();
+        await host.StartAsync();
+        return host;
+    }
+
+    private sealed record InvoiceDue(string Id);
+
+    private sealed class Idle : IEventHandler<InvoiceDue>
+    {
+        public Task HandleAsync(InvoiceDue message, EventContext context, CancellationToken cancellationToken) => Task.CompletedTask;
+    }
+}

@@ -1,0 +1,85 @@
+using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Connection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Compares the consumer groups of this instance with those of other services, and of earlier releases.</summary>
+internal sealed class GroupWatcher : BackgroundService
+{
+    private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(10);
+
+    private readonly IGroupDirectory _directory;
+    private readonly RegionRole _region;
+    private readonly TimeProvider _clock;
+    private readonly ILogger _logger;
+    private readonly GroupClashes _clashes;
+    private readonly StrandedGroups _stranded;
+    private bool _hasLoggedDenial;
+
+    public GroupWatcher(
+        string service,
+        IReadOnlyList<HandlerRegistration> handlers,
+        EventTypes events,
+        IGroupDirectory directory,
+        GroupSampler sampleAsync,
+        RegionRole region,
+        TimeProvider clock,
+        ILogger<GroupWatcher> logger)
+    {
+        var groups = handlers.GroupBy(handler => new ConsumerGroupRegistration(events.Of(handler.Event).Stream.Name, handler.Group));
+        OwnGroups = [.. groups.Select(group => new ServiceGroup(service, group.Key, AssembliesOf(group)))];
+        var remembered = handlers
+            .Where(handler => handler.ReportsStrandedWork)
+            .Select(handler => new KnownGroup(StreamReport.Of(events.Of(handler.Event).Stream), handler.Group));
+
+        _directory = directory;
+        _region = region;
+        _clock = clock;
+        _logger = logger;
+        _clashes = new GroupClashes(OwnGroups, clock, logger);
+        _stranded = new StrandedGroups(service, [.. remembered], directory, events, sampleAsync, clock, logger);
+    }
+
+    public IReadOnlyList<ServiceGroup> OwnGroups { get; }
+
+    /// <summary>Gets the messages that degrade the health.</summary>
+    public IEnumerable<string> Problems => _clashes.Problems.Concat(_stranded.Problems).Order(StringComparer.Ordinal);
+
+    /// <inheritdoc cref="StrandedGroups.Streams"/>
+    public IEnumerable<StreamReport> StrandedStreams => _stranded.Streams;
+
+    /// <summary>Updates <see cref="Problems"/>, and logs each new problem.</summary>
+    public async Task CheckAsync(CancellationToken cancellationToken)
+    {
+        if (_region.IsStandby)
+        {
+            // A standby may have another release than the active region, and runs no group.
+            _clashes.Clear();
+            _stranded.Clear();
+            return;
+        }
+
+        var active = await _directory.ListActiveAsync(cancellationToken).ConfigureAwait(false);
+        _clashes.Update(active);
+        await _stranded.UpdateAsync(active, cancellationToken).ConfigureAwait(false);
+    }
+
+    protected override Task ExecuteAsync(CancellationToken stoppingToken)
+        => Loop.EveryAsync(s_interval, _clock, () => CheckAsync(stoppingToken), LogFailure, stoppingToken, startNow: true);
+
+    private static string[] AssembliesOf(IEnumerable<HandlerRegistration> handlers)
+        => [.. handlers.Select(handler => handler.Assembly).OfType<string>().Distinct()];
+
+    private void LogFailure(Exception failure)
+    {
+        // The connection already logs an outage, but nothing else would reveal a missing permission.
+        var isFirstDenial = PermissionDenied.Is(failure) && !_hasLoggedDenial;
+        _hasLoggedDenial |= isFirstDenial;
+        _logger.Log(
+            isFirstDenial ? LogLevel.Warning : LogLevel.Debug,
+            "Could not compare the consumer groups with those of other services and releases: {Reason}",
+            failure.Message);
+    }
+}
