@@ -31,7 +31,8 @@ public sealed class TemplateTests(PackedPackages packages)
 
                     Assert.Equal(expected, (await http.PostAsync("/seats/A1/hold?buyer=Annabel", null)).StatusCode);
                     Assert.Contains("Annabel", await http.GetStringAsync("/operations/api/records?id=A1"));
-                    foreach (var row in new[] { "redis-locks", "redis-failovers", "redis-group-expiry" })
+                    await app.ResourceNotifications.WaitForResourceHealthyAsync("worker", timeout.Token);
+                    foreach (var row in new[] { "redis-locks", "redis-failovers", "redis-group-expiry", "redis-group-statistics" })
                     {
                         await app.ResourceNotifications.WaitForResourceAsync(
                             row, e => $"{e.Snapshot.HealthStatus}" == "Healthy" && e.Snapshot.Urls.Length == 1, timeout.Token);
@@ -53,7 +54,7 @@ public sealed class TemplateTests(PackedPackages packages)
         await File.WriteAllTextAsync(Path.Combine(tests, "RestartTests.cs"), RestartTest);
         var output = await DotNet.RunAsync(packages.Projects, "test", "my-cinema");
 
-        Assert.Matches(@"Failed:\s+0, Passed:\s+7,", output);
+        Assert.Matches(@"Failed:\s+0, Passed:\s+8,", output);
         Assert.True(File.Exists(Path.Combine(folder, ".gitignore")));
     }
 }

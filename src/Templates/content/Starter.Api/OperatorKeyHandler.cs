@@ -5,6 +5,8 @@ using System.Text.Encodings.Web;
 using Microsoft.AspNetCore.Authentication;
 using Microsoft.Extensions.Options;
 
+namespace Starter.Api;
+
 // Signs in a caller who sends the setting OperatorKey as a bearer token. Replace it with your own sign-in, if you have one.
 internal sealed class OperatorKeyHandler(
     IConfiguration configuration,

@@ -2,9 +2,12 @@ using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Authentication;
 using OpenTelemetry;
 using OpenTelemetry.Trace;
+using Starter.Api;
+using Starter.Contracts;
 
 var builder = WebApplication.CreateBuilder(args);
 builder.AddRedisCoordination()
+    .AddContracts()
     .AddHandler<HoldExpired, FreeSeat>("expiry");
 
 // While Redis is unavailable, requests get status 503 with Retry-After.
@@ -38,6 +41,7 @@ app.MapHealthChecks("/alive", new() { Predicate = _ => false });
 app.MapOperatorPage(configure: page =>
 {
     page.Records.Add("seat");
+    page.Records.Add("seat-demand");
     if (!app.Environment.IsDevelopment())
     {
         page.ActionPolicy = "operators";
@@ -45,7 +49,7 @@ app.MapOperatorPage(configure: page =>
     }
 });
 
-// Exactly one buyer gets a seat, however many instances run. The record and the timer are committed together.
+// Exactly one buyer gets a seat, however many instances run. The record, the event and the timer are committed together.
 app.MapPost("/seats/{id:maxlength(64)}/hold", (string id, string buyer, IRedisStore store) =>
     store.TransactAsync(async tx =>
     {
@@ -55,6 +59,7 @@ app.MapPost("/seats/{id:maxlength(64)}/hold", (string id, string buyer, IRedisSt
         }
 
         tx.Set(id, new Seat(buyer));
+        tx.Publish(new SeatHeld(id, buyer));
         tx.Schedule(new HoldExpired(id), TimeSpan.FromMinutes(5), key: id);
         return Results.Ok();
     }));
@@ -67,18 +72,4 @@ try
 catch (OperationCanceledException) when (stopping.IsCancellationRequested)
 {
     // The service was stopped before it had started.
-}
-
-public sealed record Seat(string Holder);
-
-internal sealed record HoldExpired(string Id);
-
-// The handler is one transaction, which also marks the event as handled. It takes effect once, even after a crash.
-internal sealed class FreeSeat : ITransactionalHandler<HoldExpired>
-{
-    public Task HandleAsync(HoldExpired message, IRedisTransaction tx, EventContext context)
-    {
-        tx.Delete<Seat>(message.Id);
-        return Task.CompletedTask;
-    }
 }

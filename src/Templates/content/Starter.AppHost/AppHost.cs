@@ -1,6 +1,6 @@
 var builder = DistributedApplication.CreateBuilder(args);
 
-// For replicas and failover, call AddRedisSentinel or AddRedisCluster instead. The service stays the same.
+// For replicas and failover, call AddRedisSentinel or AddRedisCluster instead. The services stay the same.
 var redis = builder.AddRedisServer("redis");
 
 // The data survives a restart. Tests turn this off, so that they start with an empty server.
@@ -15,5 +15,12 @@ builder.AddDotnetProject("api", "../Starter.Api/Starter.Api.csproj")
     .WithHttpHealthCheck("/health")
     .WithUrlForEndpoint("http", url => url.Url = "/health")
     .WithOperatorPage();
+
+builder.AddDotnetProject("worker", "../Starter.Worker/Starter.Worker.csproj")
+    .WithReference(redis)
+    .WaitFor(redis)
+    .WithHttpEndpoint()
+    .WithHttpHealthCheck("/health")
+    .WithUrlForEndpoint("http", url => url.Url = "/health");
 
 builder.Build().Run();

@@ -3,6 +3,7 @@ using AspireRedis.Testing;
 using Microsoft.AspNetCore.Mvc.Testing;
 using Microsoft.AspNetCore.TestHost;
 using Microsoft.Extensions.DependencyInjection;
+using Starter.Api;
 using Xunit;
 
 namespace Starter.Tests;

@@ -1,4 +1,4 @@
-# The service in Kubernetes. It needs the secrets that the guide "Deploy your service" creates; see ../README.md.
+# The services in Kubernetes. They need the secrets that the guide "Deploy your service" creates; see ../README.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -87,3 +87,56 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {app: api}
+---
+# The worker gets no requests, so it needs neither a Service nor a readiness probe.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: worker
+spec:
+  replicas: 2
+  strategy:
+    rollingUpdate: {maxUnavailable: 0}
+  selector:
+    matchLabels: {app: worker}
+  template:
+    metadata:
+      labels: {app: worker}
+    spec:
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 40
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: worker
+          image: registry.invalid/worker
+          env:
+            - name: ConnectionStrings__redis
+              valueFrom:
+                secretKeyRef: {name: redis-user-worker, key: connection}
+          startupProbe:
+            httpGet: {path: /health, port: 8080}
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 1000000
+          livenessProbe:
+            httpGet: {path: /alive, port: 8080}
+            periodSeconds: 30
+            timeoutSeconds: 30
+            failureThreshold: 6
+          resources:
+            requests: {cpu: 100m, memory: 256Mi}
+            limits: {memory: 512Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: redis-ca, mountPath: /etc/redis-ca, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - name: redis-ca
+          secret: {secretName: redis-tls, optional: true, items: [{key: ca.crt, path: ca.crt}]}
+        - name: tmp
+          emptyDir: {}
