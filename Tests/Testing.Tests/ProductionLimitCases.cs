@@ -165,6 +165,27 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
+    public async Task Event_with_a_new_enum_member_waits_for_an_instance_that_knows_it()
+    {
+        await StartShippingAsync<OldCarrier>();
+        var newer = await StartAsync(redis => redis.ConfigureEvent<Shipped<NewCarrier>>(events => events.Name = "shipped"));
+        var publisher = newer.Services.GetRequiredService<IEventPublisher>();
+
+        await publisher.PublishAsync(new Shipped<NewCarrier>(NewCarrier.Drone));
+        await publisher.PublishAsync(new Shipped<NewCarrier>(NewCarrier.Van));
+
+        await UntilProblemAsync("with the enum member 'Drone'");
+        await SoonAsync(() => Assert.Equal(["Shipped { Carrier = Van }"], Notes));
+        await StartShippingAsync<NewCarrier>();
+        await SoonAsync(() => Assert.Equal(["Shipped { Carrier = Van }", "Shipped { Carrier = Drone }"], Notes));
+        Assert.Empty((await DeadLetters.ListAsync("events:shipped")).Items);
+
+        Task StartShippingAsync<TCarrier>()
+            => StartAsync(redis => redis.ConfigureEvent<Shipped<TCarrier>>(events => events.Name = "shipped")
+                .AddHandler<Shipped<TCarrier>, Noter<Shipped<TCarrier>>>("bank").Services.AddSingleton(Notes));
+    }
+
+    [Fact]
     public async Task Group_skips_a_type_if_its_options_say_so()
     {
         await StartHandlerAsync(group => group.SkippedEvents.Add("audited"));
@@ -454,5 +475,18 @@ public abstract class ProductionLimitCases : TestHosts
             notes.Enqueue($"{message}");
             return Task.CompletedTask;
         }
+    }
+
+    private sealed record Shipped<TCarrier>(TCarrier Carrier);
+
+    private enum OldCarrier
+    {
+        Van,
+    }
+
+    private enum NewCarrier
+    {
+        Van,
+        Drone,
     }
 }

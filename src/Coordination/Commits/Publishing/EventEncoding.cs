@@ -42,6 +42,7 @@ internal sealed partial class EventEncoding
     private readonly JsonTypeInfo _json;
     private readonly Dictionary<string, Property> _properties;
     private readonly PlainBinding? _plain;
+    private readonly Lazy<EnumMembers> _enums;
 
     /// <exception cref="ArgumentException">
     /// The JSON contract describes an array, or a property has the name of a metadata field.
@@ -64,6 +65,7 @@ internal sealed partial class EventEncoding
         _version = version;
         _json = json;
         _plain = acceptsPlainEntries ? new PlainBinding(eventType, json) : null;
+        _enums = new(() => new EnumMembers(json));
         CollectSubtypes(json, []);
 
         _properties = json.Properties
@@ -118,10 +120,10 @@ internal sealed partial class EventEncoding
         var jsonProperties = ReadJsonField(fields);
         Dictionary<string, NameValueEntry>? bound = null;
         string? writing = null;
+        var buffer = new ArrayBufferWriter<byte>();
         try
         {
             bound = isOwn ? null : _plain?.Bind(fields, jsonProperties);
-            var buffer = new ArrayBufferWriter<byte>();
             using var writer = new Utf8JsonWriter(buffer);
             writer.WriteStartObject();
 
@@ -148,6 +150,15 @@ internal sealed partial class EventEncoding
         }
         catch (Exception e) when (IsInvalidData(e))
         {
+            // In another program's entry, an unknown name is more likely a mistake than a new member.
+            if (isOwn && _enums.Value.FindNew(buffer.WrittenSpan) is { } member)
+            {
+                throw new StreamDecodeException($"'{_eventType}' has the unknown enum member '{member.Name}': {e.Message}")
+                {
+                    UnknownFormat = new EventFormat(_eventType, _version, Member: member),
+                };
+            }
+
             var unknownFormat = FormatIfUnknown(UnrecognizedSubtype().Match(e.Message).Groups[1].Value);
             if (unknownFormat is null && bound is not null && bound.TryGetValue(writing ?? PropertyOf(e), out var field))
             {
@@ -163,8 +174,8 @@ internal sealed partial class EventEncoding
         }
     }
 
-    /// <summary>Returns true if the discriminator identifies a subtype of the event's type, or of a property's type.</summary>
-    public bool Knows(string subtype) => _subtypes.Contains(subtype);
+    /// <summary>Returns true if the event's type, or a property's type, has the subtype or enum member of a format.</summary>
+    public bool Knows(EventFormat format) => format.Member is { } member ? _enums.Value.Knows(member) : _subtypes.Contains(format.Subtype);
 
     /// <summary>Returns the JSON of a valid entry's event, without the properties that this code does not know.</summary>
     public byte[] Reserialize(NameValueEntry[] fields) => JsonSerializer.SerializeToUtf8Bytes(Decode(fields), _json);

@@ -139,7 +139,7 @@ internal sealed class EventType
     /// <inheritdoc cref="Schema.RoundTrip"/>
     public object RoundTrip(object value) => _schema.RoundTrip(value);
 
-    public bool CanRead(EventFormat format) => EncodingOf(format.Version)?.Knows(format.Subtype) == true;
+    public bool CanRead(EventFormat format) => EncodingOf(format.Version)?.Knows(format) == true;
 
     private static void ThrowUnlessDeclaredAsPlain(EventStream stream, NameValueEntry[] fields)
     {

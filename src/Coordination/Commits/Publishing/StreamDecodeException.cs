@@ -2,8 +2,8 @@ namespace AspireRedis.Coordination;
 
 /// <summary>The exception that is thrown when an entry cannot be read as an event of its stream.</summary>
 /// <remarks>
-/// A malformed entry becomes a dead letter immediately. An event with an unknown type, subtype or version first waits for an
-/// instance that can read it, for up to <see cref="ConsumerGroupOptions.UnreadableTimeout"/>.
+/// A malformed entry becomes a dead letter immediately. An event with an unknown type, subtype, enum member or version first waits
+/// for an instance that can read it, for up to <see cref="ConsumerGroupOptions.UnreadableTimeout"/>.
 /// </remarks>
 internal sealed class StreamDecodeException : PermanentFailureException
 {

@@ -73,8 +73,8 @@ public class ConsumerGroupOptions
     public TimeSpan MinIdle { get; set; } = TimeSpan.FromSeconds(15);
 
     /// <summary>
-    /// Gets or sets how long events with an unknown type, subtype or version wait for an instance that can read them. The time starts with
-    /// the first such event. Afterwards, they become dead letters. Default 1 h.
+    /// Gets or sets how long events with an unknown type, subtype, enum member or version wait for an instance that can read them. The
+    /// time starts with the first such event. Afterwards, they become dead letters. Default 1 h.
     /// </summary>
     internal TimeSpan UnreadableTimeout { get; set; } = TimeSpan.FromHours(1);
 
