@@ -41,6 +41,9 @@ public sealed partial class ConfigurationSchemaTests
         redis["properties"]!["DurableWriter"] = SectionOf(InternalTypeBeside<RedisCoordinationOptions>("DurableWriterOptions"));
         redis["properties"]!["Health"] = SectionOf(InternalTypeBeside<RedisCoordinationOptions>("ServerHealthOptions"));
 
+        // Any other name is a deployment, which has the same options.
+        redis["additionalProperties"] = new JsonObject { ["$ref"] = "#/properties/Redis" };
+
         var consumer = SectionOf(typeof(ConsumerGroupOptions));
         consumer["properties"]!["Health"] = SectionOf(InternalTypeBeside<RedisCoordinationSettings>("ConsumerHealthOptions"));
 

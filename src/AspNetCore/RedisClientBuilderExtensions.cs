@@ -51,7 +51,9 @@ public static class RedisClientBuilderExtensions
     /// <para>
     /// The configuration overrides options that are set in code: the section <c>Redis</c> for
     /// <see cref="RedisCoordinationOptions"/>, and <c>Consumer</c> and <c>Consumer:GROUP</c> for
-    /// <see cref="ConsumerGroupOptions"/>.
+    /// <see cref="ConsumerGroupOptions"/>. <c>Redis:NAME</c> overrides <c>Redis</c> for the deployment with that connection name.
+    /// The host fails to start if <c>Consumer:GROUP</c>, <c>Consumer:Health</c>, <c>Redis:DurableWriter</c> or <c>Redis:Health</c>
+    /// has an unknown key.
     /// </para>
     /// <para>
     /// To use several deployments, call this method once for each. From the second deployment on, the services are
@@ -91,7 +93,9 @@ public static class RedisClientBuilderExtensions
         }
 
         var section = builder.Configuration.GetSection("Redis");
+        var ownSection = section.GetSection(connectionName);
         builder.Services.PostConfigure<RedisCoordinationOptions>(connectionName, section.Bind);
+        builder.Services.PostConfigure<RedisCoordinationOptions>(connectionName, ownSection.Bind);
         var redis = builder.Services.AddRedisCoordinationCore(connectionName, configureOptions);
         if (names.Count == 0)
         {
@@ -111,15 +115,16 @@ public static class RedisClientBuilderExtensions
                 host => host.BackgroundServiceExceptionBehavior = BackgroundServiceExceptionBehavior.Ignore);
         }
 
-        BindOptions(builder.Services);
+        var id = builder.Services.IdOf(connectionName);
+        BindOptions(builder.Services, id);
 
         var settings = new RedisCoordinationSettings();
         section.Bind(settings);
+        ownSection.Bind(settings);
         configureSettings?.Invoke(settings);
         AddTelemetry(builder.Services, settings);
         if (!settings.DisableHealthChecks)
         {
-            var id = builder.Services.IdOf(connectionName);
             DeploymentHealthCheck.AddTo(builder.Services.AddHealthChecks(), id, settings.StaysReadyWithoutRedis);
         }
 
@@ -132,13 +137,21 @@ public static class RedisClientBuilderExtensions
         return runner.RunAsync;
     }
 
-    private static void BindOptions(IServiceCollection services)
+    private static void BindOptions(IServiceCollection services, DeploymentId id)
     {
         services.TryAddEnumerable(
             ServiceDescriptor.Singleton<IPostConfigureOptions<ConsumerGroupOptions>, ConsumerSettings>());
-        services.AddOptions<DurableWriterOptions>().BindConfiguration("Redis:DurableWriter");
         services.AddOptions<ConsumerHealthOptions>().BindConfiguration("Consumer:Health");
-        services.AddOptions<ServerHealthOptions>().BindConfiguration("Redis:Health");
+        services.AddOptions<DurableWriterOptions>(id.OptionsName)
+            .BindConfiguration("Redis:DurableWriter")
+            .BindConfiguration($"Redis:{id.Name}:DurableWriter");
+        services.AddOptions<ServerHealthOptions>(id.OptionsName)
+            .BindConfiguration("Redis:Health")
+            .BindConfiguration($"Redis:{id.Name}:Health");
+
+        services.AddSingleton(id);
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IValidateOptions<RedisCoordinationSettings>, SettingsCheck>());
+        services.AddOptions<RedisCoordinationSettings>().ValidateOnStart();
     }
 
     // This has no effect unless the application adds OpenTelemetry tracing and metrics.

@@ -22,6 +22,10 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
 
     private RedisBackend Redis => services.GetRequiredKeyedService<RedisBackend>(root.Id.Name);
 
+    private ServerHealthOptions ServerLimits => root.Id.OptionsIn<ServerHealthOptions>(services).Value;
+
+    private ConsumerHealthOptions ConsumerLimits => services.GetRequiredService<IOptions<ConsumerHealthOptions>>().Value;
+
     /// <summary>Adds the checks of a deployment.</summary>
     public static void AddTo(IHealthChecksBuilder health, DeploymentId id, bool staysReadyWithoutRedis)
     {
@@ -96,16 +100,12 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
         Connection or "redis-server" when root.Backend.IsInMemory => HealthCheckResult.Healthy("The data is in memory."),
         Connection when Redis.Deployment.IsCluster => await ClusterHealthCheck.CheckAsync(Redis, deadline).ConfigureAwait(false),
         Connection => await RedisHealthCheck.CheckAsync(Redis.Deployment.Primaries[0], deadline).ConfigureAwait(false),
-        "redis-server" => new ServerHealthCheck(Redis, root.Clock, Get<ServerHealthOptions>()).Check(),
-        "consumers" => await new ConsumerHealthCheck(root, Get<ConsumerHealthOptions>()).CheckAsync(deadline).ConfigureAwait(false),
+        "redis-server" => new ServerHealthCheck(Redis, root.Clock, ServerLimits).Check(),
+        "consumers" => await new ConsumerHealthCheck(root, ConsumerLimits).CheckAsync(deadline).ConfigureAwait(false),
         "sagas" => await new SagaHealthCheck(root.Store, root.Clock).CheckAsync(deadline).ConfigureAwait(false),
         "jobs" => ResultOf(root.JobService.Problems),
         "records" => ResultOf(
             root.Types.Records.Refusals.Concat(root.MigrationsAndBuilds.Unfinished.Select(migration => migration.Description))),
         _ => throw new UnreachableException(),
     };
-
-    private TOptions Get<TOptions>()
-        where TOptions : class
-        => services.GetRequiredService<IOptions<TOptions>>().Value;
 }

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Security.Claims;
 using System.Threading.RateLimiting;
 using AspireRedis.AspNetCore.RateLimiting;
+using AspireRedis.Coordination.Common;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
@@ -37,6 +38,7 @@ public static class RateLimitPolicyExtensions
     /// hash. All instances must return the same text for an address. Null to use the address itself.
     /// </param>
     /// <returns>The same builder.</returns>
+    /// <exception cref="InvalidOperationException">A section has an unknown key. The message lists the known ones.</exception>
     public static TBuilder AddRedisRateLimits<TBuilder>(
         this TBuilder builder,
         Func<HttpContext, string, string>? hashAddress = null)
@@ -79,6 +81,11 @@ public static class RateLimitPolicyExtensions
         bool isEnabled,
         Func<HttpContext, string> callerOf)
     {
+        if (KnownSettings.FindErrors(section, [typeof(TokenBucketLimit)], otherSections: []).FirstOrDefault() is { } error)
+        {
+            throw new InvalidOperationException(error);
+        }
+
         var limit = new TokenBucketLimit
         {
             Policy = section.Key,

@@ -83,7 +83,7 @@ internal sealed class DeploymentRegistration(IServiceCollection services, Deploy
         id,
         provider.GetRequiredKeyedService<RedisDeployment>(id.ServiceKey),
         provider.GetRequiredKeyedService<DeploymentTypes>(id.Name),
-        provider.GetRequiredService<IOptions<DurableWriterOptions>>(),
+        id.OptionsIn<DurableWriterOptions>(provider),
         provider.GetRequiredService<TimeProvider>(),
         provider.GetRequiredService<ILoggerFactory>());
 
