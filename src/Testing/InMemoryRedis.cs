@@ -11,7 +11,7 @@ namespace AspireRedis.Testing;
 public sealed class InMemoryRedis
 {
     /// <summary>Initializes an empty deployment.</summary>
-    /// <param name="clock">The clock for timers, retries, jobs and expiry, usually a <see cref="TestClock"/>.</param>
+    /// <param name="clock">The clock for timers, retries, jobs, rate limits and expiry, usually a <see cref="TestClock"/>.</param>
     public InMemoryRedis(TimeProvider clock)
     {
         ArgumentNullException.ThrowIfNull(clock);

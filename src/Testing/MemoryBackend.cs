@@ -13,12 +13,11 @@ internal sealed class MemoryBackend(
     MemoryState state,
     DeploymentTypes types,
     Func<MemoryHost> host,
-    ILoggerFactory loggers) : IBackend, IAsyncDisposable
+    ILoggerFactory loggers) : IBackend, IDisposable
 {
     private readonly MemoryLeaseProvider _leases = new(state, LeaseKind.Plain);
     private readonly MemoryLeaseProviders _sharedLeases = new(state);
     private readonly MemoryLeaseProviders _semaphores = new(state);
-    private readonly MemoryRateLimiters _rateLimiters = new(state);
 
     public bool IsInMemory => true;
 
@@ -38,7 +37,7 @@ internal sealed class MemoryBackend(
 
     public IDeploymentInspector Inspector { get; } = new MemoryDeploymentInspector();
 
-    public IRateLimiters RateLimiters => _rateLimiters;
+    public IRateLimiters RateLimiters { get; } = new MemoryRateLimiters(state);
 
     public IChannels Channels { get; } = new MemoryChannels(state, types.Channels, loggers.CreateSafeLogger<RedisChannels>());
 
@@ -56,9 +55,8 @@ internal sealed class MemoryBackend(
     public Task<List<RecordWriter>?> ListWritersAsync(CancellationToken cancellationToken)
         => Task.FromResult<List<RecordWriter>?>(state.RunningHosts.ConvertAll(other => other.Migrations.DescribeInstance()));
 
-    public async ValueTask DisposeAsync()
+    public void Dispose()
     {
-        await _rateLimiters.DisposeAsync().ConfigureAwait(false);
         _semaphores.Dispose();
         _sharedLeases.Dispose();
         _leases.Dispose();

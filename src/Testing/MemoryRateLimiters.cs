@@ -1,19 +1,15 @@
-using System.Diagnostics.CodeAnalysis;
 using System.Threading.RateLimiting;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace AspireRedis.Testing;
 
-/// <summary>
-/// Enforces each whole limit with the local fallback of production, which follows the real clock and queues no caller.
-/// </summary>
-internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAsyncDisposable
+/// <summary>Enforces rate limits by the clock of the test. It queues no caller.</summary>
+internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters
 {
+    // The data in memory is always available, so the local limits never apply.
     private static readonly RedisAvailability s_available = new(TimeProvider.System, NullLogger.Instance);
-
-    private readonly LocalLimits _locals = state.Limits.Join();
-    private bool _isDisposed;
+    private static readonly LocalLimits s_unused = new();
 
     public RateLimiter Create(RedisRateLimit limit, string partition)
     {
@@ -22,58 +18,18 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
         limit.Validate();
 
         var key = RedisRateLimiters.KeyOf(limit.Policy, partition, limit.Service);
-        return new Limiter(new LimitPartition(limit with { LocalShare = 1 }, key, () => s_available, _locals, TimeProvider.System));
+        return new Limiter(state, new LimitPartition(limit with { LocalShare = 1 }, key, () => s_available, s_unused, state.Clock));
     }
 
-    public ValueTask DisposeAsync()
+    private sealed class Limiter(MemoryState state, LimitPartition partition) : RedisRateLimiter(partition)
     {
-        // Both the backend and the service provider call this. Leaving twice would dispose the counters of other hosts.
-        var wasDisposed = Interlocked.Exchange(ref _isDisposed, true);
-        return wasDisposed ? ValueTask.CompletedTask : state.Limits.LeaveAsync();
-    }
-
-    private sealed class Limiter(LimitPartition partition) : RedisRateLimiter(partition)
-    {
-        private readonly LocalLimits _locals = partition.Locals;
-
         protected override Task<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken)
-            => Task.FromResult(_locals.Decide(Key, Limit, permits));
+        {
+            var used = state.UsedPermits.GetOrAdd((Key, Limit.GetType()), _ => new UsedPermits());
+            return Task.FromResult(used.Take(Limit, permits, Clock.GetUtcNow()));
+        }
 
         protected override Task<RateLimitDecision> WaitAsync(int permits, Task isOldest, CancellationToken cancellationToken)
             => AskAsync(permits, reserve: false, cancellationToken);
-    }
-}
-
-/// <summary>
-/// The counters of rate limits, which all hosts share. They have a timer, so the last host disposes them.
-/// </summary>
-[SuppressMessage("Design", "CA1001", Justification = "LeaveAsync disposes the counters.")]
-internal sealed class SharedLimits
-{
-    private readonly Lock _lock = new();
-    private LocalLimits? _limits;
-    private int _hosts;
-
-    public LocalLimits Join()
-    {
-        lock (_lock)
-        {
-            if (_hosts == 0)
-            {
-                _limits = new LocalLimits();
-            }
-
-            _hosts++;
-            return _limits!;
-        }
-    }
-
-    public ValueTask LeaveAsync()
-    {
-        lock (_lock)
-        {
-            _hosts--;
-            return _hosts == 0 ? _limits!.DisposeAsync() : ValueTask.CompletedTask;
-        }
     }
 }

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Common;
@@ -56,7 +57,8 @@ internal sealed class MemoryState
     /// <summary>Gets or sets a task that completes when the tokens of all lost leases have been cancelled.</summary>
     public Task Cancellations { get; set; } = Task.CompletedTask;
 
-    public SharedLimits Limits { get; } = new();
+    /// <summary>Gets the permits in use, by the key and the class of their limit. They have locks of their own.</summary>
+    public ConcurrentDictionary<(string Key, Type Limit), UsedPermits> UsedPermits { get; } = new();
 
     public IEnumerable<StoredStream> Streams => _streams.Values;
 
