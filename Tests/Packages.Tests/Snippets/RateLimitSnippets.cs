@@ -1,5 +1,9 @@
 using System.Threading.RateLimiting;
 using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.RateLimiting;
+using Microsoft.AspNetCore.Routing;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
@@ -23,6 +27,16 @@ internal static class RateLimitSnippets
         {
             // Call the supplier. The permits are held until the lease is disposed.
         }
+        #endregion
+    }
+
+    public static void LimitEachCustomer(WebApplicationBuilder builder)
+    {
+        #region each-customer
+        var limit = new FixedWindowLimit { Policy = "rentals", PermitLimit = 5, Window = TimeSpan.FromMinutes(1) };
+        builder.Services.AddOptions<RateLimiterOptions>().Configure<IRateLimiters>((options, limiters) =>
+            options.AddPolicy("rentals", http =>
+                RateLimitPartition.Get($"{http.GetRouteValue("customer")}", customer => limiters.Create(limit, customer))));
         #endregion
     }
 }
