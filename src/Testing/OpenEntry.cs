@@ -7,6 +7,7 @@ namespace AspireRedis.Testing;
 internal sealed class OpenEntry(StoredEntry entry)
 {
     private readonly DateTimeOffset _appendedAt = StreamFields.AppendedAt(entry.Id);
+    private readonly bool _isQueuedAsRetry = !StreamFields.Find(entry.Fields, StreamFields.RawQueuedAsRetry).IsNull;
 
     public StoredEntry Entry => entry;
 
@@ -30,10 +31,10 @@ internal sealed class OpenEntry(StoredEntry entry)
 
     public DateTimeOffset RetryAt { get; set; }
 
-    public bool IsRetry => RetryAt != default;
+    public bool IsRetry => RetryAt != default || _isQueuedAsRetry;
 
     /// <summary>Gets the time by which the ready entries of a tenant are sorted.</summary>
-    public DateTimeOffset QueuedAt => IsRetry ? RetryAt : _appendedAt;
+    public DateTimeOffset QueuedAt => RetryAt == default ? _appendedAt : RetryAt;
 
     public EntryAttempts Attempts { get; set; } = EntryAttempts.None;
 

@@ -278,7 +278,8 @@ internal sealed class SagaStore(RedisStore store, SagaLayout type)
 
         // A deadline is already on Redis's clock. Other times come from this instance's clock, so Redis gets them as delays.
         TimeSpan? delay = saga.Deadline == dueAt ? null : dueAt - now;
-        tx.Schedule(_messages, message, dueAt, delay, key: id);
+        var isRetry = saga.Status is SagaStatus.Running or SagaStatus.Undoing or SagaStatus.Stuck;
+        tx.Schedule(_messages, message, dueAt, delay, key: id, isRetry: isRetry);
     }
 
     private string TagOf(string id) => Layout.Tags[Layout.NumberOf(id)];

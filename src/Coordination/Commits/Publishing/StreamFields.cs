@@ -49,6 +49,9 @@ internal static class StreamFields
     /// <summary>The only group that handles the entry. This field is set when a dead letter of this group is requeued.</summary>
     public const string OnlyFor = "only_for_group";
 
+    /// <summary>Marks a timer that repeats failed or postponed work. The queue counts it among the retries.</summary>
+    private const string QueuedAsRetry = "queued_as_retry";
+
     /// <summary>A JSON object with the properties that <see cref="EventEncoding"/> cannot store as readable fields.</summary>
     public const string Json = "event_json";
 
@@ -68,6 +71,7 @@ internal static class StreamFields
     internal static readonly RedisValue RawBaggage = Raw(TraceBaggage.Field);
     internal static readonly RedisValue RawHeaders = Raw(Headers);
     internal static readonly RedisValue RawOnlyFor = Raw(OnlyFor);
+    internal static readonly RedisValue RawQueuedAsRetry = Raw(QueuedAsRetry);
     internal static readonly RedisValue RawFairnessKey = Raw(FairnessKey);
     internal static readonly RedisValue RawOrderingHash = Raw(OrderingHash);
     internal static readonly RedisValue RawJson = Raw(Json);
@@ -122,7 +126,7 @@ internal static class StreamFields
     internal static bool IsMetadata(string name)
     {
         return name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState or TraceBaggage.Field
-            or Headers or OnlyFor or Json or Packed or FairnessKey or OrderingHash or OwnEntry;
+            or Headers or OnlyFor or Json or Packed or FairnessKey or OrderingHash or OwnEntry or QueuedAsRetry;
     }
 
     /// <summary>Returns true if this library has written an entry, and no operator has edited it.</summary>

@@ -157,7 +157,8 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         DateTimeOffset dueAt,
         TimeSpan? delay,
         string? key,
-        IReadOnlyDictionary<string, string>? headers = null)
+        IReadOnlyDictionary<string, string>? headers = null,
+        bool isRetry = false)
     {
         var partitionKey = type.PartitionKeyOf(message);
         if (key is not null && !IsValidTimerKey(key, partitionKey))
@@ -172,6 +173,11 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         var part = type.PartOf(partitionKey);
         var eventId = NewId();
         var fields = Encode(type, part, message, eventId, dueAt, headers);
+        if (isRetry)
+        {
+            fields = [.. fields, StreamFields.RawQueuedAsRetry, 1];
+        }
+
         Add(new Change.Schedule(part.Key, $"{type.Name}:{key ?? eventId}", fields, dueAt, delay), type.Stream.Layout);
     }
 

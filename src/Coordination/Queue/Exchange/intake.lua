@@ -42,31 +42,33 @@ local function new_intake(call, budget, tickets, settler)
     return string.find(text, pattern) and (string.gsub(text, pattern, '?')) or text
   end
 
-  -- Returns the tenant and the lane of an entry, or nil if the group skips it.
+  -- Returns the tenant and the lane of an entry, and whether it is a retry. Returns nil if the group skips it.
   function intake.classify(entry)
     local fields = entry[2]
-    local event_type, tenant, lane, only_for
+    local event_type, tenant, lane, only_for, is_retry
     for i = #fields - 1, 1, -2 do
       local name, value = fields[i], fields[i + 1]
       if name == 'event_type' then event_type = value
       elseif name == 'fairness_key' then tenant = without('[%z\255]', value)
       elseif name == 'ordering_hash' then lane = without('[%z \255]', value)
+      elseif name == 'queued_as_retry' then is_retry = true
       elseif name == 'only_for_group' then only_for = value end
     end
 
     local treatment = settings.types[event_type or settings.defaultType] or 'unknown'
     if treatment == 'skipped' or (only_for and only_for ~= group) then return nil end
     -- Keep events of an unknown type in order. The type may require it, and the order cannot be restored later.
-    return tenant or '', lane or (treatment == 'unordered' and '' or intake.SHARED_LANE)
+    return tenant or '', lane or (treatment == 'unordered' and '' or intake.SHARED_LANE), is_retry
   end
 
   -- Puts new entries into their lanes. With may_start, the entries that have no tenant and need not wait get no ticket.
   -- Returns these entries, their lanes, and the ids of the entries that must wait.
   function intake.sort(entries, may_start)
-    local tenant_of, lane_of, names, skipped = {}, {}, {}, {}
+    local tenant_of, lane_of, is_retry, names, skipped = {}, {}, {}, {}, {}
     for i, entry in ipairs(entries) do
-      local tenant, lane = intake.classify(entry)
+      local tenant, lane, is_marked = intake.classify(entry)
       tenant_of[i], lane_of[i] = tenant or false, lane or false
+      is_retry[i] = is_marked
       if not tenant then push(skipped, entry[1]) elseif lane ~= '' then names[#names + 1] = name_of_lane(tenant, lane) end
     end
     settler.acknowledge(skipped)
@@ -89,7 +91,13 @@ local function new_intake(call, budget, tickets, settler)
       elseif tenant then
         waiting[#waiting + 1] = id
         tickets.change_size(tenant, 1)
-        if is_behind then tickets.block(tenant, id, lane) else tickets.make_ready(tenant, id, lane) end
+        if is_behind then
+          tickets.block(tenant, id, lane, is_retry[i])
+        elseif is_retry[i] then
+          tickets.make_retry_ready(tenant, id, lane)
+        else
+          tickets.make_ready(tenant, id, lane)
+        end
       end
     end
     call_for_all('HSET', lanes, changes)

@@ -65,9 +65,19 @@ local function new_tickets(call)
     return popped
   end
 
-  function tickets.block(tenant, id, lane)
-    push(new_blocked, '0', ticket_of(tenant, lane .. ' ' .. rank_of(id), id, lane))
+  -- The rank of a blocked retry ends with its kind, so that the lane keeps its order.
+  function tickets.block(tenant, id, lane, is_retry)
+    local rank = lane .. ' ' .. rank_of(id) .. (is_retry and RETRY or '')
+    push(new_blocked, '0', ticket_of(tenant, rank, id, lane))
     call.may_have_tickets = true
+  end
+
+  local function unblock(ticket)
+    if string.sub(rank_in(ticket), -1) == RETRY then
+      tickets.make_retry_ready(parse_ticket(ticket))
+    else
+      tickets.make_ready(parse_ticket(ticket))
+    end
   end
 
   function tickets.change_size(tenant, change)
@@ -84,7 +94,7 @@ local function new_tickets(call)
     local idle = {}
     for i, may_have_more in ipairs(redis.call('HMGET', lanes, unpack(ended_lanes))) do
       local following = may_have_more == '1' and pop(blocked, ended_lanes[i], 1)[1]
-      if following then tickets.make_ready(parse_ticket(following)) else push(idle, ended_lanes[i]) end
+      if following then unblock(following) else push(idle, ended_lanes[i]) end
     end
     call_for_all('HDEL', lanes, idle)
   end
