@@ -245,6 +245,31 @@ public sealed class PivotTests : FakeClockSagaHosts
     }
 
     [Theory]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    public async Task GoTo_is_stuck_before_it_repeats_a_step_that_a_pivot_has_made_final(bool hasLostReply, bool undoesAllRuns)
+    {
+        Returns("debit", call => hasLostReply ? throw new IOException() : call.Trip);
+        Returns("mail", call => Next.GoTo("debit", call.Trip));
+        await DeployAsync("", more: trip => trip
+            .Step<StepWithUndo>("debit", Configure, onFailure: (state, _) => state)
+            .Step<StepWithoutUndo>("ship", step => step.IsPivot = true)
+            .Step<StepWithoutUndo>("mail"));
+
+        var stuck = await RunAsync();
+
+        Assert.True(stuck is { Status: Stuck, Step: "debit" });
+        Assert.Equal("debit, ship, mail", CallNames);
+
+        void Configure(StepOptions step)
+        {
+            step.MaxAttempts = 1;
+            step.UndoAllRuns = undoesAllRuns;
+        }
+    }
+
+    [Theory]
     [InlineData("flight wait")]
     [InlineData("mail wait")]
     public async Task Step_that_a_release_makes_a_pivot_after_its_success_is_final(string steps)

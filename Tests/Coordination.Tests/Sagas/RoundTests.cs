@@ -113,10 +113,9 @@ public sealed class RoundTests : FakeClockSagaHosts
     }
 
     [Fact]
-    public async Task New_round_at_a_named_step_makes_failed_steps_and_those_before_the_loop_final()
+    public async Task New_round_makes_failed_steps_final()
     {
         Returns("card", _ => Next.Fail("Declined."));
-        Returns("ticket", call => Next.ContinueAsNew("card", call.Trip).After(s_month));
         await DeployAsync("flight", more: trip => trip
             .Step<StepWithUndo>("card", onFailure: (state, _) => state)
             .Step<StepWithUndo>("ticket"));
@@ -125,7 +124,7 @@ public sealed class RoundTests : FakeClockSagaHosts
         await CancelAsync();
 
         Assert.Equal(Stopped, (await WhenIdleAsync()).Status);
-        Assert.Equal("flight, card, ticket, card, ticket", CallNames);
+        Assert.Equal("flight, card, ticket, flight, card, ticket", CallNames);
     }
 
     [Fact]
@@ -201,14 +200,21 @@ public sealed class RoundTests : FakeClockSagaHosts
     }
 
     [Fact]
-    public async Task New_round_at_an_unknown_step_is_stuck_and_makes_nothing_final()
+    public async Task Saga_for_the_work_before_a_loop_starts_the_loop_when_it_ends()
     {
-        Returns("ticket", call => Next.ContinueAsNew("tikcet", call.Trip));
-        await DeployAsync("ticket");
-        Assert.Contains("no step 'tikcet'", (await RunAsync()).Error);
+        await StartAsync(redis => redis
+            .AddSaga<Trip>(trip => trip.Step<StepWithUndo>("ticket"))
+            .AddSaga<Account>(signUp => signUp
+                .WaitFor<Approved>("approval", s_day)
+                .OnEnd((tx, ended) => tx.Start(ended.Id, new Trip()))));
 
-        await CancelAsync();
+        await Store.WriteAsync(tx =>
+        {
+            tx.Start(Id, new Account(0));
+            tx.Signal<Account>(Id, new Approved("ann"));
+        });
+        await Redis.AdvanceAsync(s_month * 1.5);
 
-        Assert.Equal(Undone, (await WhenIdleAsync()).Status);
+        Assert.Equal("ticket, ticket", CallNames);
     }
 }

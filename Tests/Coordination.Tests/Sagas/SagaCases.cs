@@ -163,6 +163,59 @@ public abstract class SagaCases : SagaHosts
     }
 
     [Fact]
+    public async Task Pivot_does_not_begin_after_a_cancellation_if_an_outage_has_interrupted_it()
+    {
+        var isDown = true;
+        Middleware = (_, next) =>
+        {
+            var fails = Volatile.Read(ref isDown);
+            _entered.TrySetResult();
+            return fails ? throw new InboxUnavailableException("tenants", new IOException()) : next();
+        };
+        await DeployAsync("ship");
+        await BeginAsync();
+        await _entered.Task.WaitAsync(Eventually.DefaultBound);
+
+        await CancelAsync();
+        Volatile.Write(ref isDown, false);
+
+        Assert.True(await UntilAsync(trip => trip.HasEnded) is { Status: Undone, Cancellation: CancellationStatus.Accepted });
+        Assert.Empty(Calls);
+    }
+
+    [Theory]
+    [InlineData(WorkKind.Step, RetryScope.FairnessKey)]
+    [InlineData(WorkKind.Undo, RetryScope.FairnessKey)]
+    [InlineData(WorkKind.OnEnd, RetryScope.FairnessKey)]
+    [InlineData(WorkKind.Step, RetryScope.Group)]
+    public async Task Resuming_ends_the_wait_that_middleware_has_requested(WorkKind kind, RetryScope scope)
+    {
+        Delivery? postponed = null;
+        Middleware = (context, next) =>
+        {
+            if (context.Kind != kind || postponed is not null)
+            {
+                return next();
+            }
+
+            postponed = (Delivery?)UnitOfWork.Current;
+            throw new RetryLaterException(TimeSpan.FromHours(1), scope);
+        };
+        Returns("hotel", _ => Next.Fail("Sold out."));
+        await DeployAsync("hotel", more: trip => trip.OnEnd((tx, _) => CreditAsync(tx, Id)));
+        await BeginAsync();
+        await Eventually.TrueAsync(() => postponed is { Run.IsSettled: true }, "the queue has stored the wait");
+        Assert.True(await Trips.GetAsync<Trip>(Id) is { Status: Running or Undoing });
+
+        var (stream, group) = (SagaLayout.StreamOf(Name), SagaLayout.GroupOf(Name));
+        var groups = Get<IConsumerGroups>();
+        await (scope == RetryScope.Group ? groups.ResumeAsync(stream, group) : groups.ResumeKeyAsync(stream, group, "acme"));
+
+        await UntilAsync(Undone);
+        Assert.Equal("hotel, undo hotel", CallNames);
+    }
+
+    [Fact]
     public async Task Cancellation_during_the_pivot_of_a_loop_lets_its_round_finish()
     {
         Returns("ticket", call => Next.ContinueAsNew(call.Trip));
@@ -287,6 +340,75 @@ public abstract class SagaCases : SagaHosts
         var trip = await UntilAsync(Undone);
         Assert.Equal("flight", trip.State.Done);
         Assert.Contains("Timeout of 00:00:01", trip.UndoReason);
+    }
+
+    [Fact]
+    public async Task Timeouts_of_a_step_that_blocks_in_a_callback_of_its_token_count_as_attempts()
+    {
+        using var unblocked = new ManualResetEventSlim();
+        On["mail"] = async call =>
+        {
+            // A token runs its newest callback first, so this one must follow the library's.
+            await Task.Delay(TimeSpan.FromMilliseconds(100), CancellationToken.None);
+            await using var abort = call.Token.Register(() => unblocked.Wait(Eventually.DefaultBound));
+            return await HoldAsync(call);
+        };
+        await DeployAsync("mail", step => step.Timeout = TimeSpan.FromMilliseconds(500));
+
+        await BeginAsync();
+        await Eventually.TrueAsync(async () => Calls.Count > 2 || await Trips.GetAsync<Trip>(Id) is { HasEnded: true }, "it has failed");
+        unblocked.Set();
+        _released.SetResult();
+
+        Assert.Equal([1, 2], Calls.Select(call => call.Context.Attempt));
+        Assert.Contains("Timeout of", (await UntilAsync(Undone)).UndoReason);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Retrying_sagas_share_the_workers_with_healthy_ones(bool asksToWait)
+    {
+        const int Failing = 60;
+        Func<Task> onCall = () => Task.CompletedTask;
+        On["mail"] = async call =>
+        {
+            await onCall();
+            var isHealthy = call.Trip.Done == "healthy mail";
+            return isHealthy ? call.Trip : throw (asksToWait ? new RetryLaterException(TimeSpan.Zero) : new IOException());
+        };
+        await DeployAsync("mail", RetryAtOnce, trip => trip.Group(TakeOneAtATime));
+        await WriteAsync(tx => Enumerable.Range(0, Failing).ToList().ForEach(number => tx.Start($"acme/{number}", new Trip())));
+        await Eventually.TrueAsync(() => Calls.Count > 3 * Failing, "all sagas retry");
+
+        // The only worker is held while the healthy saga starts, so the count is exact.
+        onCall = HoldWorkerAsync;
+        await _entered.Task.WaitAsync(Eventually.DefaultBound);
+        var before = Calls.Count;
+        await WriteAsync(tx => tx.Start("acme/healthy", new Trip("healthy")));
+        _released.SetResult();
+        await UntilAsync(Completed, "acme/healthy");
+
+        var retriesAhead = Calls.Skip(before).TakeWhile(call => call.Context.SagaId != "acme/healthy").Count();
+        Assert.InRange(retriesAhead, 0, 2);
+
+        Task HoldWorkerAsync()
+        {
+            _entered.TrySetResult();
+            return _released.Task;
+        }
+
+        static void TakeOneAtATime(ConsumerGroupOptions group)
+        {
+            group.MaxConcurrency = 1;
+            group.BatchSize = 1;
+        }
+
+        static void RetryAtOnce(StepOptions step)
+        {
+            step.MaxAttempts = int.MaxValue;
+            step.MaxRetryDelay = step.RetryDelay;
+        }
     }
 
     [Fact]
@@ -502,20 +624,20 @@ public abstract class SagaCases : SagaHosts
     }
 
     [Theory]
-    [InlineData("hotel wait flight", "flight ann hotel")]
-    [InlineData("early flight wait car hotel late", "flight ann car hotel late")]
-    public async Task Running_saga_keeps_its_order_and_gains_the_new_steps_ahead(string release, string done)
+    [InlineData("hotel wait flight")]
+    [InlineData("early flight wait car hotel late")]
+    public async Task Running_round_keeps_its_steps_and_their_order(string release)
     {
         await WaitAndStopAsync("flight wait hotel");
 
         await DeployAsync(release);
         await ApproveAsync();
 
-        Assert.Equal(done, (await UntilAsync(Completed)).State.Done);
+        Assert.Equal("flight ann hotel", (await UntilAsync(Completed)).State.Done);
     }
 
     [Fact]
-    public async Task Retired_step_is_passed_over_but_still_undone()
+    public async Task Earlier_round_still_runs_and_undoes_a_retired_step()
     {
         Returns("mail", _ => Next.Fail("Refused."));
         await WaitAndStopAsync("flight wait hotel mail");
@@ -524,7 +646,7 @@ public abstract class SagaCases : SagaHosts
         await ApproveAsync();
         await UntilAsync(Undone);
 
-        Assert.Equal("flight, mail, undo flight", CallNames);
+        Assert.Equal("flight, hotel, mail, undo hotel, undo flight", CallNames);
     }
 
     [Fact]

@@ -7,7 +7,7 @@ using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Sagas;
 
-/// <summary>Checks on a server of its own that a long life makes a saga neither larger nor more expensive.</summary>
+/// <summary>Checks on a server of its own what a saga costs, and that a long life does not increase that.</summary>
 public sealed class SagaCostTests(ITestOutputHelper output) : SagaHosts, IAsyncLifetime
 {
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(5);
@@ -26,6 +26,29 @@ public sealed class SagaCostTests(ITestOutputHelper output) : SagaHosts, IAsyncL
         await DisposeAsync();
         await _admin.DisposeAsync();
         await _servers.DisposeAsync();
+    }
+
+    [Theory]
+    [InlineData("flight hotel mail", 7)]
+    [InlineData("flight charge mail", 7)]
+    [InlineData("flight ship mail", 9)]
+    [InlineData("flight retried mail", 11)]
+    [InlineData("flight refused", 10)]
+    [InlineData("flight timeout mail", 11)]
+    public async Task Only_a_pivot_without_an_undo_needs_commands_for_its_start(string steps, int commands)
+    {
+        Returns("retried", call => call.Context.Attempt == 1 ? throw new IOException() : call.Trip);
+        Returns("refused", _ => Next.Fail("Sold out."));
+        await DeployAsync(steps);
+
+        // On a slow machine, a saga checks for a cancellation more often. The cheapest saga has had no such delay.
+        List<int> counts = [];
+        for (var number = 1; number <= 5; number++)
+        {
+            counts.Add(await CountCommandsAsync(number));
+        }
+
+        Assert.Equal(commands, counts.Min());
     }
 
     [Fact]
@@ -123,6 +146,29 @@ public sealed class SagaCostTests(ITestOutputHelper output) : SagaHosts, IAsyncL
                 tx.Signal<Trip>(Id, new Approved($"{child}"), signalId: $"{child}");
             }
         });
+    }
+
+    /// <summary>Runs one more saga to its end, and counts the commands that the service sends for it.</summary>
+    private async Task<int> CountCommandsAsync(int number)
+    {
+        var id = $"acme/counted-{number}";
+        var store = SagaWriter.Of<Trip>(Get<DeploymentRoot>().Store).Store;
+        var server = _admin.GetServers()[0];
+        await server.ConfigSetAsync("slowlog-log-slower-than", 0);
+        await server.ConfigSetAsync("slowlog-max-len", 100_000);
+        await server.SlowlogResetAsync();
+
+        await BeginAsync(id);
+        await Eventually.TrueAsync(
+            async () => await store.CountAsync(SagaStatus.Completed) + await store.CountAsync(SagaStatus.Undone) == number,
+            "the saga has ended");
+
+        // An entry has the arguments at index 3, and the client's address at index 4. The commands of a script have no port.
+        var log = (RedisResult[])(await server.ExecuteAsync("SLOWLOG", "GET", -1))!;
+        var own = log.Where(entry => string.Join(' ', (string?[])entry[3]!).Contains(id, StringComparison.Ordinal)).ToList();
+        var sent = own.Count(entry => !entry[4].ToString().EndsWith(":0", StringComparison.Ordinal));
+        output.WriteLine($"{sent} commands from the service, {own.Count - sent} inside its scripts");
+        return sent;
     }
 
     private async Task UntilCollectedAsync(int count)

@@ -57,6 +57,75 @@ public sealed class StepMiddlewareTests : FakeClockSagaHosts
             => trip.Step<StepWithUndo>("flight", step => step.MaxAttempts = 2, (state, _) => state.After("onFailure"));
     }
 
+    [Theory]
+    [InlineData(RetryScope.Event, false)]
+    [InlineData(RetryScope.Event, true)]
+    [InlineData(RetryScope.FairnessKey, false)]
+    [InlineData(RetryScope.Group, false)]
+    public async Task Middleware_that_postpones_neither_uses_up_nor_resets_the_attempts(RetryScope scope, bool callsStepFirst)
+    {
+        var passes = 0;
+        Middleware = async (_, next) =>
+        {
+            passes++;
+            if (passes % 2 == 1)
+            {
+                await next();
+                return;
+            }
+
+            await Record.ExceptionAsync(callsStepFirst ? next : () => Task.CompletedTask);
+            throw new RetryLaterException(TimeSpan.FromMinutes(1), scope);
+        };
+        Throws("mail");
+        await DeployAsync("mail", step => step.MaxAttempts = 3);
+
+        Assert.Equal(Undone, (await RunAsync()).Status);
+        Assert.Equal(callsStepFirst ? [1, 2, 2, 3, 3] : [1, 2, 3], Calls.Select(call => call.Context.Attempt));
+    }
+
+    [Fact]
+    public async Task Stuck_undo_stays_stuck_while_middleware_postpones_it()
+    {
+        Middleware = (_, next) => next();
+        Returns("hotel", _ => Next.Fail("Sold out."));
+        Throws("undo hotel");
+        await DeployAsync("hotel");
+        await RunAsync();
+
+        Middleware = (_, _) => throw new RetryLaterException(s_hour);
+
+        Assert.True(await AfterAsync(TimeSpan.FromDays(2)) is { Status: Stuck, Attempt: 2 });
+    }
+
+    [Fact]
+    public async Task OnEnd_that_middleware_postpones_waits_for_the_delay_and_is_not_stuck()
+    {
+        Middleware = (context, next) => context.Kind == WorkKind.OnEnd ? throw new RetryLaterException(s_hour * 3) : next();
+        await DeployAsync("flight", more: trip => trip.OnEnd((tx, _) => CreditAsync(tx, Id)));
+        Assert.Equal(Running, (await RunAsync()).Status);
+
+        Middleware = (_, next) => next();
+
+        Assert.Equal(Running, (await AfterAsync(s_hour)).Status);
+        Assert.Equal(Completed, (await AfterAsync(s_hour)).Status);
+    }
+
+    [Fact]
+    public async Task Cancellation_just_before_the_call_keeps_the_pivot_from_beginning()
+    {
+        // The clock stands still, so only the commit of the start can find the cancellation.
+        Middleware = async (_, next) =>
+        {
+            await Background.Run(CancelAsync);
+            await next();
+        };
+        await DeployAsync("ship");
+
+        Assert.Equal(Undone, (await RunAsync()).Status);
+        Assert.Empty(Calls);
+    }
+
     [Fact]
     public async Task Undo_that_middleware_refuses_stays_owed()
     {

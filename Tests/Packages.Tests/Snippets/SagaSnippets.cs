@@ -84,6 +84,23 @@ internal static class SagaSnippets
         #endregion
     }
 
+    public static void StartLoop(SagaBuilder<SignUp> saga)
+    {
+        #region loop
+        saga.OnEnd((tx, signUp) =>
+        {
+            if (signUp.Status == SagaStatus.Completed)
+            {
+                tx.Start(signUp.Id, new Subscription());
+            }
+        });
+        #endregion
+    }
+
+    public sealed record SignUp(string Email);
+
+    public sealed record Subscription(int PaidMonths = 0);
+
     public sealed record TripReviewed(bool IsAccepted);
 
     public sealed record Webhook(string EventId, string TripId, string By);

@@ -31,6 +31,10 @@ public sealed record Next
         => With(state);
 
     /// <summary>Stores the state, and continues the current round with the named step, which may be this one or an earlier one.</summary>
+    /// <remarks>
+    /// If the round lacks that step, it continues with the steps of the current release. The saga is stuck instead if a retired step
+    /// has succeeded in the round. It is also stuck before it would repeat a step whose work a pivot has made final.
+    /// </remarks>
     public static Next<T> GoTo<T>(string step, T state)
         where T : class
     {
@@ -41,20 +45,12 @@ public sealed record Next
     /// <summary>Stores the state, makes all earlier work final, and begins a new round at the first step.</summary>
     /// <remarks>
     /// No earlier step is ever undone, not even one that has failed. The new round has no pivot yet, and has new idempotency keys.
+    /// It runs the steps that this instance declares, even if it first waits and a release changes them.
     /// The id, the headers, the unconsumed signals and the timeline stay. To wait first, call <see cref="Next{T}.After"/>.
     /// </remarks>
     public static Next<T> ContinueAsNew<T>(T state)
         where T : class
         => With(state) with { IsNewRound = true };
-
-    /// <summary>Stores the state, makes all earlier work final, and begins a new round at the named step.</summary>
-    /// <inheritdoc cref="ContinueAsNew{T}(T)" path="/remarks"/>
-    public static Next<T> ContinueAsNew<T>(string step, T state)
-        where T : class
-    {
-        ArgumentException.ThrowIfNullOrEmpty(step);
-        return With(state) with { Step = step, IsNewRound = true };
-    }
 
     /// <summary>Stores the state, and completes the saga without its remaining steps.</summary>
     public static Next<T> Finish<T>(T state)

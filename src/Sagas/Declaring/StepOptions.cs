@@ -8,7 +8,7 @@ public sealed class StepOptions
 {
     /// <summary>
     /// Gets or sets the number of consecutive failures after which the step has failed. A crash and an outage of Redis do not
-    /// count, and a <see cref="RetryLaterException"/> resets the count. Default 10.
+    /// count. A <see cref="RetryLaterException"/> resets the count if the step throws it, but not if middleware does. Default 10.
     /// </summary>
     public int MaxAttempts { get; set; } = 10;
 
@@ -28,8 +28,8 @@ public sealed class StepOptions
     public TimeSpan MaxRetryDelay { get; set; } = TimeSpan.FromMinutes(5);
 
     /// <summary>
-    /// Gets or sets a value indicating whether sagas pass over the step. Those that have already reached it can
-    /// still finish or undo it. Set this before you remove a step. Default false.
+    /// Gets or sets a value indicating whether new sagas and new rounds leave out the step. Earlier rounds still run and undo it,
+    /// so remove the step only when they have ended. Default false.
     /// </summary>
     public bool IsRetired { get; set; }
 

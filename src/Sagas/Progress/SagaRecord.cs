@@ -37,7 +37,7 @@ internal sealed class SagaRecord
     /// <summary>Gets or sets the number of steps and undos that an operator has skipped.</summary>
     public int Skipped { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether an attempt of the current step or undo has ended without a result.</summary>
+    /// <summary>Gets or sets a value indicating whether an attempt of the current step or undo may have had an effect.</summary>
     public bool HasBegun { get; set; }
 
     /// <summary>Gets or sets a value indicating whether the current step has begun as one that must answer.</summary>
@@ -46,6 +46,10 @@ internal sealed class SagaRecord
 
     /// <summary>Gets or sets a value indicating whether the current step was a pivot when the saga reached it.</summary>
     public bool IsAtPivot { get; set; }
+
+    /// <summary>Gets or sets a value indicating whether each instance commits the start of the current step before it calls it.</summary>
+    /// <remarks>This stores <see cref="StepDefinition.MustAnswer"/> from the moment at which the saga reached the step.</remarks>
+    public bool RecordsStart { get; set; }
 
     /// <summary>Gets or sets a number that increases whenever an attempt of the current step may have run.</summary>
     public int Calls { get; set; }
@@ -89,11 +93,14 @@ internal sealed class SagaRecord
     /// <summary>Gets or sets the time on Redis's clock by which the awaited signal must arrive; null if there is none.</summary>
     public DateTimeOffset? Deadline { get; set; }
 
-    /// <summary>Gets or sets the names of the steps in the order that applies to this saga.</summary>
+    /// <summary>Gets or sets the names of the steps of the current round, in their order.</summary>
     public List<string> Plan { get; set; } = [];
 
     /// <summary>Gets or sets the last successful visit of each step in the current round, oldest first.</summary>
     public List<DoneStep> Done { get; set; } = [];
+
+    /// <summary>Gets or sets the names of the steps whose work a pivot of the current round has made final.</summary>
+    public List<string> FinalSteps { get; set; } = [];
 
     /// <summary>Gets or sets the steps to undo, oldest first.</summary>
     public List<PendingUndo> Undos { get; set; } = [];
@@ -155,6 +162,7 @@ internal sealed class SagaRecord
         var copy = (SagaRecord)MemberwiseClone();
         copy.Plan = [.. Plan];
         copy.Done = [.. Done];
+        copy.FinalSteps = [.. FinalSteps];
         copy.Undos = [.. Undos];
         copy.Signals = new Dictionary<string, SignalRange>(Signals);
         copy.Timeline = [.. Timeline];

@@ -8,6 +8,9 @@ namespace AspireRedis.Coordination;
 /// <param name="IsAnswer">true if the step itself has thrown a <see cref="PermanentFailureException"/>.</param>
 internal sealed record FailedAttempt(DeliveryDecision Decision, bool HasCalledStep, bool IsAnswer)
 {
+    /// <summary>Gets a value indicating whether the step or its commit has thrown a <see cref="RetryLaterException"/>.</summary>
+    public bool HasStepAskedToWait { get; init; }
+
     public bool IsPermanent => Decision.Cause is PermanentFailureException;
 
     public string Error => IsPermanent ? Decision.Cause!.Message : $"{Decision.Cause!.GetType().Name}: {Decision.Cause.Message}";

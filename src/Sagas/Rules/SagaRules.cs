@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Queue;
 
 namespace AspireRedis.Coordination;
@@ -12,6 +11,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
 {
     private const int MaxStuckDelaySeconds = 300;
 
+    private readonly PlanRules _plan = new(definition, saga);
     private readonly UndoRules _undo = new(definition, saga);
 
     /// <summary>Gets a value indicating whether a cancellation must be stored before its message arrives.</summary>
@@ -23,19 +23,21 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
     public string AttemptHeading
         => $"{(saga.IsUndoing ? "Undo attempt" : "Attempt")} {saga.Failures + 1} of {Retries.MaxAttempts} failed";
 
+    /// <summary>Gets a value indicating whether the current step may be called only after a commit of <see cref="RecordStart"/>.</summary>
+    /// <remarks>
+    /// No undo can correct a wrong guess about whether a pivot without an undo has begun. During a rolling update, the start is
+    /// recorded if the step is such a pivot here, or was one when the saga reached it.
+    /// </remarks>
+    public bool MustRecordStart
+        => IsCertainlyNotBegun || (saga is { IsUndoing: false, AwaitsAnswer: false } && CurrentStep is { MustAnswer: true });
+
+    private bool IsCertainlyNotBegun => saga is { RecordsStart: true, HasBegun: false } && CurrentStep is not null;
+
     private bool MustCancel => saga is { CancellationReason: not null, IsUndoing: false } && _undo.MayCancel;
 
     private StepDefinition? CurrentStep => definition.Find(saga.Step);
 
     private RetryPolicy Retries => CurrentStep!.Options.RetriesOf(saga.IsUndoing);
-
-    public static void ThrowIfStepIsUnknown(SagaDefinition definition, SagaRecord saga, Next next)
-    {
-        if (next.Step is { } step && !saga.Plan.Contains(step) && definition.Find(step) is not { Options.IsRetired: false })
-        {
-            throw Misuse.Create($"The saga has no step '{step}' to go to, or that step is retired.");
-        }
-    }
 
     /// <summary>Chooses the next work of the message that has the saga's tag.</summary>
     /// <param name="isCancelled">true if a cancellation is queued.</param>
@@ -48,7 +50,8 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
             return NextWork.StoreCancellation;
         }
 
-        var mayHaveDoneFinalWork = wasInterrupted && CurrentStep is null or { MustAnswer: true };
+        var mayHaveBegun = wasInterrupted && !IsCertainlyNotBegun;
+        var mayHaveDoneFinalWork = mayHaveBegun && CurrentStep is null or { MustAnswer: true };
         if (saga.Step is not null && MustCancel && !mayHaveDoneFinalWork)
         {
             return NextWork.AcceptCancellation;
@@ -77,7 +80,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
 
         if (wasInterrupted)
         {
-            AssumeBegun();
+            NoteInterruption();
         }
 
         change(this);
@@ -102,19 +105,33 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
         saga.Seed = seed;
         saga.Visit = SagaRecord.FirstVisitOf(seed);
         Note("Started.");
-        Enter(saga.IsUndoing ? null : FindStepAfter(saga.Step));
+        Enter(saga.IsUndoing ? null : _plan.BeginRound());
     }
 
     /// <summary>Moves to the first step if the saga was started by a service that declares no steps. Otherwise, ends the saga.</summary>
     public void BeginOrEnd()
     {
-        if (saga.Plan.Count == 0 && !saga.IsUndoing && FindStepAfter(saga.Step) is { } first)
+        if (saga.Plan.Count == 0 && !saga.IsUndoing && _plan.BeginRound() is { } first)
         {
             Enter(first);
             return;
         }
 
         End();
+    }
+
+    /// <summary>Notes that the step is called now. If a cancellation or a repair is queued, lets that come first instead.</summary>
+    /// <param name="isCancelled">true if a cancellation is queued.</param>
+    /// <param name="tag">The tag of the message whose delivery calls the step.</param>
+    public void RecordStart(bool isCancelled, string tag)
+    {
+        if ((isCancelled && HeedsQueuedCancellation) || saga.IsRepairQueuedBehind(tag))
+        {
+            Requeue();
+            return;
+        }
+
+        AssumeBegun();
     }
 
     public void BeginWait(string signal, DateTimeOffset? deadline)
@@ -220,11 +237,15 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
             AssumeBegun();
         }
 
-        if (outcome == EntryOutcome.Deferred)
+        if (outcome == EntryOutcome.Deferred && attempt.HasStepAskedToWait)
         {
             // Only consecutive failures use up the attempts.
             ForgetFailures();
             RunAfter(delay);
+        }
+        else if (outcome == EntryOutcome.Deferred)
+        {
+            Postpone(delay);
         }
         else if (!attempt.HasCalledStep && (outcome == EntryOutcome.GivenUp || saga.Status == SagaStatus.Stuck))
         {
@@ -255,6 +276,19 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
         }
     }
 
+    /// <summary>Delays a step, an undo or <c>OnEnd</c>. It keeps its failed attempts, and a stuck saga stays stuck.</summary>
+    public void Postpone(TimeSpan delay)
+    {
+        saga.Obstacles = 0;
+        if (saga.Status == SagaStatus.Stuck)
+        {
+            ContinueAfter(delay);
+            return;
+        }
+
+        RunAfter(delay);
+    }
+
     public void GetStuck(SagaObstacle obstacle)
     {
         if (obstacle.HasCalledStep)
@@ -283,7 +317,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
             return;
         }
 
-        AssumeBegun();
+        NoteInterruption();
         NoteStuck("The step became a dead letter", reason, isRetried: false);
         saga.DueAt = null;
     }
@@ -383,7 +417,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
 
     public void Retry()
     {
-        // Before it is due, a wait would take the new delivery for its timeout, and a subscription would bill too early.
+        // A retry must not shorten a delay, or a subscription would bill too early.
         var isOverdue = saga.DueAt <= now;
         if (saga.Status == SagaStatus.Waiting && !isOverdue)
         {
@@ -421,7 +455,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
         {
             Note("An operator has skipped the step.");
             _undo.Pass();
-            Enter(FindStepAfter(saga.Step));
+            Enter(_plan.FindFollowingStep());
         }
     }
 
@@ -432,6 +466,15 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
     {
         saga.Calls++;
         _undo.Remember(hasSucceeded: false);
+    }
+
+    /// <summary>Notes a delivery that has ended at an unknown point, so that it may have called the current step.</summary>
+    private void NoteInterruption()
+    {
+        if (!IsCertainlyNotBegun)
+        {
+            AssumeBegun();
+        }
     }
 
     private void NoteStuck(string heading, string error, bool isRetried)
@@ -457,7 +500,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
     {
         // A wait has no side effects, so it may still take the signals that have arrived before the cancellation.
         // But a cancellation that has waited for the last call of a round comes before the new round.
-        var following = ChooseStep(next);
+        var following = _plan.ChooseStep(next);
         var endsRoundWithCall = next.IsNewRound && CurrentStep is CallDefinition;
         if (cancellation is not null && (endsRoundWithCall || definition.Find(following) is not WaitDefinition))
         {
@@ -473,46 +516,6 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
         // If the last step cannot be taken back, undoing the others would leave half of the work.
         var isLast = following is null && next.Delay <= TimeSpan.Zero;
         Enter(following, next.Delay, mayCancel: isReversible || !isLast);
-    }
-
-    private string? ChooseStep(Next next)
-    {
-        if (next.Step is null)
-        {
-            return next.IsFinish ? null : FindStepAfter(next.IsNewRound ? null : saga.Step);
-        }
-
-        ThrowIfStepIsUnknown(definition, saga, next);
-        AddNewSteps();
-        return next.Step;
-    }
-
-    /// <summary>Returns the step that follows another one, or the first step if that is null.</summary>
-    private string? FindStepAfter(string? step)
-    {
-        AddNewSteps();
-        var remaining = saga.Plan.Skip(saga.Plan.IndexOf(step!) + 1);
-        return remaining.FirstOrDefault(name => definition.Find(name) is not { Options.IsRetired: true });
-    }
-
-    /// <summary>Inserts each missing step into the plan, after the step that is declared before it.</summary>
-    /// <remarks>Unknown steps stay in the plan. Otherwise, an old instance would pass over the steps of a new release.</remarks>
-    private void AddNewSteps()
-    {
-        var position = 0;
-        foreach (var step in definition.Steps)
-        {
-            var index = saga.Plan.IndexOf(step.Name);
-            if (index >= 0)
-            {
-                position = index + 1;
-            }
-            else if (!step.Options.IsRetired)
-            {
-                saga.Plan.Insert(position, step.Name);
-                position++;
-            }
-        }
     }
 
     private void BeginUndo(string heading, string reason)
@@ -559,6 +562,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
         saga.Plan.Clear();
         saga.Undos.Clear();
         saga.Done.Clear();
+        saga.FinalSteps.Clear();
         var unconsumed = saga.Signals.Values.Sum(range => range.Count);
         Note(unconsumed == 0 ? $"{saga.Status}." : $"{saga.Status}. Unconsumed signals are discarded: {unconsumed}.");
         ContinueAfter(definition.RetentionPeriod);
@@ -571,6 +575,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
         saga.FinalFailures = 0;
         saga.Calls = 0;
         saga.IsAtPivot = definition.Find(step) is { Options.IsPivot: true };
+        saga.RecordsStart = !saga.IsUndoing && definition.Find(step) is { MustAnswer: true };
         ForgetAttempts();
     }
 

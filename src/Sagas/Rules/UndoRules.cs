@@ -29,10 +29,10 @@ internal sealed class UndoRules(SagaDefinition definition, SagaRecord saga)
             return;
         }
 
-        if (step.Options.IsPivot && saga.Done.Exists(done => done.Step == step.Name && done.Visit != saga.Visit))
+        if (WouldRepeatFinalWork(step.Name))
         {
             throw Misuse.Create(
-                $"A loop repeats the pivot '{step.Name}', which has already succeeded. "
+                $"A loop repeats the step '{step.Name}', whose work a pivot has made final. "
                 + "Return Next.ContinueAsNew instead of Next.GoTo, to begin a new round.");
         }
 
@@ -113,6 +113,7 @@ internal sealed class UndoRules(SagaDefinition definition, SagaRecord saga)
     {
         MakeFinal(saga.Visit, pivot: null);
         saga.Done.Clear();
+        saga.FinalSteps.Clear();
     }
 
     /// <summary>Returns true if an operator's request to retry, skip or abort still applies.</summary>
@@ -143,7 +144,28 @@ internal sealed class UndoRules(SagaDefinition definition, SagaRecord saga)
     {
         saga.FinalVisit = visit;
         saga.Pivot = pivot;
+        saga.FinalSteps = ListFinalSteps(visit);
         saga.Undos.RemoveAll(undo => undo.Visit <= visit);
+    }
+
+    private bool WouldRepeatFinalWork(string step)
+    {
+        // A step that has committed in SQL can count as done before the saga leaves it. Its next attempt only reads that result.
+        if (saga.Done.Contains(new DoneStep(step, saga.Visit)))
+        {
+            return false;
+        }
+
+        var finalSteps = FindNewPivot() is { } pivot ? ListFinalSteps(pivot.Visit) : saga.FinalSteps;
+        return finalSteps.Contains(step);
+    }
+
+    /// <summary>Returns the steps whose work is final once the given visit is. A failed step counts if it has an undo.</summary>
+    private List<string> ListFinalSteps(int visit)
+    {
+        var done = saga.Done.Where(done => done.Visit <= visit).Select(done => done.Step);
+        var begun = saga.Undos.Where(undo => undo.Visit <= visit).Select(undo => undo.Step);
+        return [.. saga.FinalSteps.Union(done).Union(begun)];
     }
 
     /// <summary>Returns the last step that has succeeded before a release made it a pivot; null if there is none.</summary>

@@ -19,6 +19,9 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
 
     private CancellationToken Token => turn.Delivery.Token;
 
+    /// <summary>Gets the time at which Redis has appended the message, on Redis's clock.</summary>
+    private DateTimeOffset ArrivedAt => StreamFields.AppendedAt(turn.Delivery.Context.EntryId);
+
     public async Task HandleAsync()
     {
         Activity.Current?.DisplayName = $"{Writer.Definition.Name}: {Message.Command}";
@@ -160,7 +163,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
 
     private async Task ReceiveAsync(Transaction tx, SagaRecord saga)
     {
-        var signal = new KeptSignal(Message.Payload!, StreamFields.AppendedAt(turn.Delivery.Context.EntryId));
+        var signal = new KeptSignal(Message.Payload!, ArrivedAt);
         var signalId = Message.SignalId ?? Message.Tag;
         var signals = new SignalQueue(Writer.Store, tx, turn.Id, saga);
         if (await signals.HasReceivedAsync(signalId).ConfigureAwait(false))
@@ -173,6 +176,12 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         {
             Writer.Note(tx, turn.Id, saga, $"Discarded a signal '{signal.Payload.Type}', because no wait follows.");
             return;
+        }
+
+        if (saga.AwaitedSignal is not null && Writer.Definition.Find(saga.Step) is WaitDefinition wait)
+        {
+            // A release may have changed the type since the wait began.
+            saga.AwaitedSignal = Writer.Records.Records.Of(wait.Signal).Name;
         }
 
         signals.Add(signalId, signal);
@@ -200,6 +209,17 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         try
         {
             attempt = await prepareAsync(scope.ServiceProvider).ConfigureAwait(false);
+        }
+        catch (RetryLaterException later) when (turn.Saga.Step is null)
+        {
+            // OnEnd or its middleware asks for a delay. If the queue makes the saga wait, resuming ends that wait.
+            if (turn.DelaysOthers(later))
+            {
+                throw;
+            }
+
+            await turn.CommitAsync(rules => rules.Postpone(later.Delay)).ConfigureAwait(false);
+            return;
         }
         catch (Exception e) when (!IsInterruption(e))
         {
@@ -287,7 +307,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         return await StepAttempt<T>.PrepareAsync(turn, (CallDefinition)step, scope, logger).ConfigureAwait(false);
     }
 
-    /// <summary>Takes a signal that has arrived in time. If there is none, begins the wait, or ends it with a timeout.</summary>
+    /// <summary>Takes a signal that has arrived in time. If there is none, waits, or times out after the deadline.</summary>
     private async Task WaitAsync(Transaction tx, SagaRecord saga, WaitDefinition wait)
     {
         var state = await turn.GetStateAsync<T>(tx).ConfigureAwait(false);
@@ -296,7 +316,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         var deadline = isWaiting ? saga.Deadline : await FindDeadlineAsync(wait, state).ConfigureAwait(false);
         var signals = new SignalQueue(Writer.Store, tx, turn.Id, saga);
         var signal = await signals.TakeAsync(type.Name, deadline).ConfigureAwait(false);
-        if (signal is null && (!isWaiting || deadline is null))
+        if (signal is null && (!isWaiting || !HasArrivedAfter(deadline)))
         {
             // A deadline in the past gets a timer too, because a signal that was in time may still be in the stream.
             turn.Change(tx, saga, rules => rules.BeginWait(type.Name, deadline));
@@ -311,6 +331,14 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
 
         var cancellation = await turn.ReadCancellationAsync(tx).ConfigureAwait(false);
         turn.Change(tx, saga, rules => rules.EndWait(hasTimedOut: signal is null, next, cancellation));
+    }
+
+    /// <summary>Returns true if this delivery's message has reached Redis at the deadline or later.</summary>
+    /// <remarks>The timer of the deadline is not the only message that wakes a wait. So does the retry of a stuck saga.</remarks>
+    private bool HasArrivedAfter(DateTimeOffset? deadline)
+    {
+        // Redis has timers and entry ids in whole milliseconds.
+        return ArrivedAt.ToUnixTimeMilliseconds() >= deadline?.ToUnixTimeMilliseconds();
     }
 
     private async Task<DateTimeOffset?> FindDeadlineAsync(WaitDefinition wait, T state)

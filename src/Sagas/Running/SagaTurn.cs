@@ -120,6 +120,27 @@ internal sealed class SagaTurn(SagaWriter writer, Delivery delivery, InboxSet in
         return (isCancelled && Rules.HeedsQueuedCancellation) || SagaRecord.Parse(stored.Value).IsRepairQueuedBehind(Message.Tag);
     }
 
+    /// <summary>Commits that the current step begins. Returns false if the step must not be called now.</summary>
+    public async Task<bool> TryRecordStartAsync()
+    {
+        var seen = Saga;
+        await CommitAsync(WriteAsync, delivery.Token).ConfigureAwait(false);
+        return Saga.Tag == seen.Tag && Saga.Visit == seen.Visit;
+
+        async Task WriteAsync(Transaction tx, SagaRecord saga)
+        {
+            var isCancelled = await ReadCancellationAsync(tx).ConfigureAwait(false) is not null;
+            Change(tx, saga, rules => rules.RecordStart(isCancelled, Message.Tag));
+        }
+    }
+
+    /// <summary>Returns true if the queue must delay the saga's tenant or group. Otherwise, a timer delays only this saga.</summary>
+    public bool DelaysOthers(RetryLaterException later)
+    {
+        var lacksTenant = later.Scope == RetryScope.FairnessKey && delivery.Context.FairnessKey is "";
+        return later.Scope != RetryScope.Event && !lacksTenant;
+    }
+
     /// <summary>Reads the saga, its state, and whether it was cancelled.</summary>
     public async Task LoadAsync()
     {

@@ -19,8 +19,11 @@ internal sealed class StepAttempt<T>
     private readonly byte[] _stateBefore;
     private readonly StepCommit _inbox;
     private readonly StepContext _context;
+    private readonly bool _hasEarlierAttempt;
+    private Task? _work;
     private Task<Next>? _call;
     private bool _isCreating;
+    private bool _isRecordingStart;
     private bool _hasReturned;
     private string _outcome = "error";
 
@@ -36,6 +39,7 @@ internal sealed class StepAttempt<T>
         _inbox = new StepCommit(turn);
         _context = CreateContext(turn, _inbox);
         _scope = scope;
+        _hasEarlierAttempt = turn.MayHaveBegun;
     }
 
     private SagaWriter Writer => _turn.Writer;
@@ -107,7 +111,7 @@ internal sealed class StepAttempt<T>
     {
         // Leave the caller's thread, so that a step that blocks can still time out.
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        if (_turn.MayHaveBegun)
+        if (_hasEarlierAttempt)
         {
             await _inbox.FindAsync().ConfigureAwait(false);
         }
@@ -153,6 +157,43 @@ internal sealed class StepAttempt<T>
         return _inbox.HasCommitted ? _inbox.Decode() : next;
     }
 
+    /// <summary>Returns false if a pause, a cancellation or a repair comes first. A new message then continues the saga.</summary>
+    private async Task<bool> TryBeginAsync()
+    {
+        if (await _turn.HasNewRequestAsync().ConfigureAwait(false))
+        {
+            await _turn.CommitAsync(rules => rules.Requeue()).ConfigureAwait(false);
+            return false;
+        }
+
+        if (!_turn.Rules.MustRecordStart)
+        {
+            return true;
+        }
+
+        // A slow commit must not use up the step's time. The commit has its own limit.
+        Delivery.Run.Limit.StopTimer();
+        _isRecordingStart = true;
+        var hasBegun = await _turn.TryRecordStartAsync().ConfigureAwait(false);
+        _isRecordingStart = false;
+        Delivery.Run.Limit.ResumeTimer();
+        return hasBegun;
+    }
+
+    private async Task<Next> WaitWithinLimitAsync(Task<Next> call)
+    {
+        // If the step blocks in a callback of its token, the token's other callbacks do not run. Those of the signal still do.
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(Delivery.Token);
+        using var registration = Delivery.Run.Limit.Signal.OnCancel(() => _ = limit.CancelAsync());
+        return await call.WaitAsync(limit.Token).ConfigureAwait(false);
+    }
+
+    private Task StartWorkAsync()
+    {
+        _work = CallAndCommitAsync();
+        return _work;
+    }
+
     private async Task CallAndCommitAsync()
     {
         // Middleware may have outlasted the time limit.
@@ -161,15 +202,14 @@ internal sealed class StepAttempt<T>
         var instance = _scope.GetRequiredService(_step.Class);
         _isCreating = false;
 
-        if (await _turn.HasNewRequestAsync().ConfigureAwait(false))
+        if (!await TryBeginAsync().ConfigureAwait(false))
         {
             _outcome = "postponed";
-            await _turn.CommitAsync(rules => rules.Requeue()).ConfigureAwait(false);
             return;
         }
 
         _call = CallAsync(instance);
-        var next = await _call.WaitAsync(Delivery.Token).ConfigureAwait(false);
+        var next = await WaitWithinLimitAsync(_call).ConfigureAwait(false);
         _hasReturned = true;
         if (next.DecideAsync is null)
         {
@@ -178,7 +218,7 @@ internal sealed class StepAttempt<T>
         }
 
         // An earlier attempt may still commit in SQL. If it has done so, its result replaces this failure.
-        if (next.FailureReason is not null && _turn.MayHaveBegun)
+        if (next.FailureReason is not null && _hasEarlierAttempt)
         {
             await _inbox.CloseAsync().ConfigureAwait(false);
             next = _inbox.HasCommitted ? _inbox.Decode() : next;
@@ -191,27 +231,25 @@ internal sealed class StepAttempt<T>
     {
         try
         {
-            await _turn.RunPipelineAsync(IsUndo ? WorkKind.Undo : WorkKind.Step, _scope, CallAndCommitAsync).ConfigureAwait(false);
+            await _turn.RunPipelineAsync(IsUndo ? WorkKind.Undo : WorkKind.Step, _scope, StartWorkAsync).ConfigureAwait(false);
         }
         catch (Exception e) when (FindObstacle(e) is null)
         {
             var decision = Decide(e);
             var isAnswer = decision.Cause is PermanentFailureException && _call?.Exception?.InnerException is PermanentFailureException;
-            var attempt = new FailedAttempt(decision, HasCalledStep, isAnswer);
+            var attempt = new FailedAttempt(decision, HasCalledStep, isAnswer)
+            {
+                HasStepAskedToWait = _work?.Exception?.InnerException is RetryLaterException,
+            };
             if (!MustRedeliver(decision, e))
             {
                 await EndFailedAttemptAsync(attempt).ConfigureAwait(false);
                 return;
             }
 
-            if (decision.Outcome == EntryOutcome.Deferred && !HasCalledStep)
+            if (decision.Outcome is EntryOutcome.Deferred or EntryOutcome.Cancelled && !HasCalledStep)
             {
-                // Middleware postpones the tenant or the group. Without this commit, the next delivery would count the step as begun.
-                await EndFailedAttemptAsync(attempt).ConfigureAwait(false);
-            }
-            else if (decision.Outcome == EntryOutcome.Cancelled && !HasCalledStep)
-            {
-                // The same applies if the instance stops during the middleware.
+                // Middleware postpones the tenant or the group, or the instance stops. The next delivery must not count the step as begun.
                 await _turn.CommitAsync(rules => rules.Requeue()).ConfigureAwait(false);
             }
 
@@ -223,7 +261,8 @@ internal sealed class StepAttempt<T>
     private bool MustRedeliver(DeliveryDecision decision, Exception failure)
     {
         var isOutcomeOfStep = decision is { BlamesEvent: true } or { Outcome: EntryOutcome.Deferred, Scope: RetryScope.Event };
-        var isFaultOfCommit = _hasReturned && failure is TransactionTimeoutException && !_step.IsTransactional;
+        var isCommitting = _isRecordingStart || (_hasReturned && !_step.IsTransactional);
+        var isFaultOfCommit = isCommitting && failure is TransactionTimeoutException;
         return !isOutcomeOfStep || isFaultOfCommit;
     }
 
@@ -295,9 +334,9 @@ internal sealed class StepAttempt<T>
             // After the time limit, the step's own exception does not matter.
             failure = new OperationCanceledException(null, failure);
         }
-        else if (failure is RetryLaterException { Scope: RetryScope.FairnessKey } later && Delivery.Context.FairnessKey is "")
+        else if (failure is RetryLaterException later && !_turn.DelaysOthers(later))
         {
-            // The saga has no tenant, so only it waits.
+            // If the saga has no tenant, only it waits.
             failure = new RetryLaterException(later.Delay);
         }
 

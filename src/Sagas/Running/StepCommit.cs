@@ -48,7 +48,7 @@ internal sealed class StepCommit(SagaTurn turn) : IStepCommit
 
     public string Encode(Next next)
     {
-        SagaRules.ThrowIfStepIsUnknown(turn.Writer.Definition, _saga, next);
+        new PlanRules(turn.Writer.Definition, _saga).ThrowIfResultIsRefused(next);
         if (next.State is not null && !turn.Writer.Definition.State.IsInstanceOfType(next.State))
         {
             throw Misuse.Create($"The step returns a {next.State.GetType()}, but its saga has a {turn.Writer.Definition.State}.");

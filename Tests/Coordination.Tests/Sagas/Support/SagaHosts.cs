@@ -37,7 +37,7 @@ public abstract class SagaHosts : TestHosts
     protected ISagas Trips => Latest.Services.GetRequiredService<ISagas>();
 
     /// <summary>Starts a host. A step whose name begins with "wait" waits for an approval, and "mail" has no undo.</summary>
-    /// <remarks>"charge" is a pivot with an undo, and "ship" is one without.</remarks>
+    /// <remarks>"charge" is a pivot with an undo, and "ship" is one without. "timeout" waits for 50 ms, and continues.</remarks>
     protected async Task<IHost> DeployAsync(
         string steps,
         Action<StepOptions>? options = null,
@@ -66,6 +66,7 @@ public abstract class SagaHosts : TestHosts
                     "ship" => trip.Step<StepWithoutUndo>(step, ConfigurePivot),
                     "charge" => trip.Step<StepWithUndo>(step, ConfigurePivot),
                     "wait" or "wait2" => trip.WaitFor<Approved>(step, TimeSpan.FromDays(2), (state, signal) => state.After(signal.By)),
+                    "timeout" => trip.WaitFor<Approved>(step, TimeSpan.FromMilliseconds(50), onTimeout: state => state),
                     _ => trip.Step<StepWithUndo>(step, Configure),
                 };
             }

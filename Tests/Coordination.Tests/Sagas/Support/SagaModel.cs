@@ -39,7 +39,7 @@ internal sealed class SagaModel(string id, string[] order, bool hasPivotUndo, Ra
 {
     public const string Pivot = "ship";
 
-    /// <summary>The step that repeats itself in new rounds.</summary>
+    /// <summary>The first step of each release. It repeats itself in new rounds.</summary>
     public const string Rent = "rent";
 
     /// <summary>The <see cref="CancelledAt"/> of a saga that is cancelled by its watcher, at a time that no step controls.</summary>
@@ -47,6 +47,8 @@ internal sealed class SagaModel(string id, string[] order, bool hasPivotUndo, Ra
 
     /// <summary>The text that the wait adds to the state if a signal is missing or repeated.</summary>
     public const string Disorder = "disorder";
+
+    private const char MarkSeparator = '>';
 
     public static readonly string[] CommonSteps = ["flight", "hotel", Rent, Pivot, "mail", "wait"];
 
@@ -81,6 +83,9 @@ internal sealed class SagaModel(string id, string[] order, bool hasPivotUndo, Ra
     /// <summary>Gets the idempotency keys of the undos that the operator has skipped.</summary>
     public List<string> SkippedUndos { get; } = [];
 
+    /// <summary>Returns the text with which a new round notes the order of its steps in the state.</summary>
+    public static string MarkOf(string[] steps) => string.Join(MarkSeparator, steps.Intersect(CommonSteps));
+
     /// <summary>Returns the number of a new call of a step or an undo.</summary>
     public int CountCall() => Interlocked.Increment(ref _callCount);
 
@@ -98,9 +103,11 @@ internal sealed class SagaModel(string id, string[] order, bool hasPivotUndo, Ra
     /// <summary>Returns a description of what is wrong; null if the saga has ended as it must.</summary>
     public string? Check(SagaInfo<Trip> end, UndoJournal? journal)
     {
-        var all = end.State.Done.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        var words = end.State.Done.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        var all = words.Where(word => !IsMark(word)).ToArray();
+        var lastOrder = words.LastOrDefault(IsMark)?.Split(MarkSeparator) ?? order;
         var done = all.Where(CommonSteps.Contains).ToList();
-        var planned = order.SelectMany(step => Enumerable.Repeat(step, VisitsOf(step))).ToList();
+        var planned = lastOrder.SelectMany(step => Enumerable.Repeat(step, VisitsOf(step))).ToList();
         if (all.Contains(Disorder))
         {
             return "Wrong signals";
@@ -155,6 +162,8 @@ internal sealed class SagaModel(string id, string[] order, bool hasPivotUndo, Ra
 
         return RunOf(step) == Behaviour.Repeats ? Rounds : 1;
     }
+
+    private static bool IsMark(string word) => word.Contains(MarkSeparator, StringComparison.Ordinal);
 
     private static Behaviour Choose(Random random, int kinds) => random.Next(2) == 0 ? Behaviour.Succeeds : (Behaviour)random.Next(kinds);
 

@@ -43,6 +43,9 @@ internal sealed class SagaScenario(
         {
             string[] steps = [.. SagaModel.CommonSteps, .. Enumerable.Range(0, release + 1).Select(number => $"added{number}")];
             _random.Shuffle(steps);
+
+            // Each new round begins at the first step.
+            steps = [SagaModel.Rent, .. steps.Except([SagaModel.Rent])];
             var root = await DeployAsync(steps, retired: $"added{release - 2}", stopping.Token);
             resuming ??= KeepResumingAsync(stopping.Token);
             var order = steps.Intersect(SagaModel.CommonSteps).ToArray();
@@ -223,7 +226,7 @@ internal sealed class SagaScenario(
         var host = await startHostAsync(redis =>
         {
             redis.AddSaga<Trip>(trip => Declare(trip, steps, retired)).Partition("tenants", 2).Record<Trip>().Record<UndoJournal>();
-            redis.Services.AddSingleton(this);
+            redis.Services.AddSingleton(this).AddSingleton(new Release(steps));
 
             // The scenario runs the consumer itself, on a faulty queue.
             redis.Services.PostConfigure<RedisCoordinationOptions>(redis.ConnectionName, options =>
@@ -302,7 +305,10 @@ internal sealed class SagaScenario(
         }
     }
 
-    internal class StepWithoutUndo(SagaScenario scenario) : IStep<Trip>
+    /// <summary>The steps that an instance declares.</summary>
+    internal sealed record Release(string[] Steps);
+
+    internal class StepWithoutUndo(SagaScenario scenario, Release release) : IStep<Trip>
     {
         public async Task<Next<Trip>> RunAsync(Trip state, StepContext context, CancellationToken cancellationToken)
         {
@@ -319,7 +325,7 @@ internal sealed class SagaScenario(
             {
                 Behaviour.Fails => Next.Fail("Sold out."),
                 Behaviour.Repeats when CountVisits(after, context.Step) == model.Rounds => Next.Continue(after),
-                Behaviour.Repeats when context.Step == SagaModel.Rent => Next.ContinueAsNew(context.Step, after),
+                Behaviour.Repeats when context.Step == SagaModel.Rent => Next.ContinueAsNew(after.After(SagaModel.MarkOf(release.Steps))),
                 Behaviour.Repeats => Next.GoTo(context.Step, after),
                 Behaviour.Delays => Next.Continue(after).After(TimeSpan.FromMilliseconds(20)),
                 _ => Next.Continue(after),
@@ -346,7 +352,7 @@ internal sealed class SagaScenario(
         protected SagaModel ModelOf(StepContext context) => scenario._models[context.SagaId];
     }
 
-    internal sealed class StepWithUndo(SagaScenario scenario) : StepWithoutUndo(scenario), IUndo<Trip>
+    internal sealed class StepWithUndo(SagaScenario scenario, Release release) : StepWithoutUndo(scenario, release), IUndo<Trip>
     {
         public Task UndoAsync(Trip state, StepContext context, CancellationToken cancellationToken)
         {

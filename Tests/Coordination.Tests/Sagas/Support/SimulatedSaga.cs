@@ -10,76 +10,81 @@ namespace AspireRedis.Coordination.Tests.Support.Sagas;
 /// <param name="IsIncident">false if this also happens to a saga that runs once without any problem.</param>
 internal sealed record Move(string Name, Action<SimulatedSaga> Make, bool IsIncident = true);
 
-/// <summary>Runs <see cref="SagaRules"/> without Redis, and checks each call against a <see cref="RoundLedger"/>.</summary>
-/// <remarks>This class replaces the queue, the timer and the commits. All decisions come from the rules.</remarks>
-internal sealed class SimulatedSaga
+/// <summary>Selects what can happen to a <see cref="SimulatedSaga"/> in addition to the common incidents.</summary>
+/// <param name="HasGoTo">true if a result can go to any step.</param>
+/// <param name="CommitsInSql">true if a call can commit its result in SQL, and then fail to store it in Redis.</param>
+/// <param name="ReleaseChanges">The number of times that the other release can take over the saga.</param>
+internal sealed record SimulationOptions(bool HasGoTo = false, bool CommitsInSql = false, int ReleaseChanges = 0);
+
+/// <summary>Runs <see cref="SagaRules"/> without Redis, and checks each call and commit against a <see cref="RoundLedger"/>.</summary>
+/// <remarks>This class replaces the queue, the timer, the inbox and the commits. All decisions come from the rules.</remarks>
+internal sealed partial class SimulatedSaga
 {
     private const string Reason = "No longer needed.";
-    private const int MaxRepairs = 8;
 
     private static readonly DateTimeOffset s_now = DateTimeOffset.UnixEpoch;
+    private static readonly DateTimeOffset s_deadline = s_now.AddDays(1);
     private static readonly KeptSignal s_signal = new(new SagaPayload("signal", Shape: "", Version: 1, Value: default), s_now);
     private static readonly Next s_continue = new();
-    private static readonly Next s_newRound = new() { IsNewRound = true };
     private static readonly IOException s_error = new("No reply.");
     private static readonly PermanentFailureException s_refusal = new("Refused.");
 
-    private static readonly Move[] s_outcomesOfStep =
-    [
-        new("succeeds", run => run.Succeed(s_continue), IsIncident: false),
-        new("continues as new", run => run.Succeed(s_newRound)),
-        new("continues as new after a delay", run => run.Succeed(s_newRound with { Delay = TimeSpan.FromDays(30) })),
-    ];
-
-    private static readonly Move[] s_failuresOfCall =
-    [
-        new("loses its reply", run => run.Throw(EntryOutcome.Failed, s_error, hasEffect: true)),
-        new("loses its last reply", run => run.Throw(EntryOutcome.GivenUp, s_error, hasEffect: true)),
-        new("fails in its last attempt", run => run.Throw(EntryOutcome.GivenUp, s_error, hasEffect: false)),
-        new("crashes after its effect", run => run.Crash()),
-    ];
-
-    private static readonly Move[] s_outcomesOfMiddleware =
-    [
-        new("middleware calls", run => run.Call(), IsIncident: false),
-        new("middleware fails", run => run.ThrowInMiddleware(EntryOutcome.Failed, s_error)),
-        new("middleware postpones", run => run.ThrowInMiddleware(EntryOutcome.Deferred, new RetryLaterException(TimeSpan.FromHours(1)))),
-        new("middleware refuses", run => run.ThrowInMiddleware(EntryOutcome.GivenUp, s_refusal)),
-    ];
-
-    private readonly SagaDefinition _definition;
+    private readonly SagaDefinition[] _releases;
+    private readonly SimulationOptions _options;
     private SagaRecord _saga = new();
-    private RoundLedger _ledger;
+    private RoundLedger _ledger = new();
+    private int _releaseChanges;
 
     // The message that is being delivered stays at the front.
     private ImmutableArray<SagaMessage> _queue = [];
-    private string? _timerTag;
+    private SagaMessage? _justAcknowledged;
+    private Phase _phase;
+    private bool _isRepeated;
     private int? _interruptedVisit;
+    private string? _timerTag;
     private int _sentMessages;
     private int _keptSignals;
-    private bool _isDelivering;
-    private bool _isCalling;
     private bool _isPaused;
     private bool _hasPassedDeadline;
 
-    /// <summary>Initializes a saga that a service without steps has started.</summary>
-    public SimulatedSaga(SagaDefinition definition)
+    // true if the retries of the stuck saga cannot succeed in this release.
+    private bool _isBlocked;
+
+    // The result that the current step has committed in SQL.
+    private Next? _inbox;
+
+    /// <summary>Initializes a saga that a service without steps has started. It begins in the first release.</summary>
+    public SimulatedSaga(SagaDefinition[] releases, SimulationOptions options)
     {
-        _definition = definition;
-        _ledger = new RoundLedger();
+        _releases = releases;
+        _options = options;
         new SagaRules(new SagaDefinition(typeof(Trip)), _saga, s_now).Start(seed: "0000001");
         Send(SagaCommand.Continue, _saga.Tag);
+    }
+
+    /// <summary>Specifies what the delivery of the first message does next.</summary>
+    private enum Phase
+    {
+        NotDelivering,
+        Obeying,
+        Advancing,
+        RecordingStart,
+        Calling,
     }
 
     public bool HasEnded => _saga.HasEnded;
 
     public bool IsStuck => _saga.Status == SagaStatus.Stuck && _queue.IsEmpty;
 
-    private SagaRules Rules => new(_definition, _saga, s_now);
+    private SagaDefinition Release => _releases[_releaseChanges % _releases.Length];
 
-    private StepDefinition? Step => _definition.Find(_saga.Step);
+    private SagaRules Rules => new(Release, _saga, s_now);
+
+    private StepDefinition? Step => Release.Find(_saga.Step);
 
     private bool WasInterrupted => _interruptedVisit == _saga.Visit;
+
+    private bool HasUnrecordedPivot => Array.Exists(_releases, _ledger.HasUnrecordedPivot);
 
     private string? QueuedCancellation => _queue.FirstOrDefault(message => message.Command == SagaCommand.Cancel)?.Reason;
 
@@ -88,140 +93,64 @@ internal sealed class SimulatedSaga
     {
         var copy = (SimulatedSaga)MemberwiseClone();
         copy._saga = _saga.Copy();
+        copy._ledger = _ledger.Copy();
+        copy._justAcknowledged = null;
         move.Make(copy);
         return copy;
     }
 
-    /// <summary>Returns a value that is equal for two sagas if they behave in the same way from now on.</summary>
-    /// <remarks>The rules only compare tags, visits and calls, so the value has the results of those comparisons.</remarks>
-    public (string Text, RoundLedger Ledger) Describe()
+    /// <summary>Returns a text that is equal for two sagas if they behave in the same way from now on.</summary>
+    /// <remarks>The rules only compare tags, visits and calls, so the text has the results of those comparisons.</remarks>
+    public string Describe()
     {
-        var text = new StringBuilder().Append(_saga.Step).Append((int)_saga.Status!).Append(_keptSignals);
-        Add(_timerTag is null, WasInterrupted, _isDelivering, _isCalling, _isPaused, _hasPassedDeadline && _saga.Deadline is not null);
-        Add(_saga.HasBegun, _saga.AwaitsAnswer, _saga.IsUndoing, _saga.Pivot is null, _saga.FinalVisit is null);
-        Add(_saga.CancellationReason is null, _saga.AwaitedSignal is null, _saga.RepairBarrier is null, _saga.Plan.Count == 0);
+        var text = new StringBuilder(128).Append(_saga.Step).Append((int)_saga.Status!).Append((int)_phase);
+        text.Append(_releaseChanges).Append(_keptSignals).Append(_inbox?.Step);
+        text.AddFlags(_inbox is null, _inbox is { IsNewRound: true }, _inbox?.Delay > TimeSpan.Zero, _justAcknowledged is null);
+        text.AddFlags(_timerTag is null, _saga.DueAt == s_deadline, WasInterrupted, _isRepeated, _isPaused, _isBlocked);
+        text.AddFlags(_saga.HasBegun, _saga.AwaitsAnswer, _saga.IsAtPivot, _saga.RecordsStart, _saga.IsUndoing, _saga.Pivot is null);
+        text.AddFlags(_saga.FinalVisit is null, _saga.CancellationReason is null, _saga.RepairBarrier is null);
+        text.AddFlags(_saga.AwaitedSignal is null, _hasPassedDeadline && _saga.Deadline is not null);
+        text.AppendJoin("", _saga.Plan).Append('/').AppendJoin("", _saga.FinalSteps).Append('/');
         foreach (var undo in _saga.Undos)
         {
-            text.Append(undo.Step);
-            Add(undo.HasSucceeded);
+            text.Append(undo.Step).Append(_ledger.RankOf(undo.Visit)).AddFlags(undo.HasSucceeded);
         }
 
-        foreach (var message in _queue)
+        foreach (var done in _saga.Done)
+        {
+            text.Append(done.Step).Append(_ledger.RankOf(done.Visit));
+        }
+
+        foreach (var message in _justAcknowledged is null ? _queue : _queue.Add(_justAcknowledged))
         {
             var seen = message.Seen;
             var isAtVisit = seen.Visit == _saga.Visit;
-            text.Append(' ').Append((int)message.Command);
-            Add(message.Tag == _saga.Tag, message.Tag == _saga.RepairBarrier, seen.Visit > _saga.FinalVisit);
-            Add(isAtVisit, isAtVisit && seen.Calls == _saga.Calls);
+            text.Append(' ').Append((int)message.Command).Append(_ledger.RankOf(seen.Visit));
+            text.AddFlags(message.Tag == _saga.Tag, message.Tag == _saga.RepairBarrier, seen.Visit > _saga.FinalVisit);
+            text.AddFlags(isAtVisit, isAtVisit && seen.Calls == _saga.Calls);
         }
 
-        return (text.ToString(), _ledger);
+        _ledger.Describe(text.Append('/'), _saga);
+        return text.ToString();
+    }
 
-        void Add(params ReadOnlySpan<bool> flags)
+    private static bool IsRefused(Action rule)
+    {
+        try
         {
-            foreach (var flag in flags)
-            {
-                text.Append(flag ? 'y' : 'n');
-            }
+            rule();
+            return false;
+        }
+        catch (InvalidOperationException)
+        {
+            return true;
         }
     }
 
-    public IEnumerable<Move> ListMoves() => HasEnded ? [] : [.. ListMovesOfWorker(), .. ListMovesOfOthers()];
-
-    /// <summary>Lets an operator end the saga while middleware refuses each attempt, and <c>OnEnd</c> throws.</summary>
-    public void EndByOperator()
+    private static FailedAttempt CreateFailure(EntryOutcome outcome, Exception cause, bool hasCalledStep)
     {
-        _isPaused = false;
-        for (var repairs = 0; repairs < MaxRepairs && !HasEnded; repairs++)
-        {
-            var mayAbort = !_saga.IsUndoing && !_saga.HasDoneAllSteps && !_ledger.HasUnrecordedPivot;
-            Repair(mayAbort ? SagaCommand.Abort : SagaCommand.Skip);
-            while (!_queue.IsEmpty && !HasEnded)
-            {
-                var moves = ListMovesOfWorker().ToList();
-                var move = moves.Find(move => move.Name is "middleware refuses" or "OnEnd throws") ?? moves[0];
-                move.Make(this);
-            }
-        }
-
-        Assert.True(HasEnded, "An operator cannot end the saga.");
-    }
-
-    private IEnumerable<Move> ListMovesOfOthers()
-    {
-        var awaitsSignal = _saga.AwaitedSignal is not null;
-        if (_timerTag is not null)
-        {
-            yield return new("the timer fires", run => run.FireTimer(), IsIncident: awaitsSignal);
-        }
-
-        if (_definition.Steps.Exists(step => step is WaitDefinition))
-        {
-            var isAwaited = awaitsSignal && _queue.IsEmpty;
-            yield return new("a signal is sent", run => run.Send(SagaCommand.Signal), IsIncident: !isAwaited);
-        }
-
-        if (!_ledger.IsCancelled)
-        {
-            yield return new("the customer cancels", run => run.Cancel());
-        }
-
-        // The guide tells operators to check that a pivot's work was not done.
-        if (!_ledger.HasUnrecordedPivot)
-        {
-            yield return new("an operator aborts", run => run.Repair(SagaCommand.Abort));
-        }
-
-        if (_queue is [_, .., { Command: SagaCommand.Skip or SagaCommand.Abort } repair])
-        {
-            yield return new("the repair's message is lost", run => run._queue = run._queue.Remove(repair));
-        }
-
-        yield return new("an operator retries", run => run.Repair(SagaCommand.Retry));
-        yield return new("an operator skips", run => run.Repair(SagaCommand.Skip));
-        yield return _isPaused
-            ? new("an operator resumes", run => run._isPaused = false, IsIncident: false)
-            : new("an operator pauses", run => run._isPaused = true);
-    }
-
-    private IEnumerable<Move> ListMovesOfWorker()
-    {
-        if (_isCalling)
-        {
-            return ListOutcomesOfCall();
-        }
-
-        if (!_isDelivering)
-        {
-            return _queue.IsEmpty || _isPaused ? [] : [new($"{_queue[0].Command} arrives", run => run.Deliver(), IsIncident: false)];
-        }
-
-        var work = Rules.ChooseWork(QueuedCancellation is not null, _isPaused, WasInterrupted);
-        return work switch
-        {
-            NextWork.StoreCancellation => [Commits(rules => rules.Cancel(Reason))],
-            NextWork.AcceptCancellation => [Commits(rules => rules.AcceptCancellation())],
-            NextWork.Requeue => [Commits(rules => rules.Requeue())],
-            NextWork.BeginOrEnd when _saga.Plan.Count == 0 && !_saga.IsUndoing => [Commits(rules => rules.BeginOrEnd())],
-            NextWork.BeginOrEnd => [Commits(rules => rules.BeginOrEnd()), new("OnEnd throws", run => run.ThrowInOnEnd())],
-            _ when Step is not WaitDefinition => s_outcomesOfMiddleware,
-            _ when _keptSignals > 0 => s_outcomesOfStep,
-            _ => [new("no signal is there", run => run.Wait(), IsIncident: false)],
-        };
-
-        Move Commits(Action<SagaRules> change) => new($"{work}", run => run.Commit(change), IsIncident: false);
-    }
-
-    private IEnumerable<Move> ListOutcomesOfCall()
-    {
-        if (_saga.IsUndoing)
-        {
-            return [new("the undo succeeds", run => run.FinishUndo(), IsIncident: false), .. s_failuresOfCall];
-        }
-
-        // A pivot must not report a failure if an earlier attempt has done its work.
-        Move answer = new("answers with a failure", run => run.Throw(EntryOutcome.GivenUp, s_refusal, hasEffect: false));
-        return _ledger.HasUnrecordedPivot ? [.. s_outcomesOfStep, .. s_failuresOfCall] : [.. s_outcomesOfStep, .. s_failuresOfCall, answer];
+        var decision = new DeliveryDecision(outcome, Delay: TimeSpan.FromSeconds(1), Cause: cause);
+        return new FailedAttempt(decision, hasCalledStep, IsAnswer: hasCalledStep && cause == s_refusal);
     }
 
     private SagaMessage Send(SagaCommand command, string? tag = null)
@@ -240,7 +169,7 @@ internal sealed class SimulatedSaga
 
     private void Cancel()
     {
-        _ledger = _ledger with { IsCancelled = true };
+        _ledger.IsCancelled = true;
         Send(SagaCommand.Cancel);
     }
 
@@ -248,21 +177,58 @@ internal sealed class SimulatedSaga
 
     private void FireTimer()
     {
-        _hasPassedDeadline = _saga.AwaitedSignal is not null;
+        _hasPassedDeadline |= _saga.DueAt == s_deadline;
         Send(SagaCommand.Continue, _timerTag);
         _timerTag = null;
     }
 
-    private void Deliver()
+    private void ChangeRelease()
+    {
+        _releaseChanges++;
+        _isBlocked = false;
+    }
+
+    private bool IsCurrent(SagaMessage repair) => new UndoRules(Release, _saga).IsCurrent(repair);
+
+    /// <summary>Before a skip or an abort, stores the result from SQL. If that fails, stores only the step's success.</summary>
+    private void StoreInboxBeforeRepair(bool isRefusedByMiddleware)
+    {
+        _phase = Phase.Obeying;
+        var visit = _saga.Visit;
+        var next = _inbox!;
+        if (!isRefusedByMiddleware && CanRunStep())
+        {
+            Succeed(next);
+        }
+
+        if (_saga.Visit != visit)
+        {
+            return;
+        }
+
+        Commit(rules => rules.AssumeSuccess(next), NoteSuccess);
+
+        void NoteSuccess()
+        {
+            _ledger.Pass(Release, _saga);
+            if (next.IsNewRound)
+            {
+                _ledger.FinishRound();
+            }
+        }
+    }
+
+    private void Obey()
     {
         var message = _queue[0];
-        var isCurrent = new UndoRules(_definition, _saga).IsCurrent(message);
-        _isDelivering = true;
+        var hasStoredInbox = _phase == Phase.Obeying;
+        var isCurrent = IsCurrent(message);
+        _phase = Phase.Obeying;
         switch (message.Command)
         {
-            case var _ when message.Tag == _saga.Tag:
+            case not SagaCommand.Abort when message.Tag == _saga.Tag:
                 break;
-            case SagaCommand.Signal when !_saga.IsUndoing:
+            case SagaCommand.Signal when !_saga.IsUndoing && !_isRepeated:
                 _keptSignals++;
                 Commit(rules => rules.Receive(s_signal));
                 break;
@@ -273,117 +239,237 @@ internal sealed class SimulatedSaga
                 Commit(rules => rules.Retry(), mayContinue: false);
                 break;
             case SagaCommand.Skip when isCurrent:
-                _ledger = _ledger.Skip(Step, _saga);
-                Commit(rules => rules.Skip());
+                Commit(rules => rules.Skip(), NoteSkip, hasStoredInbox: hasStoredInbox);
                 break;
             case SagaCommand.Abort when isCurrent:
-                _ledger = _ledger with { IsAborted = true };
-                Commit(rules => rules.Abort());
+                _ledger.IsAborted = true;
+                Commit(rules => rules.Abort(), hasStoredInbox: hasStoredInbox);
                 break;
-            default:
-                Acknowledge();
-                break;
+        }
+
+        _interruptedVisit = _isRepeated ? _saga.Visit : null;
+        AdvanceOrAcknowledge();
+    }
+
+    private void NoteSkip()
+    {
+        if (_saga.Step is null)
+        {
+            return;
+        }
+
+        if (_saga.IsUndoing)
+        {
+            _ledger.Undo(_saga);
+            return;
+        }
+
+        _ledger.Pass(Release, _saga);
+        _ledger.Follow(Release, s_continue);
+    }
+
+    private bool LacksStep() => Step is null || (_saga.IsUndoing && !Step.HasUndo);
+
+    private bool CanRunStep() => !LacksStep() && !IsRefused(() => new UndoRules(Release, _saga).ThrowIfLoopIsUnclear(Step!));
+
+    private void RefuseStep()
+    {
+        Assert.True(!LacksStep() || _releases.Length > 1, "The saga needs a step or an undo that was never declared.");
+        Commit(rules => rules.GetStuck(new SagaObstacle(s_error, HasCalledStep: false, IsRetried: true)), CheckReason);
+        _isBlocked = true;
+
+        void CheckReason()
+        {
+            if (!LacksStep())
+            {
+                _ledger.CheckRefusal(Release, _saga);
+            }
+        }
+    }
+
+    private void PassMiddleware()
+    {
+        Assert.False(_isPaused && _inbox is null, "A step begins during a pause.");
+        if (Rules.MustRecordStart)
+        {
+            _phase = Phase.RecordingStart;
+            return;
+        }
+
+        Call();
+    }
+
+    private void RecordStart()
+    {
+        var tag = _queue[0].Tag;
+        var isCancelled = QueuedCancellation is not null;
+        Commit(rules => rules.RecordStart(isCancelled, tag), mayContinue: false);
+        if (_saga.Tag == tag)
+        {
+            Call();
         }
     }
 
     private void Call()
     {
+        _phase = Phase.Calling;
+        if (_inbox is not null)
+        {
+            // The attempt only reads the earlier result.
+            return;
+        }
+
         var hasQueuedRepair = _queue.Skip(1).Any(message => message.Command is SagaCommand.Skip or SagaCommand.Abort);
         Assert.False(hasQueuedRepair, "A step begins although a skip or an abort is queued.");
-        Assert.False(_isPaused, "A step begins during a pause.");
-        _ledger = _ledger.Call(_definition, _saga);
-        _isCalling = true;
+        _ledger.Call(Release, _saga, WasInterrupted);
     }
 
     private void Succeed(Next next)
     {
         var step = Step!;
         var cancellation = QueuedCancellation;
-        _ledger = _ledger.Pass(step, next.IsNewRound);
         if (step is WaitDefinition)
         {
-            _keptSignals--;
-            Commit(rules => rules.EndWait(hasTimedOut: false, next, cancellation));
+            var hasTakenSignal = TryFollow(next, hasSucceeded: true, rules => rules.EndWait(hasTimedOut: false, next, cancellation));
+            _keptSignals -= hasTakenSignal ? 1 : 0;
             return;
         }
 
-        Commit(rules => rules.EndStep(step, next, cancellation), mayContinue: !next.IsNewRound);
-    }
-
-    private void FinishUndo()
-    {
-        _ledger = _ledger.Undo(Step!);
-        Commit(rules => rules.EndUndo());
-    }
-
-    private void Wait()
-    {
-        if (_saga.AwaitedSignal is null)
+        if (_inbox is null && _ledger.MustRefuse(Release, next, hasStepSucceeded: true))
         {
-            _hasPassedDeadline = false;
-            Commit(rules => rules.BeginWait(s_signal.Payload.Type, s_now.AddDays(1)));
+            _ledger.Apply(step);
+        }
+
+        TryFollow(next, hasSucceeded: true, rules => rules.EndStep(step, next, cancellation));
+    }
+
+    /// <summary>Commits a result. If the rules refuse it, makes the saga stuck, and returns false.</summary>
+    private bool TryFollow(Next next, bool hasSucceeded, Action<SagaRules> change)
+    {
+        var isCall = Step is CallDefinition;
+        var isRefused = next.Step is not null && IsRefused(() => change(new SagaRules(Release, _saga.Copy(), s_now)));
+        Assert.True(isRefused == _ledger.MustRefuse(Release, next, hasSucceeded), "A GoTo is wrongly refused or wrongly followed.");
+        if (isRefused)
+        {
+            Commit(rules => rules.GetStuck(new SagaObstacle(s_error, HasCalledStep: isCall, IsRetried: !isCall)));
+            return false;
+        }
+
+        var mayRepeatCall = isCall && (next.IsNewRound || next.Step is not null);
+        Commit(change, NoteResult, mayContinue: !mayRepeatCall, hasStoredInbox: hasSucceeded);
+        return true;
+
+        void NoteResult()
+        {
+            if (hasSucceeded)
+            {
+                _ledger.Pass(Release, _saga);
+            }
+
+            _ledger.Follow(Release, next);
+        }
+    }
+
+    private void BeginWait()
+    {
+        _hasPassedDeadline = false;
+        Commit(rules => rules.BeginWait(s_signal.Payload.Type, s_deadline));
+    }
+
+    private void TimeOut(Next next)
+    {
+        var cancellation = QueuedCancellation;
+        if (next.FailureReason is null)
+        {
+            TryFollow(next, hasSucceeded: false, rules => rules.EndWait(hasTimedOut: true, next, cancellation));
             return;
         }
 
-        Assert.True(_hasPassedDeadline, "A wait times out before its deadline.");
-        _ledger = _ledger.Fail();
-        Commit(rules => rules.EndWait(hasTimedOut: true, Next.Fail("Timed out."), cancellation: null));
+        Commit(rules => rules.EndWait(hasTimedOut: true, next, cancellation), _ledger.Fail);
     }
 
-    private void Throw(EntryOutcome outcome, Exception cause, bool hasEffect)
+    /// <param name="attempt">The failure.</param>
+    /// <param name="hasEffect">true if the call has done its work in another system.</param>
+    /// <param name="recovery">The result of <c>onFailure</c>; null if the step has none.</param>
+    private void Throw(FailedAttempt attempt, bool hasEffect = false, Next? recovery = null)
     {
-        var isAnswer = cause == s_refusal;
         if (hasEffect)
         {
-            _ledger = _ledger.Apply(Step!);
+            _ledger.Apply(Step!);
         }
 
-        if (isAnswer || (outcome == EntryOutcome.GivenUp && !RoundLedger.MustAnswer(Step!)))
+        if (!Rules.IsLastAttempt(attempt))
         {
-            _ledger = _ledger.Fail();
+            Commit(rules => rules.Repeat(attempt));
+            return;
         }
 
-        EndAttempt(new FailedAttempt(new(outcome, Delay: TimeSpan.FromSeconds(1), Cause: cause), HasCalledStep: true, isAnswer));
+        Assert.True(attempt is { HasCalledStep: true, Decision.Outcome: EntryOutcome.GivenUp }, "A step fails before its last attempt.");
+        Assert.True(attempt.IsAnswer || !RoundLedger.MustAnswer(Step), "A pivot without an undo fails, although it has not answered.");
+        if (recovery is null)
+        {
+            Commit(rules => rules.Fail("Failed", attempt.Error), _ledger.Fail);
+            return;
+        }
+
+        var cancellation = QueuedCancellation;
+        TryFollow(recovery, hasSucceeded: false, rules => rules.Recover("Failed", attempt.Error, recovery, cancellation));
     }
-
-    private void ThrowInMiddleware(EntryOutcome outcome, Exception cause)
-        => EndAttempt(new FailedAttempt(new(outcome, Delay: TimeSpan.FromSeconds(1), Cause: cause), HasCalledStep: false, IsAnswer: false));
-
-    private void ThrowInOnEnd() => Commit(rules => rules.GetStuck(new SagaObstacle(s_error, HasCalledStep: false, IsRetried: true)));
-
-    private void EndAttempt(FailedAttempt attempt)
-        => Commit(Rules.IsLastAttempt(attempt) ? rules => rules.Fail("Failed", attempt.Error) : rules => rules.Repeat(attempt));
 
     private void Crash()
     {
-        _ledger = _ledger.Apply(Step!);
-        _interruptedVisit = _saga.Visit;
-        _isCalling = false;
-        _isDelivering = false;
+        _ledger.Apply(Step!);
+        Interrupt();
+    }
+
+    private void Interrupt()
+    {
+        _phase = Phase.NotDelivering;
+        _isRepeated = true;
+        _interruptedVisit = null;
+    }
+
+    private void LoseAcknowledgement(SagaMessage message)
+    {
+        _queue = _queue.Insert(0, message);
+        Interrupt();
     }
 
     /// <summary>Changes the record, and lets this delivery, a new message or a timer continue, as <see cref="SagaStore"/> does.</summary>
-    private void Commit(Action<SagaRules> change, bool mayContinue = true)
+    /// <param name="change">The change of the record.</param>
+    /// <param name="note">The change of the ledger; null for none.</param>
+    /// <param name="mayContinue">false if the saga needs a new message.</param>
+    /// <param name="hasStoredInbox">true if this commit or an earlier one has stored what the step has committed in SQL.</param>
+    private void Commit(Action<SagaRules> change, Action? note = null, bool mayContinue = true, bool hasStoredInbox = false)
     {
         var ownTag = _queue[0].Tag;
         var earlierTag = _saga.Tag;
+        var earlierVisit = _saga.Visit;
+        _ledger.BeginCommit(Release, _saga, WasInterrupted);
+        note?.Invoke();
         Rules.Apply(change, ownTag, WasInterrupted);
         _saga.Timeline.Clear();
-        _ledger.Check(_definition, _saga);
-        _isCalling = false;
+        _ledger.EndCommit(Release, _saga);
+        if (_saga.Visit != earlierVisit)
+        {
+            Assert.True(_inbox is null || hasStoredInbox, "The saga leaves a step, and ignores its commit in SQL.");
+            _inbox = null;
+        }
+
         if (_saga.Tag != earlierTag)
         {
             RequestDelivery(mayContinue && !_isPaused && !_saga.IsRepairQueuedBehind(ownTag));
         }
 
-        if (_saga.Tag != ownTag)
+        if (_phase != Phase.Obeying)
         {
-            Acknowledge();
+            AdvanceOrAcknowledge();
         }
     }
 
     private void RequestDelivery(bool mayContinue)
     {
+        _isBlocked = false;
         _timerTag = _saga.DueAt is null ? null : _saga.Tag;
         if (_saga.Tag is null || _timerTag is not null)
         {
@@ -399,10 +485,20 @@ internal sealed class SimulatedSaga
         Send(SagaCommand.Continue, _saga.Tag);
     }
 
-    private void Acknowledge()
+    private void AdvanceOrAcknowledge()
     {
+        var message = _queue[0];
+        if (message.Tag == _saga.Tag)
+        {
+            _phase = Phase.Advancing;
+            return;
+        }
+
+        // A tag or a signal's id makes a second delivery of the other messages do nothing.
+        _justAcknowledged = message.Command is SagaCommand.Continue or SagaCommand.Signal ? null : message;
         _queue = _queue.RemoveAt(0);
-        _isDelivering = false;
+        _phase = Phase.NotDelivering;
+        _isRepeated = false;
         _interruptedVisit = null;
     }
 }
