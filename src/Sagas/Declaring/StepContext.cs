@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
@@ -31,6 +32,7 @@ public sealed class StepContext
 
     internal List<Func<IRedisTransaction, Task>> Changes { get; } = [];
 
+    [SuppressMessage("Performance", "CA1859", Justification = "The class belongs to a higher layer.")]
     internal IStepCommit? Commit { private get; init; }
 
     /// <summary>Adds changes to the commit that follows when the step or the undo returns. They take effect once.</summary>

@@ -90,7 +90,7 @@ internal sealed partial class SimulatedSaga
             : new("an operator pauses", run => run._isPaused = true);
     }
 
-    private IEnumerable<Move> ListMovesOfWorker() => _phase switch
+    private Move[] ListMovesOfWorker() => _phase switch
     {
         Phase.NotDelivering => ListArrivals(),
         Phase.Obeying => [new("the repair is obeyed", run => run.Obey(), IsIncident: false), s_interruption],
