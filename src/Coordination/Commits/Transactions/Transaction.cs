@@ -146,7 +146,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         string? eventId = null)
     {
         var part = type.PartOf(type.PartitionKeyOf(message));
-        var fields = Encode(type, part, message, eventId ?? NewId(), Store.Clock.GetUtcNow(), headers);
+        var fields = Encode(type, part, message, eventId ?? NewId(), Store.Clock.GetUtcNow(), headers, isTimer: false);
         Add(new Change.Append(part.Key, fields), type.Stream.Layout);
         return fields;
     }
@@ -172,7 +172,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         // Each event gets a new id. Otherwise, handlers would take a later timer with the same key for a duplicate.
         var part = type.PartOf(partitionKey);
         var eventId = NewId();
-        var fields = Encode(type, part, message, eventId, dueAt, headers);
+        var fields = Encode(type, part, message, eventId, dueAt, headers, isTimer: true);
         if (isRetry)
         {
             fields = [.. fields, StreamFields.RawQueuedAsRetry, 1];
@@ -281,11 +281,16 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         object message,
         string eventId,
         DateTimeOffset at,
-        IReadOnlyDictionary<string, string>? headers)
+        IReadOnlyDictionary<string, string>? headers,
+        bool isTimer)
     {
         Store.Events.NotePublish(type.Stream);
         var span = StreamTelemetry.StartSend(part, eventId);
         _spans.Push(span);
+        if (isTimer)
+        {
+            TimerTrace.MarkTimer(span);
+        }
 
         // If nothing listens to the spans of this library, the event carries the caller's trace context.
         return type.Encode(message, eventId, at, headers, span ?? Activity.Current);

@@ -24,10 +24,15 @@ public static class CoordinationDiagnostics
 
     internal static Meter Meter { get; } = new(Name);
 
-    // In seconds. The default boundaries of OpenTelemetry are meant for milliseconds.
+    // In seconds. The default boundaries of OpenTelemetry are meant for milliseconds. A lock takes less than one, but a job or a
+    // backlog can take hours.
     private static readonly InstrumentAdvice<double> s_durationBuckets = new()
     {
-        HistogramBucketBoundaries = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60],
+        HistogramBucketBoundaries =
+        [
+            0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30,
+            60, 120, 300, 900, 1800, 3600, 3 * 3600, 8 * 3600, 24 * 3600,
+        ],
     };
 
     internal static Histogram<double> Duration(string name, string description)

@@ -105,7 +105,7 @@ internal sealed class Delivery : UnitOfWork
     {
         var reason = attempts.GivenUp!;
         var producer = HandlerTelemetry.ProducerOf(_queued);
-        if (producer != default)
+        if (producer != default && !TimerTrace.EndsAt(producer))
         {
             reason = reason with { TraceId = producer.TraceId.ToString() };
         }

@@ -20,7 +20,8 @@ internal sealed class HandlerTelemetry(GroupContext group)
     }
 
     /// <summary>
-    /// Starts the span of a delivery. It is a child of the producer's span, so that both are in one trace.
+    /// Starts the span of a delivery. It is a child of the producer's span, so that both are in one trace. Only a repeated
+    /// timer starts a new trace; see <see cref="TimerTrace"/>.
     /// </summary>
     public Activity? Start(StreamPart part, QueuedEvent entry)
     {
@@ -29,7 +30,14 @@ internal sealed class HandlerTelemetry(GroupContext group)
             return null;
         }
 
-        var activity = Start(part, ProducerOf(entry), [entry]);
+        var producer = ProducerOf(entry);
+        var isNewTrace = TimerTrace.EndsAt(producer);
+        var activity = Start(part, isNewTrace ? default : producer, [entry]);
+        if (isNewTrace)
+        {
+            TimerTrace.MarkNewTrace(activity);
+        }
+
         TraceBaggage.Restore(activity, entry.Field(StreamFields.RawBaggage));
         activity?.SetTag("messaging.message.id", entry.EventIdIn(part));
         activity?.SetTag("redis.stream.entry_id", entry.Id);
