@@ -53,7 +53,7 @@ public sealed class OrderFlowTests(StartedAppHost host)
         Assert.Equal(["CLUSTER_NODES", "DASHBOARD_URL", "INVENTORY_URL", "MAIL_DIR", "METRICS_KEY", "NOTIFICATIONS_URL", "OPERATOR_KEY",
             "ORDERS_URL", "PAGE_URL", "REDIS_ADDRESS", "REDIS_CA_FILE", "REDIS_ENDPOINTMAP", "REDIS_PASSWORD", "REDIS_SERVICE", "REDIS_USER",
             "REDIS_USES_TLS", "SENTINELS"],
-            endpoints.Keys.Order());
+            endpoints.Keys.Order(StringComparer.Ordinal));
         Assert.True(OperatingSystem.IsWindows() || File.GetUnixFileMode(path) == (UnixFileMode.UserRead | UnixFileMode.UserWrite));
         Assert.Equal(host.Orders.DefaultRequestHeaders.Authorization!.Parameter, endpoints["OPERATOR_KEY"]);
         Assert.Equal("shop", endpoints["REDIS_SERVICE"]);

@@ -34,7 +34,8 @@ internal sealed class CronSchedule
         if (!TimeZoneInfo.TryFindSystemTimeZoneById(timeZone, out var zone))
         {
             throw new ArgumentException(
-                $"This system has no time zone '{timeZone}'. Use an id such as Europe/Berlin.",
+                $"This system has no time zone '{timeZone}'. Use an id such as Europe/Berlin. "
+                + "Linux needs the package tzdata for it, and on Windows, InvariantGlobalization must be off.",
                 nameof(timeZone));
         }
 
