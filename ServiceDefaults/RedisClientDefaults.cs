@@ -12,13 +12,12 @@ internal static class RedisClientDefaults
     /// </summary>
     public static void AddRedisClientDefaults(this IHostApplicationBuilder builder)
     {
-        if (builder.Configuration.GetConnectionString("redis") is not { Length: > 0 } connectionString)
+        // Aspire's client cannot parse the options for certificate files and for a cluster.
+        if (RedisConnectionString.Read(builder.Configuration, "redis") is not { } parsed)
         {
             return;
         }
 
-        // Aspire's client cannot parse the options for certificate files and for a cluster.
-        var parsed = RedisConnectionString.Parse(connectionString);
         builder.AddRedisClient(
             "redis",
             settings =>
@@ -34,6 +33,9 @@ internal static class RedisClientDefaults
                 options.Password = parsed.Password;
                 options.SentinelPassword = parsed.SentinelPassword;
                 options.SslClientAuthenticationOptions = parsed.SslClientAuthenticationOptions;
+
+                // Sentinels and cluster nodes report the addresses of their containers, which Docker Desktop does not expose.
+                options.Tunnel = parsed.Tunnel ?? options.Tunnel;
             });
     }
 }

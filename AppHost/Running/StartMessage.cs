@@ -10,7 +10,7 @@ internal static class StartMessage
         var dashboard = endpoints["DASHBOARD_URL"] ?? "off";
         var standby = !endpoints.TryGetValue("ORDERS_URL_STANDBY", out var standbyOrders) ? "" : $"""
 
-              The standby region replicates the data. It rejects orders until you run `eng/region switch`:
+              The standby region replicates the data. It rejects orders until you choose "Planned switch" on the dashboard:
 
                 Shop page      {endpoints["PAGE_URL_STANDBY"]}
                 Orders API     {standbyOrders}/scalar
@@ -31,8 +31,7 @@ internal static class StartMessage
 
               Order a chair:
 
-                curl -X POST {{orders}}/orders -H 'Content-Type: application/json' \
-                  -d '{"userId":"88","email":"a@example.org","lines":[{"sku":"chair","quantity":1}]}'
+                curl -X POST {{orders}}/orders -H 'Content-Type: application/json' -d '{"userId":"88","email":"a@example.org","lines":[{"sku":"chair","quantity":1}]}'
             {{standby}}
               Press Ctrl+C to stop the shop.
 

@@ -28,7 +28,7 @@ internal static class ShopProjectExtensions
             DisplayOrder = 2,
         });
 
-    /// <summary>Adds a health check and the hash of the metrics key to each project.</summary>
+    /// <summary>Adds a health check, the hash of the metrics key and the settings for orders to each project.</summary>
     public static void AddProjectDefaults(this IDistributedApplicationBuilder builder, ShopKeys keys)
     {
         foreach (var resource in builder.Resources.OfType<DotnetProjectResource>().ToList())
@@ -44,11 +44,22 @@ internal static class ShopProjectExtensions
                 url.DisplayText = "Health";
             });
             project.WithKeyHash("Authentication__MetricsKeyHashes", keys.Metrics);
+            project.WithOrderSettings();
             if (!builder.HasDashboard())
             {
                 // Otherwise, the exporter's retries would delay the shutdown.
                 project.WithEnvironment("OTEL_EXPORTER_OTLP_ENDPOINT", "");
             }
+        }
+    }
+
+    /// <summary>Passes on the section <c>Orders</c>, so that the AppHost's command line can set <c>Orders:PaymentDelay</c>.</summary>
+    private static void WithOrderSettings(this IResourceBuilder<DotnetProjectResource> project)
+    {
+        var settings = project.ApplicationBuilder.Configuration.GetSection("Orders").GetChildren();
+        foreach (var setting in settings.Where(setting => !string.IsNullOrEmpty(setting.Value)))
+        {
+            project.WithEnvironment($"Orders__{setting.Key}", setting.Value);
         }
     }
 }

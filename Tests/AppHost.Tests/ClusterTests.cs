@@ -20,7 +20,7 @@ public sealed class ClusterTests
     [Fact]
     public void Cluster_nodes_match_the_options_and_the_connection_string_selects_cluster_mode()
     {
-        var builder = OwnModel.Create("executable");
+        var builder = OwnModel.Create(RedisMode.ForModel);
         var cluster = builder.AddRedisCluster("data").WithReplicas(2).WithPassword(builder.AddParameter("secret", "s3cret", secret: true)).Resource;
 
         Assert.Equal(
@@ -40,7 +40,7 @@ public sealed class ClusterTests
 
     [Fact]
     [Trait("Speed", "Long")]
-    public Task Cluster_of_local_processes_supports_failover_and_switchover() => AssertOperableAsync("executable");
+    public Task Cluster_of_local_processes_supports_failover_and_switchover() => AssertOperableAsync(RedisMode.Executable);
 
     internal static async Task AssertOperableAsync(string mode)
     {
@@ -68,7 +68,7 @@ public sealed class ClusterTests
         await ShownAsync("redis", s => Property(s, "redis.shard-1") is "redis-shard-1-2, 0-5460");
         await app.ResourceCommands.ExecuteCommandAsync("redis-shard-1-1", "start", bound.Token);
         await ShownAsync("redis-shard-1-1", s => s.ResourceType == "Redis replica" && Property(s, "redis.link") is "up");
-        await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
+        await StartedAppHost.CompleteAsync(cluster);
 
         Assert.StartsWith("redis-shard-2-2 is now the primary", await CommandAsync("switchover", ("shard", "2")), StringComparison.Ordinal);
         await ShownAsync("redis", s => Property(s, "redis.shard-2") is "redis-shard-2-2, 5461-10921");

@@ -7,6 +7,7 @@ using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.Hosting.Containers;
+using AspireRedis.Hosting.Resources;
 using Microsoft.Extensions.Configuration;
 using StackExchange.Redis;
 
@@ -48,7 +49,7 @@ public sealed class ContainerTests
             Assert.Equal(0, await primaries);
             await ShownAsync(app, "solo", s => Property(s, "redis.replicas_in_sync") is "2 of 2", bound.Token);
 
-            await app.ResourceNotifications.WaitForResourceHealthyAsync("solo", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
+            await StartedAppHost.CompleteAsync(redis);
             var before = Property(await ShownAsync(app, "solo", _ => true, bound.Token), "redis.primary");
             await CommandAsync(app, "solo", "switchover", bound.Token);
             Assert.NotEqual(before, Property(await ShownAsync(app, "solo", _ => true, bound.Token), "redis.primary"));
@@ -109,7 +110,8 @@ public sealed class ContainerTests
             (app, redis) = Build();
             await using (app)
             {
-                var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => redis.Runtime.PrepareAsync(redis, bound.Token));
+                await redis.Runtime.PrepareAsync(redis, bound.Token);
+                var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => KeptData.RequireSafeStartAsync(redis, bound.Token));
                 using var command = Process.Start("sh", ["-c", refusal.Message.Split('\n')[^1]]);
                 await command.WaitForExitAsync(bound.Token);
                 await using var connection = await StartAsync(app, redis, bound.Token);

@@ -12,7 +12,7 @@ public sealed class ConventionTests
     [Fact]
     public void Single_server_is_one_node_with_an_append_only_file()
     {
-        var redis = OwnModel.Create("executable").AddRedisServer("cache").Resource;
+        var redis = OwnModel.Create(RedisMode.ForModel).AddRedisServer("cache").Resource;
 
         Assert.Equal("cache-1", Assert.Single(redis.Nodes).Name);
         Assert.Equal(RedisPersistence.AofAlways, redis.Options.Persistence);
@@ -60,7 +60,7 @@ public sealed class ConventionTests
     [Fact]
     public async Task Operator_page_gets_a_link_on_the_dashboard()
     {
-        var builder = OwnModel.Create("executable");
+        var builder = OwnModel.Create(RedisMode.ForModel);
         var api = builder.AddContainer("api", "image").WithHttpEndpoint(targetPort: 80).WithOperatorPage("admin").Resource;
         var context = new ResourceUrlsCallbackContext(builder.ExecutionContext, api);
 

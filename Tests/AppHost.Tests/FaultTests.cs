@@ -1,6 +1,8 @@
 using System.Net;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.AppHost.Tests;
@@ -13,6 +15,8 @@ public sealed class FaultTests(StartedAppHost host)
     public async Task Primary_crash_promotes_a_replica_without_data_loss_and_updates_the_dashboard()
     {
         await host.PutAsync("failover-chair", 10);
+        var model = host.App.Services.GetRequiredService<DistributedApplicationModel>();
+        await StartedAppHost.CompleteAsync(model.Resources.OfType<RedisSentinelResource>().Single());
         var first = StartedAppHost.Property(await host.ShownAsync("redis", s => HasPrimary(s) && s.HealthStatus == HealthStatus.Healthy),
             "redis.primary")!;
         var before = await host.PlaceAsync("88", "failover-chair");
@@ -41,6 +45,12 @@ public sealed class FaultTests(StartedAppHost host)
             await host.MailedAsync(order);
         }
         Assert.Equal(8, await host.StockAsync("failover-chair"));
+
+        // A service waits for Redis again when it restarts.
+        await host.ShownAsync("redis", s => s.HealthStatus == HealthStatus.Healthy
+            && StartedAppHost.Property(s, "resource.source") == $"no response from {first}");
+        await host.CommandAsync("notifications-worker", "restart");
+        await host.MailedAsync(await host.PlaceAsync("90", "failover-chair"));
 
         var primaries = host.PrimariesUntilInSyncAsync(first);
         await host.CommandAsync(first, "start");

@@ -25,7 +25,7 @@ public sealed class ModelTests
     [InlineData("container")]
     public async Task Container_mode_and_process_mode_create_the_same_Redis_deployment(string mode)
     {
-        await using var app = await BuildAsync($"--Redis:Mode={mode}");
+        await using var app = await BuildAsync($"--Redis:Mode={Require(mode)}");
 
         var redis = Assert.Single(app.Resources.OfType<RedisSentinelResource>());
         Assert.Equal("redis", redis.Name);
@@ -55,7 +55,7 @@ public sealed class ModelTests
     [InlineData("container")]
     public async Task Services_wait_for_their_dependencies_and_have_HTTP_health_checks(string mode)
     {
-        await using var app = await BuildAsync($"--Redis:Mode={mode}");
+        await using var app = await BuildAsync($"--Redis:Mode={Require(mode)}");
         foreach (var (name, needs) in new[]
         {
             ("inventory-api", new[] { "redis" }),
@@ -93,7 +93,7 @@ public sealed class ModelTests
     [InlineData("cluster")]
     public async Task Each_service_gets_its_own_Redis_user_and_no_other_password(string topology)
     {
-        await using var app = await BuildAsync("--Redis:Mode=executable", $"--Redis:Topology={topology}");
+        await using var app = await BuildAsync($"--Redis:Mode={RedisMode.ForModel}", $"--Redis:Topology={topology}");
         foreach (var (service, user) in new[]
         {
             ("inventory-api", "inventory"), ("orders-api", "orders"), ("notifications-worker", "notifications"),
@@ -117,9 +117,17 @@ public sealed class ModelTests
     }
 
     [Fact]
+    public async Task Settings_for_orders_on_the_command_line_reach_the_service()
+    {
+        await using var app = await BuildAsync($"--Redis:Mode={RedisMode.ForModel}", "--Orders:PaymentDelay=00:00:20");
+
+        Assert.Equal("00:00:20", (await SettingsAsync(app, "orders-api"))["Orders__PaymentDelay"]);
+    }
+
+    [Fact]
     public async Task Worker_accepts_only_the_metrics_key()
     {
-        await using var app = await BuildAsync("--Redis:Mode=executable");
+        await using var app = await BuildAsync($"--Redis:Mode={RedisMode.ForModel}");
 
         var names = (await SettingsAsync(app, "notifications-worker")).Keys;
 
@@ -129,7 +137,7 @@ public sealed class ModelTests
     [Fact]
     public void Each_topology_generates_a_password()
     {
-        var builder = OwnModel.Create("executable");
+        var builder = OwnModel.Create(RedisMode.ForModel);
         RedisDeploymentResource[] deployments =
         [
             builder.AddRedisServer("server").Resource,
@@ -145,7 +153,7 @@ public sealed class ModelTests
     [Fact]
     public void Adding_a_Redis_user_requires_a_new_name_and_ACL_rules()
     {
-        var builder = OwnModel.Create("executable");
+        var builder = OwnModel.Create(RedisMode.ForModel);
         var redis = builder.AddRedisSentinel("data");
         redis.WithUser("api", "+get");
         Assert.Throws<ArgumentException>(() => redis.WithUser("api", "+set"));
@@ -166,7 +174,7 @@ public sealed class ModelTests
     public async Task Unknown_or_unsupported_topology_is_rejected_with_its_name_in_the_error(string message,
         params string[] settings)
     {
-        var error = await Assert.ThrowsAnyAsync<Exception>(() => BuildAsync(settings));
+        var error = await Assert.ThrowsAnyAsync<Exception>(() => BuildAsync(["--Redis:Mode=container", .. settings]));
         Assert.Contains(message, error.ToString(), StringComparison.Ordinal);
     }
 
@@ -177,7 +185,7 @@ public sealed class ModelTests
     [InlineData("16", "--Redis:Topology=cluster", "--Orders:Partitions=16")]
     public async Task All_services_get_the_same_partition_count(string number, params string[] settings)
     {
-        await using var app = await BuildAsync(["--Redis:Mode=executable", .. settings]);
+        await using var app = await BuildAsync([$"--Redis:Mode={RedisMode.ForModel}", .. settings]);
         foreach (var service in (string[])["orders-api", "inventory-api", "notifications-worker"])
         {
             Assert.Equal(number, (await SettingsAsync(app, service))["Orders__Partitions"]);
@@ -194,8 +202,8 @@ public sealed class ModelTests
     [Fact]
     public async Task One_setting_selects_appendfsync_no_for_Sentinel_and_for_a_cluster()
     {
-        await using var withSentinels = await BuildAsync("--Redis:Mode=executable", "--Redis:AppendFsync=no");
-        await using var withCluster = await BuildAsync("--Redis:Mode=executable", "--Redis:AppendFsync=no", "--Redis:Topology=cluster");
+        await using var withSentinels = await BuildAsync($"--Redis:Mode={RedisMode.ForModel}", "--Redis:AppendFsync=no");
+        await using var withCluster = await BuildAsync($"--Redis:Mode={RedisMode.ForModel}", "--Redis:AppendFsync=no", "--Redis:Topology=cluster");
 
         var sentinel = withSentinels.Resources.OfType<RedisSentinelResource>().Single();
         var cluster = withCluster.Resources.OfType<RedisClusterResource>().Single();
@@ -207,7 +215,7 @@ public sealed class ModelTests
     [Fact]
     public async Task Dashboard_asks_for_confirmation_before_killing_a_server()
     {
-        await using var app = await BuildAsync("--Redis:Mode=executable");
+        await using var app = await BuildAsync($"--Redis:Mode={RedisMode.ForModel}");
         var commands = app.Resources.SelectMany(r => r.Annotations.OfType<ResourceCommandAnnotation>()
             .Select(c => (Resource: r.Name, Command: c)))
             .Where(c => c.Command.Name is "crash" or "crash-primary").ToArray();
@@ -218,7 +226,7 @@ public sealed class ModelTests
     [Fact]
     public void Node_count_and_startup_order_match_the_options()
     {
-        var builder = OwnModel.Create("executable");
+        var builder = OwnModel.Create(RedisMode.ForModel);
         var redis = builder.AddRedisSentinel("data").WithReplicas(1).WithSentinels(5).Resource;
 
         Assert.Equal(
@@ -240,7 +248,7 @@ public sealed class ModelTests
     [InlineData("container")]
     public void Redlock_nodes_are_independent_servers_listed_in_one_connection_string(string mode)
     {
-        var builder = OwnModel.Create(mode);
+        var builder = OwnModel.Create(Require(mode));
         var locks = builder.AddRedlockNodes("locks", 5).WithPassword(builder.AddParameter("lock-password", "s3cret", secret: true))
             .Resource;
 
@@ -274,7 +282,7 @@ public sealed class ModelTests
         var earlier = new RedisTopology(new RedisTopologyOptions(), (_, _) => new("127.0.0.1", earlierPorts.Dequeue()));
         var kept = Path.Combine(directory.Path, ".redis", "data");
         earlier.WriteConfiguration(kept);
-        var builder = OwnModel.Create("executable");
+        var builder = OwnModel.Create(RedisMode.Executable);
         builder.Configuration["Aspire:Store:Path"] = directory.Path;
         var redis = builder.AddRedisSentinel("data").WithDataVolume().Resource;
 
@@ -348,6 +356,8 @@ public sealed class ModelTests
 
         Assert.Equal(expected, unfreeze.UpdateState(new UpdateCommandStateContext { ResourceSnapshot = snapshot, Services = services }));
     }
+
+    private static string Require(string mode) => mode == "executable" ? RedisMode.Executable : mode;
 
     private static IEnumerable<string> Waits(IResource resource)
         => resource.Annotations.OfType<WaitAnnotation>().Select(w => w.Resource.Name);

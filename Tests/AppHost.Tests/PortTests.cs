@@ -17,7 +17,7 @@ public sealed class PortTests
     [Fact]
     public async Task Ports_chosen_by_Aspire_do_not_overlap_with_the_ports_of_Redis_nodes()
     {
-        var aspirePorts = await PortsChosenByAspireAsync(OwnModel.Create("executable"));
+        var aspirePorts = await PortsChosenByAspireAsync(OwnModel.Create(RedisMode.Executable));
 
         var highestNodePort = Enumerable.Range(0, SampleSize).Max(_ => PortAllocator.Next());
         Assert.All(aspirePorts, port => Assert.InRange(port, highestNodePort + 1, ushort.MaxValue));
@@ -26,7 +26,7 @@ public sealed class PortTests
     [Fact]
     public async Task Port_range_configured_by_the_user_is_kept()
     {
-        var builder = OwnModel.Create("executable");
+        var builder = OwnModel.Create(RedisMode.Executable);
         builder.Configuration["ASPIRE_PROXYLESS_ENDPOINT_PORT_RANGE"] = "2000-2999";
 
         Assert.All(await PortsChosenByAspireAsync(builder), port => Assert.InRange(port, 2000, 2999));
@@ -38,7 +38,7 @@ public sealed class PortTests
     public void Node_gets_its_previous_port_back_even_if_it_was_first_assigned_to_another_node(int replicas)
     {
         using var directory = new TemporaryDirectory();
-        var redis = OwnModel.Create("executable").AddRedisSentinel("data").WithReplicas(replicas);
+        var redis = OwnModel.Create(RedisMode.Executable).AddRedisSentinel("data").WithReplicas(replicas);
         // The earlier run had two replicas. It used the ports that the nodes have now, but in reverse order.
         var reversed = new Stack<int>(Ports().Values);
         var earlier = new RedisTopology(new RedisTopologyOptions { Replicas = 2 }, (_, _) => new("127.0.0.1", reversed.Pop()));

@@ -1,6 +1,7 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Testing;
+using AspireRedis.Harness;
 using StackExchange.Redis;
 
 namespace AspireRedis.AppHost.Tests;
@@ -13,7 +14,7 @@ public sealed class RedlockNodesTests
 {
     [Fact]
     public Task Remaining_Redlock_nodes_keep_working_when_a_minority_is_frozen_or_crashed()
-        => AssertMinorityMayFailAsync("executable");
+        => AssertMinorityMayFailAsync(RedisMode.Executable);
 
     internal static async Task AssertMinorityMayFailAsync(string mode)
     {

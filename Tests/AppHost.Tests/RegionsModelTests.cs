@@ -1,11 +1,12 @@
-using Aspire.Hosting.Dotnet;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using Aspire.Hosting.Dotnet;
 using Aspire.Hosting.Testing;
-using AspireRedis.Regions;
+using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.Hosting.Health;
 using AspireRedis.Hosting.Resources;
+using AspireRedis.Regions;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.AppHost.Tests;
@@ -16,7 +17,7 @@ public sealed class RegionsModelTests
     [Fact]
     public async Task Enabling_regions_creates_two_Redis_deployments_with_one_agent_each()
     {
-        await using var app = await BuildAsync("--Redis:Mode=executable", "--Redis:Regions=true");
+        await using var app = await BuildAsync($"--Redis:Mode={RedisMode.ForModel}", "--Redis:Regions=true");
 
         var regions = Assert.Single(app.Resources.OfType<RedisRegionsResource>());
         Assert.Equal(("redis-regions", "us", "eu"), (regions.Name, regions.ActiveRegion, regions.StandbyRegion));
@@ -42,19 +43,19 @@ public sealed class RegionsModelTests
 
     [Theory]
     [InlineData("Redis:Regions requires Redis:Topology 'sentinel'", "--Redis:Topology=single")]
-    [InlineData("Redis:KeepData cannot be combined", "--Redis:Mode=executable", "--Redis:KeepData=true")]
-    [InlineData("Redis:LinkLatency is", "--Redis:Mode=executable", "--Redis:LinkLatency=00:01:00")]
+    [InlineData("Redis:KeepData cannot be combined", "--Redis:KeepData=true")]
+    [InlineData("Redis:LinkLatency is", "--Redis:LinkLatency=00:01:00")]
     public async Task Settings_that_are_incompatible_with_regions_are_rejected_by_name(
         string message, params string[] settings)
     {
-        var error = await Assert.ThrowsAnyAsync<Exception>(() => BuildAsync(["--Redis:Regions=true", .. settings]));
+        var error = await Assert.ThrowsAnyAsync<Exception>(() => BuildAsync([$"--Redis:Mode={RedisMode.ForModel}", "--Redis:Regions=true", .. settings]));
         Assert.Contains(message, error.ToString(), StringComparison.Ordinal);
     }
 
     [Fact]
     public void Deployment_accepts_only_one_validly_configured_standby_region()
     {
-        var builder = OwnModel.Create("executable");
+        var builder = OwnModel.Create(RedisMode.ForModel);
         var witnesses = builder.AddRedlockNodes("witnesses", 3);
         var redis = builder.AddRedisSentinel("data").WithReplicas(1);
         Assert.Throws<ArgumentException>(() => redis.WithStandbyRegion("home", witnesses));
@@ -74,7 +75,7 @@ public sealed class RegionsModelTests
     public async Task Promote_command_is_enabled_after_the_lease_of_the_active_region_expires(string active, string holder,
         ResourceCommandState expected)
     {
-        await using var app = await BuildAsync("--Redis:Mode=executable", "--Redis:Regions=true");
+        await using var app = await BuildAsync($"--Redis:Mode={RedisMode.ForModel}", "--Redis:Regions=true");
         var promote = Assert.Single(app.Resources.OfType<RedisRegionsResource>().Single().Annotations.OfType<ResourceCommandAnnotation>(),
             c => c.Name == "promote");
         Assert.NotNull(promote.ConfirmationMessage);
@@ -102,7 +103,7 @@ public sealed class RegionsModelTests
             new RegionReport("eu", true, "10.0.0.2:6379", 2, 2, 3, false, null, null),
             new RegionReport("us", false, head, 2, 2, 0, isInSync, null, silent is { } s ? TimeSpan.FromSeconds(s) : null),
         ]);
-        await using var app = await BuildAsync("--Redis:Mode=executable", "--Redis:Regions=true");
+        await using var app = await BuildAsync($"--Redis:Mode={RedisMode.ForModel}", "--Redis:Regions=true");
         var failback = Assert.Single(app.Resources.OfType<RedisRegionsResource>().Single().Annotations.OfType<ResourceCommandAnnotation>(),
             c => c.Name == "failback");
         Assert.NotNull(failback.ConfirmationMessage);

@@ -14,7 +14,7 @@ public sealed class RegionsTests
 {
     [Fact]
     public Task Standby_region_rejects_orders_until_it_is_promoted()
-        => AssertTakesOverAsync("executable");
+        => AssertTakesOverAsync(RedisMode.Executable);
 
     internal static async Task AssertTakesOverAsync(string mode)
     {

@@ -13,7 +13,7 @@ public sealed class RunLockTests
         await File.WriteAllTextAsync(Path.Combine(directory.Path, "state"), $"running {Environment.ProcessId}\n");
         using var held = new FileStream(Path.Combine(directory.Path, "lock"), FileMode.Create, FileAccess.ReadWrite, FileShare.None);
         using var second = Process.Start(new ProcessStartInfo(Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",
-            [BuiltProject.Path("AppHost"), "--no-dashboard", "--Redis:Mode=executable", $"--Run:Directory={directory.Path}"])
+            [BuiltProject.Path("AppHost"), "--no-dashboard", $"--Redis:Mode={RedisMode.ForModel}", $"--Run:Directory={directory.Path}"])
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,

@@ -1,7 +1,7 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
-using Aspire.Hosting.Testing;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -41,14 +41,14 @@ public sealed class StatusRowTests
     public async Task Command_of_a_row_fails_in_a_region_without_a_write_permit()
     {
         using var bound = new CancellationTokenSource(StartedAppHost.Bound);
-        var builder = OwnModel.Create("executable");
+        var builder = OwnModel.Create(RedisMode.Executable);
         builder.AddRedisSentinel("redis").WithReplicas(0).WithSentinels(1).WithStandbyRegion("eu", builder.AddRedlockNodes("witnesses", 3));
         await using var app = builder.Build();
         await app.StartAsync(bound.Token);
         await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
 
         // No agent grants a write permit. The service can still create its groups, because it has no write guard.
-        using var service = CreateService(await app.GetConnectionStringAsync("redis", bound.Token));
+        using var service = await CreateServiceAsync(app, bound.Token);
         await service.StartAsync(bound.Token);
         await app.ResourceNotifications.WaitForResourceAsync(Packers, KnownResourceStates.Running, bound.Token);
 
@@ -65,12 +65,12 @@ public sealed class StatusRowTests
         Func<DistributedApplication, Task> checkMoreAsync)
     {
         using var bound = new CancellationTokenSource(StartedAppHost.Bound);
-        var builder = OwnModel.Create("executable");
+        var builder = OwnModel.Create(RedisMode.Available);
         addRedis(builder);
         await using var app = builder.Build();
         await app.StartAsync(bound.Token);
         var redis = await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
-        using var service = CreateService(await app.GetConnectionStringAsync("redis", bound.Token));
+        using var service = await CreateServiceAsync(app, bound.Token);
         await service.StartAsync(bound.Token);
         await app.ShowsAsync(Packers, $@"^{redis.ResourceId} \| Healthy \| lag 0, pending 0 \|");
 
@@ -116,10 +116,9 @@ public sealed class StatusRowTests
         await app.ShowsAsync("redis-locks", @"Healthy \| waiters 0 \(peak 12\) for busy");
     }
 
-    private static IHost CreateService(string? connectionString)
+    private static async Task<IHost> CreateServiceAsync(DistributedApplication app, CancellationToken cancellationToken)
     {
-        var service = Host.CreateEmptyApplicationBuilder(new() { EnvironmentName = Environments.Development });
-        service.Configuration["ConnectionStrings:redis"] = connectionString;
+        var service = await OwnModel.CreateServiceAsync(app, "redis", cancellationToken);
         service.Services.AddSingleton<Tape>()
             .AddRedisCoordinationCore()
             .AddHandler<Parcel, Packer>("packers_v1.2")

@@ -3,6 +3,7 @@ using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Testing;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
 
 namespace AspireRedis.AppHost.Tests;
 
@@ -12,7 +13,7 @@ public sealed class TlsTests
     [Fact]
     public void WithTls_throws_when_a_certificate_file_does_not_exist()
     {
-        var redis = OwnModel.Create("executable").AddRedisSentinel("redis");
+        var redis = OwnModel.Create(RedisMode.ForModel).AddRedisSentinel("redis");
         Assert.Throws<FileNotFoundException>(() => redis.WithTls("/no/such.crt", "/no/such.key", "/no/such-ca.crt"));
         Assert.False(redis.Resource.TlsEnabled);
     }
@@ -20,7 +21,7 @@ public sealed class TlsTests
     [Fact]
     [Trait("Speed", "Long")]
     public Task Certificates_of_local_Redis_processes_are_deleted_when_the_application_stops()
-        => AssertSecureAsync("executable");
+        => AssertSecureAsync(RedisMode.Executable);
 
     internal static async Task AssertSecureAsync(string mode)
     {

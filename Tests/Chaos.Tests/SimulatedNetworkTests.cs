@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using AspireRedis.Harness;
 using AspireRedis.Harness.Network;
+using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Tests;
@@ -17,6 +18,7 @@ public sealed class SimulatedNetworkTests : IAsyncLifetime
 
     public Task InitializeAsync()
     {
+        Requires.Linux();
         _server = new TcpListener(IPAddress.Parse(SimulatedNetwork.Actual), _port);
         _server.Start();
         _network.Add("server", () => null, _port);

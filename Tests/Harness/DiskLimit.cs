@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
+using AspireRedis.LocalServers;
 
 namespace AspireRedis.Harness;
 
@@ -18,6 +19,7 @@ public static partial class DiskLimit
     /// </summary>
     public static void PrepareForChildren()
     {
+        Requires.Linux();
         if (IgnoreSignal(FileSizeSignal, 1) == -1)
         {
             throw new InvalidOperationException($"Could not ignore SIGXFSZ: error {Marshal.GetLastPInvokeError()}.");

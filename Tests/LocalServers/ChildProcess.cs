@@ -83,7 +83,7 @@ public sealed class ChildProcess : IDisposable
     /// <returns>
     /// The running process. If the program cannot be started, the process exits with code 126 or 127 and logs the reason.
     /// </returns>
-    /// <exception cref="PlatformNotSupportedException">The operating system is Windows.</exception>
+    /// <exception cref="MissingRequirementException">The operating system is Windows.</exception>
     /// <exception cref="InvalidOperationException">The process could not be started.</exception>
     public static ChildProcess Start(
         string fileName,
@@ -95,10 +95,7 @@ public sealed class ChildProcess : IDisposable
         ArgumentException.ThrowIfNullOrEmpty(fileName);
         ArgumentNullException.ThrowIfNull(arguments);
         ArgumentException.ThrowIfNullOrEmpty(logFile);
-        if (OperatingSystem.IsWindows())
-        {
-            throw new PlatformNotSupportedException("Child processes require a POSIX shell. On Windows, use WSL or containers.");
-        }
+        Requires.Posix();
 
         logFile = Path.GetFullPath(logFile);
         environment ??= new Dictionary<string, string?>();

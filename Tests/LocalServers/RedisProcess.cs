@@ -83,6 +83,7 @@ public sealed class RedisProcess : IAsyncDisposable
     internal static async Task<RedisProcess> StartAsync(
         NodeLayout layout, RedisNode node, string root, CancellationToken cancellationToken = default)
     {
+        Requires.RedisServer();
         var process = new RedisProcess(node, root, layout);
         try
         {

@@ -17,7 +17,7 @@ public sealed class PolyglotTests
     {
         using var bound = new CancellationTokenSource(s_startBound);
         var builder = await DistributedApplicationTestingBuilder
-            .CreateAsync<Projects.Polyglot_AppHost>(["--Redis:Mode=executable"], bound.Token);
+            .CreateAsync<Projects.Polyglot_AppHost>([$"--Redis:Mode={RedisMode.Executable}"], bound.Token);
         await using var app = await builder.BuildAsync(bound.Token);
         await app.StartAsync(bound.Token);
         await app.ResourceNotifications.WaitForResourceHealthyAsync("storefront", bound.Token);

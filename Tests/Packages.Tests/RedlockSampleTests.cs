@@ -1,5 +1,6 @@
 using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Packages.Tests;
 
@@ -10,7 +11,7 @@ public sealed class RedlockSampleTests
     public async Task Lock_survives_a_stopped_minority_and_ends_without_a_majority()
     {
         using var bound = new CancellationTokenSource(TimeSpan.FromMinutes(4));
-        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Redlock_AppHost>(["--Redis:Mode=executable"], bound.Token);
+        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Redlock_AppHost>([$"--Redis:Mode={RedisMode.Available}"], bound.Token);
         await using var app = await builder.BuildAsync(bound.Token);
         await app.StartAsync(bound.Token);
         var first = await WaitForTokenAsync(above: 0);

@@ -60,7 +60,7 @@ public sealed partial class SqlSampleTests(RedisFixture redis, PostgresFixture p
     {
         using var bound = new CancellationTokenSource(s_bound);
         var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Sql_AppHost>(
-            ["--Redis:Mode=executable", $"--ConnectionStrings:postgres={postgres.ConnectionString}"], bound.Token);
+            [$"--Redis:Mode={RedisMode.Executable}", $"--ConnectionStrings:postgres={postgres.ConnectionString}"], bound.Token);
         await using var app = await builder.BuildAsync(bound.Token);
         await app.StartAsync(bound.Token);
 

@@ -43,7 +43,7 @@ public sealed class TicketsTests(RedisFixture redis) : IClassFixture<RedisFixtur
     public async Task AppHost_starts_the_sample_on_Sentinels()
     {
         using var bound = new CancellationTokenSource(TimeSpan.FromMinutes(4));
-        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Tickets_AppHost>(["--Redis:Mode=executable"], bound.Token);
+        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Tickets_AppHost>([$"--Redis:Mode={RedisMode.Available}"], bound.Token);
         await using var app = await builder.BuildAsync(bound.Token);
         await app.StartAsync(bound.Token);
         await app.ResourceNotifications.WaitForResourceHealthyAsync("tickets", bound.Token);

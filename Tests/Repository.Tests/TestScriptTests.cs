@@ -17,15 +17,15 @@ public sealed class TestScriptTests
         ./test --no-build --filter Any
         """;
 
-    [Fact]
+    [BashFact]
     public async Task Complete_run_passes()
         => Assert.Equal((0, "1 passed, 0 failed"), await RunAsync(testOutcome: "Passed", runOutcome: "Completed"));
 
-    [Fact]
+    [BashFact]
     public async Task Failed_test_counts_once()
         => Assert.Equal((1, "0 passed, 1 failed"), await RunAsync(testOutcome: "Failed", runOutcome: "Failed"));
 
-    [Fact]
+    [BashFact]
     public async Task Crashed_test_host_counts_as_a_failure()
         => Assert.Equal((1, "1 passed, 1 failed"), await RunAsync(testOutcome: "Passed", runOutcome: "Failed"));
 
@@ -42,5 +42,11 @@ public sealed class TestScriptTests
         var output = await process.StandardOutput.ReadToEndAsync(timeout.Token);
         await process.WaitForExitAsync(timeout.Token);
         return (process.ExitCode, output.TrimEnd().Split('\n')[^1]);
+    }
+
+    [AttributeUsage(AttributeTargets.Method)]
+    private sealed class BashFactAttribute : FactAttribute
+    {
+        public override string? Skip => OperatingSystem.IsWindows() ? "Needs bash. On Windows, use WSL." : null;
     }
 }

@@ -1,5 +1,6 @@
 using AspireRedis.Harness;
 using AspireRedis.Hosting.Executables;
+using AspireRedis.LocalServers;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;
@@ -9,6 +10,8 @@ public sealed class RedisServerBinaryTests
     [Fact]
     public void Redis_binary_is_found_and_reports_its_version()
     {
+        Requires.RedisServer();
+
         var binary = RedisServerBinary.Find();
 
         Assert.True(Path.IsPathRooted(binary.Path));
@@ -28,6 +31,8 @@ public sealed class RedisServerBinaryTests
     [Fact]
     public void Binary_named_in_the_environment_must_exist_and_be_a_Redis_server()
     {
+        Requires.Posix();
+
         Assert.Contains("/no/such", Assert.Throws<InvalidOperationException>(() => RedisServerBinary.Find("/no/such", "")).Message,
             StringComparison.Ordinal);
         Assert.Contains("did not print a Redis version",

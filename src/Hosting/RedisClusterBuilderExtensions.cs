@@ -9,8 +9,8 @@ namespace Aspire.Hosting;
 public static class RedisClusterBuilderExtensions
 {
     /// <summary>
-    /// Adds a Redis Cluster for development and tests. By default, it has three primaries with one replica each. The cluster is healthy if
-    /// every slot has a primary, all nodes agree, and every replica is in sync.
+    /// Adds a Redis Cluster for development and tests. By default, it has three primaries with one replica each. The cluster becomes
+    /// healthy when all nodes agree and every replica is in sync. It then stays healthy while every shard accepts durable writes.
     /// </summary>
     /// <remarks>
     /// <para>

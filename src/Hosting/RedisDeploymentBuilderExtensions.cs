@@ -31,7 +31,9 @@ public static class RedisDeploymentBuilderExtensions
     /// Sets the password of all nodes. By default, they get a generated password from the parameter <c>NAME-password</c>.
     /// </summary>
     /// <param name="builder">The resource builder for the deployment.</param>
-    /// <param name="password">The parameter with the password, which cannot contain white space or commas.</param>
+    /// <param name="password">
+    /// The parameter with the password. It cannot contain white space or commas, nor semicolons for Redlock nodes.
+    /// </param>
     /// <returns>The same builder.</returns>
     public static IResourceBuilder<T> WithPassword<T>(
         this IResourceBuilder<T> builder,

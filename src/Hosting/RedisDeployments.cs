@@ -3,14 +3,11 @@ using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Commands;
 using AspireRedis.Hosting.Health;
 using AspireRedis.Hosting.Resources;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 using PortAllocator = AspireRedis.Topology.PortAllocator;
 
 namespace AspireRedis.Hosting;
 
-/// <summary>Adds deployments and their nodes to the application model, and prepares them before the first node starts.</summary>
+/// <summary>Adds deployments and their nodes to the application model.</summary>
 internal static class RedisDeployments
 {
     public static IResourceBuilder<T> Add<T>(
@@ -35,12 +32,21 @@ internal static class RedisDeployments
         // Makes Aspire choose ports above those of the nodes. Aspire chooses a service's port long before the service listens on it.
         // If a node took that port in the meantime, the service would fail to start.
         builder.Configuration["DcpPublisher:ProxylessEndpointPortRangeStart"] ??= $"{PortAllocator.MaxPort + 1}";
+        var lifecycle = new DeploymentLifecycle(health);
         var deployment = builder.AddResource(resource)
+            .WithAnnotation(lifecycle)
             .WithInitialState(NotStarted(resource.TypeName))
             .WithIconName("Database")
-            .WithHealthCheck(RedisHealthChecks.Add(builder, $"{resource.Name}_complete", health.FindProblemAsync))
+            .WithHealthCheck(RedisHealthChecks.Add(builder, $"{resource.Name}_usable", health.FindProblemAsync))
             .ExcludeFromManifest()
-            .OnInitializeResource((_, @event, cancellationToken) => InitializeAsync(health, @event, cancellationToken));
+            .OnInitializeResource((_, @event, cancellationToken) => lifecycle.InitializeAsync(@event, cancellationToken));
+        builder.Eventing.Subscribe<BeforeStartEvent>((_, _) =>
+        {
+            PassOnExplicitStart(resource);
+            return Task.CompletedTask;
+        });
+        StopAndStartCommands.AddTo(deployment, lifecycle);
+        DeploymentCleanup.AddTo(builder.Services);
         Arrange(deployment);
         return deployment;
     }
@@ -96,12 +102,12 @@ internal static class RedisDeployments
             .WithParentRelationship(deployment)
             .WithIconName(role == RedisRole.Sentinel ? "Eye" : "Database")
             .WithHealthCheck(healthCheck)
-            .OnBeforeResourceStarted((_, _, token) => resource.WaitForLayoutAsync(token))
+            .OnBeforeResourceStarted((node, @event, token) => LifecycleOf(resource).BeforeNodeStartsAsync(node, @event.Services, token))
             .OnResourceReady((node, _, _) =>
             {
                 // The start order matters only the first time. Later, any server can be the primary, and a failed one must not delay the
                 // others.
-                ClearStartOrder(node);
+                node.ClearStartOrder();
                 return Task.CompletedTask;
             })
             .ExcludeFromManifest();
@@ -118,7 +124,7 @@ internal static class RedisDeployments
     {
         foreach (var node in deployment.Nodes)
         {
-            ClearStartOrder(node);
+            node.ClearStartOrder();
             if ((deployment.KeepsData && node.FirstRole != RedisRole.Sentinel) || deployment is RedisClusterResource)
             {
                 continue;
@@ -138,61 +144,19 @@ internal static class RedisDeployments
         };
     }
 
-    private static void ClearStartOrder(IRedisNodeResource node)
-    {
-        var waits = node.Annotations.OfType<WaitAnnotation>().Where(w => w.Resource is IRedisNodeResource).ToList();
-        foreach (var wait in waits)
-        {
-            node.Annotations.Remove(wait);
-        }
-    }
+    private static DeploymentLifecycle LifecycleOf(RedisDeploymentResource deployment)
+        => deployment.Annotations.OfType<DeploymentLifecycle>().Single();
 
-    private static async Task InitializeAsync(
-        DeploymentHealth health,
-        InitializeResourceEvent @event,
-        CancellationToken cancellationToken)
+    private static void PassOnExplicitStart(RedisDeploymentResource deployment)
     {
-        var resource = health.Deployment;
-        var notifications = @event.Notifications;
-        var services = @event.Services;
-        var lifetime = services.GetRequiredService<IHostApplicationLifetime>();
-        lifetime.ApplicationStopped.Register(() => resource.CleanUpAsync().GetAwaiter().GetResult());
-        try
+        if (!deployment.HasAnnotationOfType<ExplicitStartupAnnotation>())
         {
-            resource.SetLayout(await resource.Runtime.PrepareAsync(resource, cancellationToken));
-        }
-        catch (Exception e)
-        {
-            resource.SetFailure(e);
-            @event.Logger.LogError(e, "{Deployment} cannot be started: {Reason}", resource.Name, e.Message);
-            await notifications.PublishUpdateAsync(resource, s => s with { State = KnownResourceStates.FailedToStart });
             return;
         }
 
-        lifetime.ApplicationStopping.Register(() => UnfreezeAllAsync(resource).GetAwaiter().GetResult());
-
-        await @event.Eventing.PublishAsync(new ConnectionStringAvailableEvent(resource, services), cancellationToken);
-        await @event.Eventing.PublishAsync(new BeforeResourceStartedEvent(resource, services), cancellationToken);
-
-        // This resource has no process of its own. The watcher sets the state to Running when clients can use the nodes.
-        await notifications.PublishUpdateAsync(resource, s => s with { StartTimeStamp = DateTime.UtcNow });
-        _ = new RedisNodeWatcher(health, notifications, @event.Logger).RunAsync(lifetime.ApplicationStopping);
-        _ = resource.JoinNodesAsync(@event.Logger, lifetime.ApplicationStopping);
-    }
-
-    /// <summary>Resumes frozen nodes, so that they can stop together with the application.</summary>
-    private static async Task UnfreezeAllAsync(RedisDeploymentResource deployment)
-    {
-        foreach (var node in deployment.Nodes.Where(node => node.State().IsFrozen))
+        foreach (var node in deployment.Nodes)
         {
-            try
-            {
-                await deployment.Runtime.UnfreezeAsync(node.State().FrozenInstance!, CancellationToken.None);
-            }
-            catch (InvalidOperationException)
-            {
-                // The node has stopped in the meantime.
-            }
+            node.Annotations.Add(new ExplicitStartupAnnotation());
         }
     }
 }

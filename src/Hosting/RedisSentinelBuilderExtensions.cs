@@ -10,7 +10,8 @@ public static class RedisSentinelBuilderExtensions
 {
     /// <summary>
     /// Adds a Redis deployment with Sentinels for development and tests. By default, it has a primary, two replicas and three Sentinels.
-    /// The deployment is healthy if all replicas are in sync and every Sentinel can start a failover.
+    /// The deployment becomes healthy when all replicas are in sync and every Sentinel can start a failover. It then stays healthy while
+    /// it accepts durable writes.
     /// </summary>
     /// <remarks>
     /// <para>

@@ -7,7 +7,10 @@ namespace Aspire.Hosting;
 /// <summary>Provides extension methods that add independent servers for Redlock to an Aspire application.</summary>
 public static class RedlockBuilderExtensions
 {
-    /// <summary>Adds independent Redis servers for Redlock. The resource is healthy if a majority of them responds.</summary>
+    /// <summary>
+    /// Adds independent Redis servers for Redlock. The resource is healthy if a majority of them has run for 11 s. Until then, a client
+    /// with the default <c>MaxTtl</c> gets no lock.
+    /// </summary>
     /// <remarks>
     /// <para>
     /// By default, the servers write each change to disk before they reply, so that a restarted server does not lose locks. To change this,

@@ -1,4 +1,9 @@
 using Aspire.Hosting;
+using Aspire.Hosting.ApplicationModel;
+using Aspire.Hosting.Testing;
+using AspireRedis.Hosting;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.AppHost.Tests.Support;
 
@@ -14,4 +19,18 @@ internal static class OwnModel
         // Waits until all resources have been cleaned up. Otherwise, containers and processes from this test could affect the next one.
         Args = [$"--Redis:Mode={mode}", "--DcpPublisher:WaitForResourceCleanup=true"],
     });
+
+    /// <summary>Creates a service in this process, with the settings that a project gets from <c>WithReference</c>.</summary>
+    public static async Task<HostApplicationBuilder> CreateServiceAsync(
+        DistributedApplication app,
+        string resource,
+        CancellationToken cancellationToken)
+    {
+        var service = Host.CreateEmptyApplicationBuilder(new() { EnvironmentName = Environments.Development });
+        service.Configuration[$"ConnectionStrings:{resource}"] = await app.GetConnectionStringAsync(resource, cancellationToken);
+        var model = app.Services.GetRequiredService<DistributedApplicationModel>();
+        var deployment = model.Resources.Single(r => r.Name == resource) as RedisDeploymentResource;
+        service.Configuration[$"{resource}_ENDPOINTMAP"] = deployment?.EndpointMap;
+        return service;
+    }
 }

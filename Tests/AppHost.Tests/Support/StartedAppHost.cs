@@ -9,13 +9,14 @@ using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Dotnet;
 using Aspire.Hosting.Testing;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.AppHost.Tests.Support;
 
 /// <summary>
-/// Starts the AppHost with its dashboard once for all tests in the collection. By default, Redis runs in local processes, not in
-/// containers.
+/// Starts the AppHost with its dashboard once for all tests in the collection. By default, Redis runs in local processes if it is
+/// installed, and otherwise in containers.
 /// </summary>
 public sealed class StartedAppHost : IAsyncLifetime
 {
@@ -26,7 +27,7 @@ public sealed class StartedAppHost : IAsyncLifetime
     private OtlpTee? _tee;
 
     public StartedAppHost()
-        : this("executable")
+        : this(RedisMode.Available)
     {
     }
 
@@ -202,6 +203,10 @@ public sealed class StartedAppHost : IAsyncLifetime
 
     /// <summary>Waits until the dashboard shows a primary with both of its replicas, and returns this state.</summary>
     public Task<CustomResourceSnapshot> ReplicatedAsync() => ShownAsync("redis", s => Property(s, "redis.replicas_in_sync") == "2 of 2");
+
+    /// <summary>Waits until all nodes respond and are ready for a failover. A healthy deployment may still lack a node.</summary>
+    public static Task CompleteAsync(RedisDeploymentResource redis) => Eventually.HoldsAsync(
+        async () => Assert.Null(await redis.Probe.FindProblemAsync(CancellationToken.None)), $"{redis.Name} is complete", Bound);
 
     /// <summary>Sends an order. Like a real client, repeats it with the same key while the status is 500 or higher.</summary>
     public async Task<(HttpStatusCode Status, JsonElement Body)> OrderAsync(string userId, string sku)

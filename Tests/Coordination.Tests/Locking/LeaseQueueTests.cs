@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
+using AspireRedis.LocalServers;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Locking;
@@ -510,6 +511,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
     /// </summary>
     private static Task FreezeAsync(ServiceProcess process)
     {
+        Requires.Linux();
         process.Freeze();
         return Eventually.TrueAsync(
             () => Array.TrueForAll(

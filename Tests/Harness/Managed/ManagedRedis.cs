@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Harness;
@@ -30,6 +31,7 @@ public sealed class ManagedRedis : IAsyncDisposable
 
     public static async Task<ManagedRedis> StartAsync(string profile)
     {
+        Requires.RedisServer();
         var redis = new ManagedRedis(profile);
         try
         {

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using AspireRedis.LocalServers;
 
 namespace AspireRedis.Harness.Network;
 
@@ -38,6 +39,7 @@ public sealed class SimulatedNetwork : IAsyncDisposable
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
         ArgumentNullException.ThrowIfNull(processId);
+        Requires.Linux();
         lock (_gate)
         {
             _processes.Add(name, processId);

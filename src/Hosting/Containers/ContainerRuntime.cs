@@ -4,7 +4,6 @@ using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Configuration;
-using PortAllocator = AspireRedis.Topology.PortAllocator;
 
 namespace AspireRedis.Hosting.Containers;
 
@@ -21,8 +20,8 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
     private const string ConfigurationDirectory = "aspireredis";
 
     // The container gets its fixed address only after it has started, so the script waits for the address. The script copies the
-    // configuration file to the volume, where Redis can rewrite it. If the volume has a file from an earlier run, only the users and
-    // passwords are replaced, as in NodeLayout.WriteConfiguration.
+    // configuration file to the volume, where Redis can rewrite it. If the volume has a file from an earlier run, only the users,
+    // passwords and certificates are replaced, as in NodeLayout.WriteConfiguration.
     private const string StartScript =
         $$"""
         if [ -n "$1" ]; then
@@ -31,7 +30,7 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
         fi
         umask 077
         if [ -f /data/redis.conf ]; then
-          logins='^user '
+          logins='{{NodeLayout.RegionLoginLines}}'
           if grep -q '^requirepass ' /aspireredis/redis.conf; then logins='{{NodeLayout.LoginLines}}'; fi
           { grep -Ev "$logins" /data/redis.conf; grep -E "$logins" /aspireredis/redis.conf; } >/data/redis.conf.new
           mv /data/redis.conf.new /data/redis.conf
@@ -47,6 +46,7 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
 
     private readonly string _runId = Guid.NewGuid().ToString("N")[..8];
     private readonly Dictionary<string, string> _connected = [];
+    private readonly ReservedPorts _ports = new();
     private ContainerEngine? _engine;
     private RedisContainerNetwork? _network;
 
@@ -67,7 +67,7 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
         string nodeName,
         RedisRole role)
     {
-        var port = PortAllocator.Next();
+        var port = _ports.ReserveAny();
         var node = new RedisNodeContainer(deployment.CreateResourceName(nodeName), nodeName, role, deployment);
         return builder
             .AddResource(node)
@@ -121,7 +121,6 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
                 $"{deployment.Name} runs in containers, but no container engine is running. "
                 + "Start Docker or Podman, or set Redis:Mode to executable.");
         await OrphanedContainerCleanup.RemoveAsync(_engine, cancellationToken);
-        await KeptData.RequireSafeStartAsync(deployment, cancellationToken);
         if (deployment.NodesReachEachOther)
         {
             var suffix = deployment.KeepsData ? configuration["AppHost:Sha256"]![..10].ToLowerInvariant() : _runId;
@@ -173,11 +172,16 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
 
     public async Task CleanUpAsync(RedisDeploymentResource deployment)
     {
-        if (_engine is null || deployment.KeepsData)
+        if (_engine is not null && !deployment.KeepsData)
         {
-            return;
+            await RemoveRunWithRetriesAsync(deployment);
         }
 
+        await _ports.ReleaseAsync();
+    }
+
+    private async Task RemoveRunWithRetriesAsync(RedisDeploymentResource deployment)
+    {
         // Aspire removes the containers at the same time. Until Aspire has finished, the engine may reject these commands.
         var clock = Stopwatch.StartNew();
         while (true)

@@ -3,7 +3,6 @@ using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
-using PortAllocator = AspireRedis.Topology.PortAllocator;
 
 namespace AspireRedis.Hosting.Executables;
 
@@ -12,7 +11,7 @@ namespace AspireRedis.Hosting.Executables;
 /// <param name="server">The installed executable.</param>
 internal sealed class ExecutableRuntime(string deploymentName, RedisServerBinary server) : INodeRuntime
 {
-    private readonly HashSet<int> _reservedPorts = [];
+    private readonly ReservedPorts _ports = new();
     private string _dataDirectory =
         Path.Combine(Path.GetTempPath(), $"aspireredis-{deploymentName}-{Guid.NewGuid():N}");
 
@@ -22,7 +21,8 @@ internal sealed class ExecutableRuntime(string deploymentName, RedisServerBinary
 
     public string ThisMachine => "127.0.0.1";
 
-    public string CertificateDirectory => Path.Combine(_dataDirectory, "tls");
+    // Kept data is in the project's folder, whose path can contain characters that a connection string cannot.
+    public string CertificateDirectory { get; } = Path.Combine(Path.GetTempPath(), $"aspireredis-tls-{Guid.NewGuid():N}");
 
     public string? CertificateDirectoryOnNodes => null;
 
@@ -32,7 +32,7 @@ internal sealed class ExecutableRuntime(string deploymentName, RedisServerBinary
         string nodeName,
         RedisRole role)
     {
-        var port = NewPort();
+        var port = _ports.ReserveAny();
         var resource = new RedisNodeExecutable(
             deployment.CreateResourceName(nodeName),
             nodeName,
@@ -72,7 +72,7 @@ internal sealed class ExecutableRuntime(string deploymentName, RedisServerBinary
         // New nodes get their ports last, so that they cannot take a port that an existing node needs.
         foreach (var node in deployment.Nodes.Where(node => node.Endpoint().Port is null))
         {
-            SetPort(node, NewPort());
+            SetPort(node, _ports.ReserveAny());
         }
     }
 
@@ -84,7 +84,6 @@ internal sealed class ExecutableRuntime(string deploymentName, RedisServerBinary
 
     public async Task<NodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
     {
-        await KeptData.RequireSafeStartAsync(deployment, cancellationToken);
         var layout = await deployment.LayOutAsync(
             (name, _) => new RedisAddress("127.0.0.1", deployment.Nodes.First(n => n.NodeName == name).HostPort()),
             BusPortOf,
@@ -112,17 +111,12 @@ internal sealed class ExecutableRuntime(string deploymentName, RedisServerBinary
         CancellationToken cancellationToken)
         => Task.FromResult(directory);
 
-    public Task CleanUpAsync(RedisDeploymentResource deployment)
+    public async Task CleanUpAsync(RedisDeploymentResource deployment)
     {
+        await _ports.ReleaseAsync();
         if (deployment.KeepsData)
         {
-            // A test can start the application again in the same process, and the nodes then need their earlier ports.
-            foreach (var port in _reservedPorts)
-            {
-                PortAllocator.Release(port);
-            }
-
-            return Task.CompletedTask;
+            return;
         }
 
         try
@@ -131,21 +125,12 @@ internal sealed class ExecutableRuntime(string deploymentName, RedisServerBinary
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // A node may still be writing a file. The remaining files can stay, because the directory is temporary.
+            // No node has started, or one is still writing a file. The remaining files can stay, because the directory is temporary.
         }
-
-        return Task.CompletedTask;
     }
 
     private int BusPortOf(string nodeName)
-        => ReserveEarlierPort(Path.Combine(_dataDirectory, nodeName, "redis.conf"), "cluster-port") ?? NewPort();
-
-    private int NewPort()
-    {
-        var port = PortAllocator.Next();
-        _reservedPorts.Add(port);
-        return port;
-    }
+        => ReserveEarlierPort(Path.Combine(_dataDirectory, nodeName, "redis.conf"), "cluster-port") ?? _ports.ReserveAny();
 
     private int? ReserveEarlierPort(string path, string directive)
     {
@@ -154,15 +139,13 @@ internal sealed class ExecutableRuntime(string deploymentName, RedisServerBinary
             return null;
         }
 
-        // AddNode reserves random ports before the data directory is known, so it may already have reserved this one.
-        if (!_reservedPorts.Contains(port) && PortAllocator.Next(port) != port)
+        if (!_ports.TryReserve(port))
         {
             throw new InvalidOperationException(
                 $"The node configured in {path} needs port {port}, but another program is using it. "
                 + $"Stop that program, or delete {_dataDirectory} with all its data.");
         }
 
-        _reservedPorts.Add(port);
         return port;
     }
 

@@ -3,20 +3,15 @@ using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting.Health;
 
-/// <summary>Checks a cluster. A cluster is healthy if every slot has a primary, all nodes agree, and every replica is in sync.</summary>
+/// <summary>Checks a cluster. A cluster is complete if every slot has a primary, all nodes agree, and every replica is in sync.</summary>
 internal sealed class ClusterHealth(RedisClusterResource cluster) : DeploymentHealth(cluster)
 {
     private readonly HashSet<string> _shownShards = [];
 
     public override DeploymentStatus Describe(NodeReports reports)
     {
-        var primaries = cluster.Layout.Nodes
-            .Select(RedisClusterTopology.ShardOf)
-            .Distinct()
-            .Select(shard => RedisClusterControl.PrimaryOf(shard, reports))
-            .OfType<RedisNode>()
-            .ToList();
-        var servedSlots = primaries.SelectMany(primary => reports[primary]!.Slots!).Sum(range => range.Count);
+        var primaries = PrimariesIn(reports);
+        var servedSlots = CountSlots(primaries, reports);
         var status = new DeploymentStatus(servedSlots == 0 ? "No primary" : null);
         status.Show("redis.slots", "Slots with a primary", $"{servedSlots} of {RedisClusterTopology.SlotCount}");
         foreach (var primary in primaries)
@@ -46,5 +41,22 @@ internal sealed class ClusterHealth(RedisClusterResource cluster) : DeploymentHe
         var replicas = cluster.Shards * cluster.Options.ReplicasPerPrimary;
         status.Show("redis.replicas_in_sync", "Replicas in sync", $"{inSync} of {replicas}");
         return status;
+    }
+
+    protected override bool AcceptsDurableWrites(NodeReports reports)
+    {
+        var minReplicas = Math.Min(1, cluster.Options.ReplicasPerPrimary);
+        var usable = PrimariesIn(reports)
+            .Where(primary => reports[primary]!.IsClusterOk && reports[primary]!.ReplicasInSync >= minReplicas);
+        return CountSlots(usable, reports) == RedisClusterTopology.SlotCount;
+    }
+
+    private static int CountSlots(IEnumerable<RedisNode> primaries, NodeReports reports)
+        => primaries.SelectMany(primary => reports[primary]!.Slots!).Sum(range => range.Count);
+
+    private List<RedisNode> PrimariesIn(NodeReports reports)
+    {
+        var shards = cluster.Layout.Nodes.Select(RedisClusterTopology.ShardOf).Distinct();
+        return [.. shards.Select(shard => RedisClusterControl.PrimaryOf(shard, reports)).OfType<RedisNode>()];
     }
 }

@@ -80,6 +80,15 @@ internal sealed class RedisNodeWatcher(
         }
 
         var status = health.Describe(reports);
-        await notifications.PublishUpdateAsync(_deployment, status.ApplyTo);
+
+        // The source is the only property that the first page shows as text.
+        status.Properties.Add(new(CustomResourceKnownProperties.Source, DescribeMissingNodes(reports)));
+        await notifications.PublishUpdateAsync(_deployment, snapshot => snapshot.IsStarted() ? status.ApplyTo(snapshot) : snapshot);
+    }
+
+    private string DescribeMissingNodes(NodeReports reports)
+    {
+        var missing = reports.Keys.Where(node => reports[node] is null).Select(_deployment.GetResourceName).ToList();
+        return missing.Count == 0 ? "" : $"no response from {string.Join(", ", missing)}";
     }
 }

@@ -17,7 +17,6 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
     public async Task InitializeAsync(InitializeResourceEvent @event, CancellationToken cancellationToken)
     {
         var lifetime = @event.Services.GetRequiredService<IHostApplicationLifetime>();
-        lifetime.ApplicationStopped.Register(() => regions.Link.DisposeAsync().AsTask().GetAwaiter().GetResult());
         await @event.Eventing.PublishAsync(new BeforeResourceStartedEvent(regions, @event.Services), cancellationToken);
         await @event.Notifications.PublishUpdateAsync(regions, s => s with { StartTimeStamp = DateTime.UtcNow });
         _ = RunAsync(@event.Notifications, @event.Logger, lifetime.ApplicationStopping);

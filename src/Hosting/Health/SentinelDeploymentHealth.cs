@@ -1,9 +1,10 @@
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting.Health;
 
-/// <summary>Checks a Sentinel deployment, which is healthy if all replicas are in sync and every Sentinel can start a failover.</summary>
+/// <summary>Checks a Sentinel deployment, which is complete if all replicas are in sync and every Sentinel can start a failover.</summary>
 internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : DeploymentHealth(redis)
 {
     public override DeploymentStatus Describe(NodeReports reports)
@@ -45,6 +46,25 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
             $"{ready} of {options.Sentinels}, quorum {options.Quorum}");
         return status;
     }
+
+    protected override bool AcceptsDurableWrites(NodeReports reports)
+    {
+        if (redis.Probe.PrimaryOf(reports) is not { } primary || reports[primary] is not { IsPrimary: true } report)
+        {
+            return false;
+        }
+
+        // A write waits for a lost server until a majority of the Sentinels reports it as down.
+        var options = redis.Options;
+        var lost = redis.Topology.Servers.Where(server => reports[server] is null).ToList();
+        var informed = reports.Values.Count(r => r?.Sentinel is { } view && lost.TrueForAll(server => IsDown(server, view)));
+        var hasSentinels = options.Sentinels == 0 || informed >= options.Quorum;
+        var hasReplica = options.Replicas == 0 || report.ReplicasInSync > 0;
+        return hasSentinels && hasReplica;
+    }
+
+    private static bool IsDown(RedisNode server, SentinelView view)
+        => view.Replicas.Any(replica => replica.State == ReplicaState.Down && replica.Node.Equals(server.Address.EndPoint));
 
     /// <summary>Describes a standby region. No Sentinel monitors it, and one of its servers replicates from the active region.</summary>
     private DeploymentStatus DescribeStandby(RedisRegionsResource regions, NodeReports reports)

@@ -43,6 +43,14 @@ internal static class DashboardProperty
     /// <summary>Returns true if a resource is running or frozen. Aspire shows frozen containers as paused after a while.</summary>
     public static bool IsRunning(this CustomResourceSnapshot snapshot) => snapshot.State?.Text is "Running" or "Paused";
 
+    /// <summary>Returns true if a resource has ended, or has never started. Aspire may show a stopped container as unknown.</summary>
+    public static bool IsStopped(this CustomResourceSnapshot snapshot)
+        => snapshot.State?.Text is "NotStarted" or "Unknown" || KnownResourceStates.TerminalStates.Contains(snapshot.State?.Text);
+
+    /// <summary>Returns true if the nodes of a deployment may run, whether or not they are usable.</summary>
+    public static bool IsStarted(this CustomResourceSnapshot snapshot)
+        => !snapshot.IsStopped() && snapshot.State?.Text is not ("Waiting" or "Stopping");
+
     public static ResourcePropertySnapshot FrozenFlag(bool isFrozen) => Flag(Frozen, "Frozen", isFrozen);
 
     public static ResourcePropertySnapshot CutOffFlag(bool isCutOff) => Flag(CutOff, "Cut off", isCutOff);

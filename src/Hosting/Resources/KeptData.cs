@@ -50,10 +50,22 @@ internal sealed record KeptData(IReadOnlyList<string> Shell, string Directory)
         var copy = newest == "redis-1"
             ? ""
             : $"mkdir -p redis-1 && rm -rf redis-1/appendonlydir && cp -Rp {newest}/appendonlydir redis-1 && ";
+        var repair = $"cd {Quote(Directory)} && {copy}rm -f */*.conf";
         throw new InvalidOperationException(
             $"A server of {deploymentName} has lost its data, "
             + "and could overwrite the data of the others as their primary. "
             + $"To continue with the data of {newest}, which has the latest write, run this command and start again:\n"
-            + $"{string.Join(' ', Shell)} -c 'cd \"{Directory}\" && {copy}rm -f */*.conf'");
+            + $"{string.Join(' ', Shell)} -c {Quote(repair)}");
+    }
+
+    private static string Quote(string text)
+    {
+        if (text.All(c => char.IsAsciiLetterOrDigit(c) || c is '/' or '.' or '-' or '_'))
+        {
+            return text;
+        }
+
+        var escaped = text.Replace("'", @"'\''", StringComparison.Ordinal);
+        return $"'{escaped}'";
     }
 }

@@ -14,4 +14,14 @@ internal static class NodeAnnotations
     public static int HostPort(this IRedisNodeResource node) => node.Endpoint().Port!.Value;
 
     public static NodeState State(this IRedisNodeResource node) => node.Annotations.OfType<NodeState>().Single();
+
+    /// <summary>Lets the node start without waiting for other nodes.</summary>
+    public static void ClearStartOrder(this IRedisNodeResource node)
+    {
+        var waits = node.Annotations.OfType<WaitAnnotation>().Where(w => w.Resource is IRedisNodeResource).ToList();
+        foreach (var wait in waits)
+        {
+            node.Annotations.Remove(wait);
+        }
+    }
 }

@@ -83,6 +83,9 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// <summary>Gets or sets the replicas that are in sync, including the one in the other region.</summary>
     internal IReadOnlyList<ReplicaInfo> InSync { get; set; } = [];
 
+    /// <summary>Gets or sets the primary at the time of the command "Stop"; null if it is unknown, or a Sentinel has started since.</summary>
+    internal RedisNode? PrimaryAtStop { get; set; }
+
     internal INodeRuntime Runtime { get; }
 
     /// <summary>Gets the resource type for the dashboard.</summary>

@@ -23,15 +23,25 @@ internal static class ReturningServer
             return [];
         }
 
+        var primary = await FindPrimaryAsync(sentinel, cancellationToken);
+        if (primary is null || primary == node)
+        {
+            return [];
+        }
+
+        return ["--replicaof", primary.Host, $"{primary.Port}"];
+    }
+
+    private static async Task<RedisNode?> FindPrimaryAsync(RedisSentinelResource deployment, CancellationToken cancellationToken)
+    {
         try
         {
-            var primary = await sentinel.Probe.CurrentPrimaryAsync(cancellationToken);
-            return primary == node ? [] : ["--replicaof", primary.Host, $"{primary.Port}"];
+            return await deployment.Probe.CurrentPrimaryAsync(cancellationToken);
         }
         catch (InvalidOperationException)
         {
-            // No Sentinel is running yet, because this is the first start. The server then uses the role in its configuration file.
-            return [];
+            // No Sentinel is running yet. At the first start, each server uses the role in its configuration file.
+            return deployment.PrimaryAtStop;
         }
     }
 }

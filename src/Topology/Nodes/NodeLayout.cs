@@ -11,8 +11,11 @@ namespace AspireRedis.Topology;
 /// </remarks>
 internal abstract class NodeLayout
 {
-    /// <summary>The regular expression for the lines of a configuration file that contain users or passwords.</summary>
-    public const string LoginLines = "^(user|requirepass|(master|primary)(user|auth)|sentinel (sentinel|auth)-(user|pass)) ";
+    /// <summary>The regular expression for the lines of a configuration file that contain users, passwords or certificates.</summary>
+    public const string LoginLines = $"{RegionLoginLines}|^(requirepass|(master|primary)(user|auth)|sentinel (sentinel|auth)-(user|pass)) ";
+
+    /// <summary>The part of <see cref="LoginLines"/> that can change between two runs of a region.</summary>
+    public const string RegionLoginLines = "^(user|tls-(cert|key|ca-cert)-file) ";
 
     private readonly RedisNodeOptions _options;
 
@@ -95,8 +98,8 @@ internal abstract class NodeLayout
     }
 
     /// <summary>
-    /// Creates a node's directory and configuration file. If the file exists, only its users and passwords are replaced, because
-    /// Redis may have rewritten the rest.
+    /// Creates a node's directory and configuration file. If the file exists, only its users, passwords and certificates are replaced,
+    /// because Redis may have rewritten the rest.
     /// </summary>
     /// <param name="node">The node.</param>
     /// <param name="root">The deployment's root directory.</param>
@@ -127,7 +130,7 @@ internal abstract class NodeLayout
         }
 
         // A generated password can change between runs. A region has none, and its agent may have changed masterauth.
-        var pattern = text.Contains("\nrequirepass ", StringComparison.Ordinal) ? LoginLines : "^user ";
+        var pattern = text.Contains("\nrequirepass ", StringComparison.Ordinal) ? LoginLines : RegionLoginLines;
         var logins = text.Split('\n').Where(line => Regex.IsMatch(line, pattern));
         var otherLines = existing.Where(line => !Regex.IsMatch(line, pattern));
         PrivateFiles.Replace(path, string.Join('\n', [.. otherLines, .. logins, ""]));

@@ -65,7 +65,8 @@ internal static class PortAllocator
         }
     }
 
-    private static bool IsFree(int port)
+    /// <summary>Returns true if no program listens on a port. Ignores reservations.</summary>
+    public static bool IsFree(int port)
     {
         // Binds without listening. A child process that starts while this socket is open inherits it and holds it briefly. If the
         // socket were listening, the caller could not use the port during that time.

@@ -34,10 +34,10 @@ internal abstract class DeploymentProbe(NodeLayout layout, Func<RedisNode, Redis
 
     /// <summary>Checks the whole deployment. Returns the first problem; null if the deployment is complete and healthy.</summary>
     public async Task<string?> FindProblemAsync(CancellationToken cancellationToken)
-    {
-        var reports = await ReportAsync(cancellationToken);
-        return reports.FirstFailure ?? FindProblem(reports);
-    }
+        => FindFirstProblem(await ReportAsync(cancellationToken));
+
+    /// <summary>Returns the first problem in the reports of all nodes; null if the deployment is complete and healthy.</summary>
+    public string? FindFirstProblem(NodeReports reports) => reports.FirstFailure ?? FindProblem(reports);
 
     /// <summary>Checks one node, which must respond. A replica must also be in sync. Returns the problem; null if there is none.</summary>
     public async Task<string?> FindProblemAsync(RedisNode node, CancellationToken cancellationToken)

@@ -70,6 +70,10 @@ internal sealed class RegionLink : IAsyncDisposable
 
         await Task.WhenAll(_targets.Values.Select(target => target.Accepting));
         _stopping.Dispose();
+        foreach (var target in _targets.Values)
+        {
+            PortAllocator.Release(target.At.Port);
+        }
     }
 
     /// <summary>Waits until data that was sent at the given time can arrive, depending on latency, bandwidth and cuts.</summary>

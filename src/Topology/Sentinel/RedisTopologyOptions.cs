@@ -84,6 +84,10 @@ public sealed record RedisTopologyOptions : RedisNodeOptions
         Require(Replicas >= 0, nameof(Replicas), "must not be negative");
         Require(Sentinels >= 0, nameof(Sentinels), "must not be negative");
         Require(LockNodes >= 0, nameof(LockNodes), "must not be negative");
+        Require(
+            LockNodes == 0 || !$"{Password}{Tls?.Suffix}".Contains(';', StringComparison.Ordinal),
+            nameof(Password),
+            "and certificate paths of Redlock nodes must not contain a semicolon, because it separates their connection strings");
         ValidateRegion();
         ValidatePersistence();
     }

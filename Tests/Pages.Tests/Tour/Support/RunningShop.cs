@@ -21,7 +21,8 @@ internal sealed class RunningShop : IAsyncDisposable
     /// <param name="settings">The arguments of the AppHost, such as <c>--Redis:Topology=cluster</c>.</param>
     public RunningShop(params string[] settings)
     {
-        string[] arguments = [BuiltProject.Path("AppHost"), "--Redis:Mode=executable", $"--Run:Directory={_directory.Path}", .. settings];
+        string[] arguments =
+            [BuiltProject.Path("AppHost"), $"--Redis:Mode={RedisMode.Executable}", $"--Run:Directory={_directory.Path}", .. settings];
         _appHost = ServiceProcess.Start("dotnet", arguments, DashboardSettings(), workingDirectory: Path.Combine(Repository.Root, "AppHost"));
     }
 

@@ -79,6 +79,30 @@ public static class RedisConnectionString
         return options;
     }
 
+    /// <summary>Reads a connection string by its name, and converts it to options for a StackExchange.Redis client of your own.</summary>
+    /// <remarks>
+    /// If an AppHost runs the nodes in containers, <see cref="ConfigurationOptions.Tunnel"/> maps their addresses to the published ports.
+    /// A client needs this with Docker Desktop, where the address of a container is unreachable.
+    /// </remarks>
+    /// <param name="configuration">The configuration of the application.</param>
+    /// <param name="connectionName">The name of the connection string.</param>
+    /// <returns>The options; null if there is no such connection string.</returns>
+    /// <exception cref="ArgumentException">The connection string is invalid. See <see cref="Parse"/>.</exception>
+    /// <exception cref="FormatException">The AppHost's map of the addresses is invalid.</exception>
+    public static ConfigurationOptions? Read(IConfiguration configuration, string connectionName)
+    {
+        ArgumentNullException.ThrowIfNull(configuration);
+        ArgumentException.ThrowIfNullOrWhiteSpace(connectionName);
+        if (Find(key => configuration[key], connectionName, out var map) is not { } connectionString)
+        {
+            return null;
+        }
+
+        var options = Parse(connectionString);
+        map?.ApplyTo(options);
+        return options;
+    }
+
     private static ConfigurationOptions ParseOptions(string text)
     {
         try

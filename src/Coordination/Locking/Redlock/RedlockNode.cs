@@ -76,7 +76,7 @@ internal sealed class RedlockNode : IAsyncDisposable
         // Otherwise, a client could run a script that another client loaded too early.
         _grant = string.Create(
             CultureInfo.InvariantCulture,
-            $"-- In the cache of a process that may vote; minimum age {MinAge.TotalMilliseconds:0} "
+            $"-- In the cache of a process that may vote; minimum age {_redlock.UptimeToVote.TotalMilliseconds:0} "
             + $"ms.\n{s_grantScript.Text}");
         _admission = Background.Run(() => KeepAdmittedAsync(_stopping.Token));
     }
@@ -92,8 +92,6 @@ internal sealed class RedlockNode : IAsyncDisposable
 
     /// <summary>Gets the connection; null until the first successful attempt.</summary>
     public IConnectionMultiplexer? Connection => _connection;
-
-    private TimeSpan MinAge => _redlock.MinUptime ?? (_redlock.MaxTtl + TimeSpan.FromSeconds(1));
 
     /// <summary>
     /// Requests a lease from the node. Never throws. If <see cref="ReleaseAsync"/> is called later, the node processes
@@ -327,7 +325,7 @@ internal sealed class RedlockNode : IAsyncDisposable
         }
 
         var age = TimeSpan.FromSeconds(long.Parse(info["uptime_in_seconds"], CultureInfo.InvariantCulture));
-        var left = MinAge - age;
+        var left = _redlock.UptimeToVote - age;
         if (left > TimeSpan.Zero)
         {
             _unavailableReason = new InvalidOperationException(

@@ -35,6 +35,9 @@ public sealed class RedlockOptions
     /// </summary>
     internal TimeSpan? MinUptime { get; set; }
 
+    /// <summary>Gets <see cref="MinUptime"/>, or its default.</summary>
+    internal TimeSpan UptimeToVote => MinUptime ?? (MaxTtl + TimeSpan.FromSeconds(1));
+
     /// <summary>
     /// Gets or sets the maximum time to wait for a node's reply. It should be much shorter than the TTL of the leases.
     /// A node that takes longer gets no further requests until it responds. The default is 1 s, and the allowed range

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using AspireRedis.LocalServers;
 
 namespace AspireRedis.Coordination.Tests.Support;
 
@@ -7,10 +8,16 @@ namespace AspireRedis.Coordination.Tests.Support;
 internal sealed class AtomicMigrationFactAttribute : FactAttribute
 {
     // For example, "Redis server v=8.8.0 sha=...".
-    private static readonly string s_description = DescribeServer();
+    private static readonly string s_description = Requires.HasRedisServer ? DescribeServer() : "";
 
     public AtomicMigrationFactAttribute()
     {
+        if (!Requires.HasRedisServer)
+        {
+            // The test is left out when it starts its first server.
+            return;
+        }
+
         var version = Version.Parse(s_description.Split("v=")[1].Split(' ', '-')[0]);
         var minVersion = IsValkey ? new Version(9, 0) : new Version(8, 4);
         if (version < minVersion)
