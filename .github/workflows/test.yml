@@ -1,4 +1,4 @@
-# On each push and pull request, .ci/run. Every night, also the release checks and the benchmarks.
+# On each push and pull request, .ci/run and short jobs on macOS and Windows. Every night, also the release checks and the benchmarks.
 name: test
 
 on:
@@ -24,11 +24,34 @@ jobs:
       - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
         with:
           global-json-file: global.json
-      # The container tests do not download their images. They use the runner's engine, whose address is in DOCKER_HOST.
+      # The container tests use the runner's engine, whose address is in DOCKER_HOST. A download must not count against their time limits.
       - run: docker pull redis:8.8 && docker pull redis:8.10
       - run: .ci/run
         env:
           DOCKER_HOST: unix:///var/run/docker.sock
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
+        with:
+          global-json-file: global.json
+      - run: brew install redis
+      - run: dotnet test Tests/Fast.slnf -c Release --filter Speed=Fast
+
+  # The runner has neither Redis nor Linux containers, so the tests that need a server are left out.
+  windows:
+    runs-on: windows-2025
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
+        with:
+          global-json-file: global.json
+      - run: dotnet build AspireRedis.sln -c Release
+      - run: dotnet test AspireRedis.sln -c Release --no-build
 
   release-checks:
     if: github.event_name == 'schedule'
