@@ -21,10 +21,11 @@ public sealed class FaultTests(StartedAppHost host)
             "redis.primary")!;
         var before = await host.PlaceAsync("88", "failover-chair");
 
-        Assert.Equal($"{first} was killed; it was the primary.", await host.CommandAsync("redis", "crash-primary"));
         // The dashboard must show the outage immediately. The periodic health checks run only every 30 s and would miss such a short
-        // outage.
-        var outage = await host.ShownAsync("redis", s => s.HealthStatus != HealthStatus.Healthy);
+        // outage. The test watches before the crash, because Aspire may report a container's exit only after the failover.
+        var watching = host.ShownAsync("redis", s => s.HealthStatus != HealthStatus.Healthy);
+        Assert.Equal($"{first} was killed; it was the primary.", await host.CommandAsync("redis", "crash-primary"));
+        var outage = await watching;
         Assert.Equal(("No primary", KnownResourceStateStyles.Error), (outage.State?.Text, outage.State?.Style));
         Assert.Empty(outage.Urls);
         var dead = await host.ShownAsync(first, s => s.State?.Text != KnownResourceStates.Running && s.ResourceType == "Redis server");
