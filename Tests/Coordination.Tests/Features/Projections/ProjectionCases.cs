@@ -164,18 +164,37 @@ public abstract class ProjectionCases : TestHosts
         {
             Assert.Equal(9, (await faulty.Store().TicketsOfAsync("bob")).Count);
             Assert.Equal(["t1"], await faulty.Store().TicketsOfAsync("eve"));
+            Assert.Equal(HealthStatus.Degraded, (await faulty.CheckRecordsAsync()).Status);
             var blocking = Assert.Single(Assert.Single(await StatusesOfAsync(faulty)).BlockingRecords);
             Assert.Equal("t1", blocking.Id);
             Assert.Matches("^Event 4 of 'ticket:.*:t1' .*TicketAssigned has thrown FormatException: a bug", blocking.Reason);
         });
         await Assert.ThrowsAsync<InvalidDataException>(() => faulty.Store().CatchUpAsync<Ticket>("t1"));
-        Assert.Equal(HealthStatus.Degraded, await CheckHealthAsync(faulty));
         await faulty.StopAsync();
 
         var mended = await StartReaderAsync();
         await AssertExactAsync(mended, 10);
         Assert.Equal(HealthStatus.Healthy, await CheckHealthAsync(mended));
         Assert.Equal(0, (await GroupsOf(mended).DescribeAsync("ticket:changes", "ticket-row@v1"))!.DeadLetters);
+    }
+
+    [Fact]
+    public async Task Event_of_a_newer_release_raises_an_alarm_only_if_no_instance_applies_it()
+    {
+        await StartAsync(redis => redis.AddHistories().ConfigureEvent<TicketAssigned>(options => options.Version = 2));
+        var old = await StartReaderAsync();
+        await Store.OpenAsync(1);
+
+        await Store.AppendAsync("t0", new TicketAssigned("t0", "ann"));
+        await Assert.ThrowsAsync<InvalidDataException>(() => old.Store().CatchUpAsync<Ticket>("t0"));
+
+        Assert.Equal(HealthStatus.Healthy, await CheckHealthAsync(old));
+        Assert.Empty(Warnings);
+        await PassAsync(TimeSpan.FromSeconds(30));
+        Assert.Equal(HealthStatus.Degraded, await CheckHealthAsync(old));
+
+        await StartAsync(redis => redis.AddSources().AddTicketRows().ConfigureEvent<TicketAssigned>(options => options.Version = 2));
+        await AssertExactAsync(old, 1);
     }
 
     [Fact]
@@ -360,6 +379,7 @@ public abstract class ProjectionCases : TestHosts
         await UntilConsumersAsync(reader, 0);
 
         var later = await StartAsync();
+        await Assert.ThrowsAsync<ArgumentException>(() => ProjectionsOf(later).DeleteAsync("team-figures@v1"));
         Assert.True(await ProjectionsOf(later).DeleteAsync("team-figures"));
 
         Assert.Empty(await FindKeysAsync("team-figures@v1"));

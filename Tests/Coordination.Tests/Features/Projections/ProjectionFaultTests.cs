@@ -44,6 +44,35 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Function_that_hangs_blocks_only_its_record_and_degrades_the_health()
+    {
+        using var mended = new ManualResetEventSlim();
+        await using var app = await StartAsync(redis => redis.AddHistories().AddTicketRows(
+            assigned => mended.Wait(assigned.Agent == "ann" ? Timeout.Infinite : 0)));
+        await app.Store.OpenAsync(10);
+        await app.Store.ListAsync<TicketRow>("by-agent", "ann");
+        try
+        {
+            await app.Store.AppendAsync("t0", new TicketAssigned("t0", "ann"));
+            foreach (var id in Enumerable.Repeat("t0", 6).Concat(DeskSteps.Ids(10)))
+            {
+                await app.Store.AppendAsync(id, new TicketAssigned(id, "bob"));
+            }
+
+            await Eventually.TrueAsync(async () => (await app.Store.TicketsOfAsync("bob")).Count == 9, "the other rows follow");
+            await app.UntilHealthAsync("records", HealthStatus.Degraded, "cannot apply");
+            var blocking = Assert.Single(Assert.Single(await app.Get<IRecordMigrations>().ListAsync()).BlockingRecords);
+            Assert.Matches("t0' .* has not returned", blocking.Reason);
+        }
+        finally
+        {
+            mended.Set();
+        }
+
+        await Eventually.TrueAsync(async () => (await app.Store.TicketsOfAsync("bob")).Count == 10, "the blocked row follows");
+    }
+
+    [Fact]
     public async Task Full_Redis_refuses_a_rebuild_but_still_deletes_a_record_and_its_row()
     {
         await using var app = await StartAsync(redis => Project(redis.AddHistories()));

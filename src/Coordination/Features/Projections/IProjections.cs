@@ -21,6 +21,7 @@ public interface IProjections
     /// <param name="name">The name of its record type without a version, such as <c>ticket-row</c>.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>true if the projection existed; otherwise, false.</returns>
+    /// <exception cref="ArgumentException">The name is empty, or has a version.</exception>
     /// <exception cref="InvalidOperationException">A running instance still declares the projection.</exception>
     /// <exception cref="CoordinationException">Redis is unavailable. Repeat the call to finish the deletion.</exception>
     Task<bool> DeleteAsync(string name, CancellationToken cancellationToken = default);

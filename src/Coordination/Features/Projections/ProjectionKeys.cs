@@ -18,7 +18,7 @@ internal sealed class ProjectionKeys(RecordType rows)
     /// <summary>Returns the key with the number of a history's events that the rows of another partition have.</summary>
     public string CountOf(string tag, HistoryPosition position) => NoteOf(tag, position.First!);
 
-    /// <summary>Returns the key of the index that lists the positions with an <see cref="HistoryPosition.Error"/>.</summary>
+    /// <summary>Returns the key of the index that lists the positions with a <see cref="HistoryPosition.Failure"/>.</summary>
     public string BlockedOf(string tag) => rows.IndexKeyOf("@blocked", tag);
 
     /// <summary>Returns a key whose write shows that the server of a partition is not full.</summary>

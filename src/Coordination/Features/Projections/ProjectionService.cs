@@ -57,6 +57,11 @@ internal sealed class ProjectionService : BackgroundService, IProjections, IProj
     public Task<bool> DeleteAsync(string name, CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        if (name.Contains(RecordType.VersionMark, StringComparison.Ordinal))
+        {
+            throw new ArgumentException($"Omit the version from '{name}'. An unused version is deleted after an hour.", nameof(name));
+        }
+
         if (_keepers.Exists(keeper => keeper.Projection.Rows.NameWithoutVersion == name))
         {
             throw new InvalidOperationException($"This instance still declares the projection '{name}'. Remove its declaration first.");

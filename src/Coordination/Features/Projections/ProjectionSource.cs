@@ -1,8 +1,16 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+
 namespace AspireRedis.Coordination;
 
-/// <summary>A record type whose histories a projection reads, and the functions for its events. Immutable.</summary>
+/// <summary>A record type whose histories a projection reads, and the functions for its events. Safe for concurrent use.</summary>
 internal sealed class ProjectionSource
 {
+    private static readonly TimeSpan s_maxCallTime = TimeSpan.FromSeconds(5);
+
+    // The time at which the running function of each record was called.
+    private readonly ConcurrentDictionary<string, long> _calls = [];
+    private readonly ConcurrentDictionary<string, bool> _skippedEvents = [];
     private readonly RecordType _rows;
     private readonly List<ProjectionRule> _rules;
     private readonly byte[] _emptyRow;
@@ -51,12 +59,12 @@ internal sealed class ProjectionSource
     public bool HasSharedRows => _rules.Exists(rule => rule.SharedRowId is not null);
 
     /// <summary>Returns the changes of rows that an event causes.</summary>
-    /// <exception cref="InvalidDataException">A function of the application has thrown an exception.</exception>
+    /// <exception cref="InvalidDataException">A function of the application has thrown an exception, or hangs.</exception>
     public IEnumerable<RowChange> ChangesOf(string id, HistoryEntry entry)
     {
         foreach (var rule in _rules.Where(rule => rule.Event.IsInstanceOfType(entry.Event)))
         {
-            var rowId = rule.SharedRowId is null ? id : Call(rule, () => rule.SharedRowId(id, entry));
+            var rowId = rule.SharedRowId is null ? id : Call(rule, id, () => rule.SharedRowId(id, entry));
             if (rowId is null)
             {
                 continue;
@@ -64,9 +72,12 @@ internal sealed class ProjectionSource
 
             yield return new RowChange(rowId, _rows.TagOf(rowId), entry.Version, Apply);
 
-            object? Apply(object? row) => Call(rule, () => rule.Apply(row ?? _rows.Schema.Deserialize(_emptyRow), id, entry));
+            object? Apply(object? row) => Call(rule, id, () => rule.Apply(row ?? _rows.Schema.Deserialize(_emptyRow), id, entry));
         }
     }
+
+    /// <summary>Returns true, once for each type of event, if no fold in this service could reveal a misspelled name.</summary>
+    public bool IsFirstUncheckedSkip(UnknownEvent skipped) => Type.Options.Fold is null && _skippedEvents.TryAdd(skipped.TypeName, true);
 
     private static string Describe(ProjectionRule rule, EventType type)
     {
@@ -75,8 +86,15 @@ internal sealed class ProjectionSource
         return $"{type.Name}/{subtype}/{row}";
     }
 
-    private static T Call<T>(ProjectionRule rule, Func<T> function)
+    private T Call<T>(ProjectionRule rule, string id, Func<T> function)
     {
+        // Nothing can end a function that hangs. Its record is blocked instead, so that it takes no further threads.
+        var isTracked = _calls.TryAdd(id, Stopwatch.GetTimestamp());
+        if (!isTracked && _calls.TryGetValue(id, out var start) && Stopwatch.GetElapsedTime(start) > s_maxCallTime)
+        {
+            throw new InvalidDataException($"A function has not returned within {s_maxCallTime.TotalSeconds} s.");
+        }
+
         try
         {
             return function();
@@ -84,6 +102,13 @@ internal sealed class ProjectionSource
         catch (Exception e)
         {
             throw new InvalidDataException($"The function for {rule.Event.Name} has thrown {e.GetType().Name}: {e.Message}", e);
+        }
+        finally
+        {
+            if (isTracked)
+            {
+                _calls.TryRemove(id, out _);
+            }
         }
     }
 }

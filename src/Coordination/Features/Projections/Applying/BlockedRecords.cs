@@ -14,12 +14,14 @@ internal sealed class BlockedRecords(Projection projection)
     public async Task<bool> IsEmptyAsync(CancellationToken cancellationToken)
         => await ListFirstAsync(cancellationToken).ConfigureAwait(false) is [];
 
-    /// <summary>Returns the first records. Safe for concurrent use.</summary>
+    /// <summary>Returns the first records that need an operator. Safe for concurrent use.</summary>
     public async Task<List<BlockingRecord>> ListAsync(CancellationToken cancellationToken)
     {
         var entries = await ListFirstAsync(cancellationToken).ConfigureAwait(false);
         var positions = await Task.WhenAll(entries.Select(entry => ReadAsync(entry, cancellationToken))).ConfigureAwait(false);
-        return [.. positions.OfType<HistoryPosition>().Select(position => new BlockingRecord(position.Id!, position.Error!))];
+        var now = projection.Store.Clock.GetUtcNow();
+        var alarming = positions.OfType<HistoryPosition>().Where(position => (position.Failure!.QuietUntil ?? now) <= now);
+        return [.. alarming.Select(position => new BlockingRecord(position.Id!, position.Failure!.Text))];
     }
 
     /// <summary>Retries records until the end of the list, or until a page of them has failed again.</summary>
@@ -75,6 +77,6 @@ internal sealed class BlockedRecords(Projection projection)
     {
         var stored = await Storage.ReadAsync(entry.Id, cancellationToken).ConfigureAwait(false);
         var position = ProjectionJson.Parse<HistoryPosition>(stored);
-        return position?.Error is null ? null : position;
+        return position?.Failure is null ? null : position;
     }
 }

@@ -4,10 +4,14 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>Makes a projection catch up with the records that a <see cref="ChangeStream"/> names.</summary>
-internal sealed class ProjectionRoute(Projection projection, ProjectionSource source) : EventRoute(source.Changes), IBatchRoute
+/// <param name="projection">The projection.</param>
+/// <param name="source">The record type whose stream the group reads.</param>
+/// <param name="onBlockedAsync">Called after a record has been blocked.</param>
+internal sealed class ProjectionRoute(Projection projection, ProjectionSource source, Func<CancellationToken, Task> onBlockedAsync)
+    : EventRoute(source.Changes), IBatchRoute
 {
-    /// <summary>Returns the consumer group of a projection in the stream of one source.</summary>
-    public static GroupContext GroupOf(Projection projection, ProjectionSource source)
+    /// <summary>Returns the consumer group that runs this route.</summary>
+    public GroupContext CreateGroup()
     {
         var options = new ConsumerGroupOptions
         {
@@ -26,7 +30,7 @@ internal sealed class ProjectionRoute(Projection projection, ProjectionSource so
             CrashesBeforeLastTry = int.MaxValue,
             MaxRetryDelay = TimeSpan.FromSeconds(5),
         };
-        var routes = new EventRoutes([new ProjectionRoute(projection, source)], options);
+        var routes = new EventRoutes([this], options);
         return new GroupContext(source.Changes.Stream, routes, options, projection.Store, projection.Store.Clock, projection.Logger);
     }
 
@@ -37,7 +41,11 @@ internal sealed class ProjectionRoute(Projection projection, ProjectionSource so
         var token = batch.First.Token;
         var changes = batch.Deliveries.Select(delivery => (HistoryChange)delivery.Event!).ToList();
         var records = changes.ConvertAll(change => new SourceRecord(change, Id: null));
-        await Projector.CatchUpAsync(projection, source, records, evenIfFull: true, token).ConfigureAwait(false);
+        var failures = await Projector.CatchUpAsync(projection, source, records, evenIfFull: true, token).ConfigureAwait(false);
+        if (failures.Count > 0)
+        {
+            await onBlockedAsync(token).ConfigureAwait(false);
+        }
 
         if (source.HasSharedRows)
         {

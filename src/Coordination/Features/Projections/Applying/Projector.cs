@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Queue;
 using Microsoft.Extensions.Logging;
 
@@ -12,6 +13,11 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
 {
     private const int EventsPerRound = 1000;
     private const int MaxErrorLength = 500;
+
+    private static readonly TimeSpan s_readTimeout = TimeSpan.FromSeconds(10);
+
+    // During a rolling update, a newer instance soon applies an event that this one cannot read.
+    private static readonly TimeSpan s_waitForNewerInstance = TimeSpan.FromSeconds(30);
 
     private readonly SliceReader _reader = new(projection, source, pass.CancellationToken);
 
@@ -91,7 +97,7 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
         var goals = records.ToDictionary(record => record, _ => long.MaxValue);
         while (goals.Count > 0)
         {
-            var slices = await _reader.ReadAsync(goals.Keys, Math.Max(1, eventsPerRound / goals.Count)).ConfigureAwait(false);
+            var slices = await ReadInTimeAsync([.. goals.Keys], Math.Max(1, eventsPerRound / goals.Count)).ConfigureAwait(false);
             foreach (var slice in slices)
             {
                 goals[slice.Start.Record] = Math.Min(goals[slice.Start.Record], slice.Length);
@@ -107,6 +113,20 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
         }
     }
 
+    // A function that selects a row can hang. The transactions of the rows have their own timeout.
+    private async Task<List<HistorySlice>> ReadInTimeAsync(List<SourceRecord> records, int maxEvents)
+    {
+        var reading = Task.Run(() => _reader.ReadAsync(records, maxEvents)).Observed();
+        await ((Task)reading).WaitAsync(s_readTimeout, pass.CancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        pass.CancellationToken.ThrowIfCancellationRequested();
+        if (!reading.IsCompleted)
+        {
+            throw new TransactionTimeoutException(s_readTimeout);
+        }
+
+        return await reading.ConfigureAwait(false);
+    }
+
     /// <summary>Stores the failure in the record's position.</summary>
     private async Task<InvalidDataException> BlockAsync(SourceRecord record, Exception cause)
     {
@@ -120,19 +140,36 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
 
             var position = start.Position?.Id is null ? new HistoryPosition(Id: start.Id) : start.Position;
             var text = $"Event {position.Count + 1} of '{source.Type.KeyOf(start.Id)}' cannot be applied. {cause.Message}";
-            var error = FailureText.Shorten(text, MaxErrorLength);
-            var blocked = new HistorySlice(start, position with { Error = error }, Length: 0, Changes: [], Evidence: default);
+            var failure = FailureOf(text, cause, position.Failure);
+            var blocked = new HistorySlice(start, position with { Failure = failure }, Length: 0, Changes: [], Evidence: default);
             if (await projection.Writer.WriteAsync(pass, [blocked]).ConfigureAwait(false) is [])
             {
                 continue;
             }
 
-            if (error != position.Error)
+            if (failure != position.Failure && failure.QuietUntil is null)
             {
-                projection.FailureLogger.LogWarning(cause, "The projection {Projection} is blocked: {Error}", projection.Rows.Name, error);
+                projection.FailureLogger.LogWarning(
+                    cause, "The projection {Projection} is blocked: {Reason}", projection.Rows.Name, failure.Text);
             }
 
             return new InvalidDataException($"The projection '{projection.Rows.Name}' is blocked: {text}", cause);
         }
+    }
+
+    private EventFailure FailureOf(string text, Exception cause, EventFailure? earlier)
+    {
+        var failure = new EventFailure(FailureText.Shorten(text, MaxErrorLength));
+        if (cause.InnerException is not StreamDecodeException { UnknownFormat: not null })
+        {
+            return failure;
+        }
+
+        if (earlier?.Text == failure.Text)
+        {
+            return earlier;
+        }
+
+        return failure with { QuietUntil = projection.Store.Clock.GetUtcNow() + s_waitForNewerInstance };
     }
 }

@@ -119,9 +119,9 @@ internal sealed class RowWriter(Projection projection)
         }
 
         tx.Write(start.Key, ProjectionJson.ToBytes(end), end.Id is null ? s_deletedPositionTtl : null);
-        if (end.Error != start.Position?.Error)
+        if (end.Failure != start.Position?.Failure)
         {
-            tx.Index(projection.Keys.BlockedOf(start.Tag), start.Key, score: end.Error is null ? null : 0);
+            tx.Index(projection.Keys.BlockedOf(start.Tag), start.Key, score: end.Failure is null ? null : 0);
         }
     }
 
@@ -134,6 +134,8 @@ internal sealed class RowWriter(Projection projection)
             var row = rows.Read<object>(rows.KeyOf(ofRow.Key), stored);
             foreach (var change in ofRow)
             {
+                // This throws after a timeout, so that slow functions do not keep running.
+                tx.Use(key: null);
                 row = change.Apply(row);
             }
 

@@ -1,4 +1,5 @@
 using System.Text;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
@@ -61,7 +62,7 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
         if (applied.First is not null && applied.First != first.Version)
         {
             // The record was deleted and has begun again. The next slice has its new events.
-            var restart = new HistoryPosition(0, id, first.Version, Error: applied.Error);
+            var restart = new HistoryPosition(0, id, first.Version, Failure: applied.Failure);
             var evidence = (RecordHistory.AddressOf(source.Type, id, 1), first);
             return new HistorySlice(start, restart, Math.Max(1, length), DeleteOwnRow(start), evidence);
         }
@@ -76,7 +77,7 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
         if (end.Count < length)
         {
             // Otherwise, a build could finish while this record is still incomplete.
-            end = end with { Error = start.Position?.Error };
+            end = end with { Failure = start.Position?.Failure };
         }
 
         var changes = Decode(id, applied.Count, events[^count..]);
@@ -89,9 +90,15 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
         foreach (var (index, stored) in events.Index())
         {
             var entry = RecordHistory.Decode(source.Type, id, after + index + 1, stored, source.EventTypes, isStrict: false);
-            if (entry.Event is not UnknownEvent)
+            if (entry.Event is not UnknownEvent skipped)
             {
                 changes.AddRange(source.ChangesOf(id, entry));
+            }
+            else if (source.IsFirstUncheckedSkip(skipped))
+            {
+                projection.Logger.LogInformation(
+                    "The projection {Projection} skips the events '{Event}' of '{Record}', because it has no function for that name.",
+                    projection.Rows.Name, skipped.TypeName, source.Type.Name);
             }
         }
 

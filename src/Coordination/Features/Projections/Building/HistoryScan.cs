@@ -18,9 +18,9 @@ internal sealed class HistoryScan(Projection projection, BuildState build, Cance
         return ProjectionJson.Parse<ScanProgress>(stored) ?? new ScanProgress();
     }
 
-    /// <summary>Returns when each record is either applied or blocked.</summary>
+    /// <summary>Returns the number of records, when each is either applied or blocked.</summary>
     /// <exception cref="BuildChangedException">The build has been replaced or removed.</exception>
-    public async Task RunAsync()
+    public async Task<long> RunAsync()
     {
         var progress = await ReadProgressAsync(projection, cancellationToken).ConfigureAwait(false);
         while (progress.Source < projection.Sources.Count)
@@ -28,6 +28,8 @@ internal sealed class HistoryScan(Projection projection, BuildState build, Cance
             progress = await ScanPageAsync(progress).ConfigureAwait(false);
             await projection.Store.RunSystemAsync(SaveAsync, options: null, cancellationToken).ConfigureAwait(false);
         }
+
+        return progress.Records;
 
         async Task SaveAsync(Transaction tx)
         {

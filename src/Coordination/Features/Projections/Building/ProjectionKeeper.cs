@@ -21,8 +21,7 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
     public Projection Projection => projection;
 
     /// <summary>Gets the consumer group in the stream of each source.</summary>
-    public IReadOnlyList<GroupContext> Groups { get; }
-        = [.. projection.Sources.Select(source => ProjectionRoute.GroupOf(projection, source))];
+    public IReadOnlyList<GroupContext> Groups => LazyInitializer.EnsureInitialized(ref field, CreateGroups);
 
     /// <summary>Gets the last known status; null if the projection is ready and no record is blocked.</summary>
     public MigrationStatus? Status => _status;
@@ -124,6 +123,9 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
         return running with { State = MigrationState.Blocked, Description = $"{text} {failure}", BlockingRecords = blocked };
     }
 
+    private List<GroupContext> CreateGroups()
+        => [.. projection.Sources.Select(source => new ProjectionRoute(projection, source, TryReportAsync).CreateGroup())];
+
     private async Task WorkAndReportAsync(CancellationToken cancellationToken)
     {
         // A function of the application may block this thread.
@@ -193,11 +195,11 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
             return;
         }
 
-        await new HistoryScan(projection, build, cancellationToken).RunAsync().ConfigureAwait(false);
+        var histories = await new HistoryScan(projection, build, cancellationToken).RunAsync().ConfigureAwait(false);
         if (await _blocked.IsEmptyAsync(cancellationToken).ConfigureAwait(false))
         {
             await projection.Builds.AdvanceAsync(build, build with { Phase = BuildPhase.Ready }, cancellationToken).ConfigureAwait(false);
-            projection.Logger.LogInformation("The projection {Projection} has been built.", Name);
+            projection.Logger.LogInformation("The projection {Projection} has been built from {Count} histories.", Name, histories);
         }
     }
 
