@@ -67,7 +67,7 @@ public static class HttpClientExtensions
         instance.AddCircuitBreaker(new HttpCircuitBreakerStrategyOptions
         {
             // Only timeouts count. If status 503 counted, one contended product or one lost shard would block the requests for all
-            // products. In Kubernetes, where all pods share one address, so would one sick pod.
+            // products. In Kubernetes, all pods share one address, so one sick pod would block the healthy ones too.
             ShouldHandle = static args => ValueTask.FromResult(RetryHandler.IsTimeout(args.Outcome.Exception)),
             FailureRatio = 0.9,
             MinimumThroughput = 3,

@@ -78,7 +78,7 @@ internal static class ProblemDetailsDefaults
             context.Abort();
         }
 
-        // Only the server throws these. The connections to other services and to Redis fail with other exceptions.
+        // Only Kestrel throws these exceptions. The connections to other services and to Redis fail with others.
         static bool IsLostCaller(Exception? e) => e is ConnectionResetException or ConnectionAbortedException;
     }
 

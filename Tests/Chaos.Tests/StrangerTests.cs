@@ -18,7 +18,8 @@ public sealed class StrangerTests(ITestOutputHelper output)
     private const double MaxGrowthInMiB = 10_000_000 / 1024.0 / 1024.0;
     private const string Marker = "stranger";
 
-    // Each * is replaced by a new text. The number of targets is prime, so that each meets each set of headers.
+    // Each * is replaced by a new text. Each # is replaced by a new id.
+    // The number of targets is prime, so that each target is sent with each set of headers.
     private static readonly string[] s_targets =
     [
         "GET /*", "GET /*.js", "* /orders", "GET /openapi/*.json", "GET /openapi/v1.json?documentName=*", "GET /scalar/*",
