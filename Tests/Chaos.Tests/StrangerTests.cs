@@ -25,7 +25,7 @@ public sealed class StrangerTests(ITestOutputHelper output)
         "GET /*", "GET /*.js", "* /orders", "GET /openapi/*.json", "GET /openapi/v1.json?documentName=*", "GET /scalar/*",
         "GET /health?*=1", "GET /alive?*=1", "GET /metrics?*=1", "GET /system?*=1", "GET /products?cursor=*", "GET /products/*",
         "GET /products/#", "GET /products/#/sales", "POST /sales/rebuild?*=1", "PUT /reservations/#", "GET /orders?userId=*", "GET /orders/*",
-        "GET /orders/#/stream", "POST /orders", "POST /orders?*=1&*=2", "GET /operations/*.js", "GET /operations/api/sagas?name=*",
+        "GET /orders/#/stream", "POST /orders", "POST /orders?*=1&#=1&#=2", "GET /operations/*.js", "GET /operations/api/sagas?name=*",
     ];
 
     private static readonly string[][] s_headers =
@@ -86,7 +86,7 @@ public sealed class StrangerTests(ITestOutputHelper output)
     private static HttpRequestMessage CreateRequest(int number)
     {
         var id = Guid.NewGuid().ToString("N");
-        var text = $"{Marker}{id}".PadRight(3_000, 'x');
+        var text = $"{Marker}{id}".PadRight(7_500, 'x');
         var target = s_targets[number % s_targets.Length].Replace("*", text).Replace("#", id).Split(' ');
         var request = new HttpRequestMessage(new HttpMethod(target[0]), target[1]);
         foreach (var header in s_headers[number % s_headers.Length])
