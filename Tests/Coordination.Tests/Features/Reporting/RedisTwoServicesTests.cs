@@ -2,21 +2,11 @@ using System.Text.Json;
 using AspireRedis.Harness;
 using AspireRedis.Pages.Tests.Support;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Features.Reporting;
 
-public sealed class RedisTwoServicesTests(RedisFixture redis) : TwoServicesCases, IClassFixture<RedisFixture>
+public sealed class RedisTwoServicesTests(RedisFixture redis) : ServerTwoServicesCases(redis), IClassFixture<RedisFixture>
 {
-    private readonly JumpingClock _clock = new();
-    private string _connectionString = redis.ConnectionString;
-
-    public override async Task InitializeAsync()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Shard.Server.FlushAllDatabasesAsync();
-    }
-
     [Fact]
     public async Task Page_names_both_services_of_a_shared_group_and_lists_a_stranded_stream()
     {
@@ -25,7 +15,7 @@ public sealed class RedisTwoServicesTests(RedisFixture redis) : TwoServicesCases
         await DeployAsync("Api", app => AddHandlerFrom("Api", UseReturns(app), "returns"));
         await PassAsync(TimeSpan.FromMinutes(11));
         await ReportAsync();
-        await using var page = await PageHost.StartAsync(_connectionString);
+        await using var page = await PageHost.StartAsync(ConnectionString);
 
         var overview = await page.QueryAsync("overview", "ann");
 
@@ -70,7 +60,7 @@ public sealed class RedisTwoServicesTests(RedisFixture redis) : TwoServicesCases
         await StrandAsync(Handle<InvoiceDue>);
         var next = await DeployAsync("Billing");
         await CheckAsync();
-        _clock.Advance(OverAMinute);
+        Clock.Advance(OverAMinute);
         var deployment = next.Services.GetRequiredService<RedisDeployment>();
 
         await deployment.Database.KeyDeleteAsync(deployment.UserKeys.Reports);
@@ -84,7 +74,7 @@ public sealed class RedisTwoServicesTests(RedisFixture redis) : TwoServicesCases
     {
         await using var servers = await OwnServers.StartAsync();
         var withStream = new RedisAccessRules("billing").Handles("billing", OldStream);
-        _connectionString = $"{servers.ConnectionString},{await servers.Redis.AddUserAsync(withStream)}";
+        ConnectionString = $"{servers.ConnectionString},{await servers.Redis.AddUserAsync(withStream)}";
         await StrandAsync(Handle<InvoiceDue>);
         await servers.Server.ExecuteAsync(default, "ACL", "SETUSER", "billing", "clearselectors");
         await servers.Redis.AddUserAsync(new RedisAccessRules("billing"));
@@ -100,43 +90,5 @@ public sealed class RedisTwoServicesTests(RedisFixture redis) : TwoServicesCases
         await PassAsync(TimeSpan.Zero);
         await AssertDegradedAsync(next, OldStream);
         await StopAsync(next);
-    }
-
-    protected override void UseDeployment(HostApplicationBuilder builder)
-    {
-        builder.Configuration["ConnectionStrings:redis"] = $"asyncTimeout=15000,{_connectionString}";
-        builder.Services.AddSingleton<TimeProvider>(_clock);
-    }
-
-    protected override async Task PassAsync(TimeSpan time)
-    {
-        await ReportAsync();
-        await CheckAsync();
-        _clock.Advance(time);
-        await CheckAsync();
-    }
-
-    protected override async Task StopAsync(IHost host)
-    {
-        await base.StopAsync(host);
-        var id = host.Services.GetRequiredService<InstanceReporter>().Describe().Id;
-        var instances = host.Services.GetRequiredService<RedisBackend>().Instances;
-        await Eventually.HoldsAsync(
-            async () => Assert.DoesNotContain(await instances.ReadAllAsync(default), report => report.Id == id && report.IsRunning),
-            "the instance counts as stopped");
-    }
-
-    private Task ReportAsync() => Task.WhenAll(Running.Select(host => host.Services.SkipWaitForReportsAsync()));
-
-    private Task CheckAsync() => Task.WhenAll(Running.Select(host => host.Services.Deployment().GroupWatcher.CheckAsync(default)));
-
-    /// <summary>A clock whose measurements of elapsed time can jump ahead. Its timers keep real time.</summary>
-    private sealed class JumpingClock : TimeProvider
-    {
-        private long _offset;
-
-        public void Advance(TimeSpan time) => Interlocked.Add(ref _offset, (long)(time.TotalSeconds * TimestampFrequency));
-
-        public override long GetTimestamp() => base.GetTimestamp() + Interlocked.Read(ref _offset);
     }
 }
