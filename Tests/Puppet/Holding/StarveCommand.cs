@@ -31,19 +31,24 @@ internal static class StarveCommand
     }
 
     /// <summary>
-    /// Breaks the logger and the listeners, and prints "broken". After all cancellations, repairs them, and prints "resumed"
-    /// when the work runs again. Arguments: <c>CONNECTION block|throw</c>.
+    /// Breaks the logger and the listeners, and prints "broken". After all cancellations, prints "resumed" when the work runs
+    /// again. It repairs only telemetry that blocks. Arguments: <c>CONNECTION block|throw</c>.
     /// </summary>
     public static void RunWithFaultyTelemetry(string[] arguments)
     {
-        using var telemetry = new FaultyTelemetry(blocks: arguments[1] == "block");
+        var blocks = arguments[1] == "block";
+        using var telemetry = new FaultyTelemetry(blocks);
         var listeners = telemetry.AddListeners();
         var tokens = StartWork(arguments[0], telemetry);
         telemetry.Break();
         Console.WriteLine("broken");
         PrintCancellations(tokens);
 
-        telemetry.Repair();
+        if (blocks)
+        {
+            telemetry.Repair();
+        }
+
         string[] resuming = ["lock", "leader", "job", "ordered"];
         SpinWait.SpinUntil(() => resuming.All(name => !s_tokens[name].IsCancellationRequested));
         Console.WriteLine("resumed");

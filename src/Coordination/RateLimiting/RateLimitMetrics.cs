@@ -24,6 +24,6 @@ internal sealed class RateLimitMetrics(string policy)
     public void Decided(bool permitted, RateLimitSource source)
     {
         var outcome = permitted ? s_permitted : s_rejected;
-        s_decisions.Add(1, _policy, outcome, s_sources[(int)source]);
+        s_decisions.AddSafely(1, [_policy, outcome, s_sources[(int)source]]);
     }
 }

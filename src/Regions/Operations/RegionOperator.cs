@@ -287,7 +287,8 @@ internal sealed class RegionOperator : IAsyncDisposable
         CancellationToken cancellationToken)
     {
         _ = _options[region];
-        using var activity = CoordinationDiagnostics.StartClientSpan(name)?.SetTag("redis.region", region);
+        var activity = CoordinationDiagnostics.StartClientSpan(name)?.SetTag("redis.region", region);
+        using var spanEnd = activity.StopAtExit();
         try
         {
             var operationLock = await LockOperationsAsync(cancellationToken).ConfigureAwait(false);

@@ -17,6 +17,6 @@ internal static class SagaMetrics
             { "redis.saga.action", context.UndoReason is null ? "run" : "undo" },
             { "redis.saga.outcome", outcome },
         };
-        s_duration.Record(duration.TotalSeconds, tags);
+        s_duration.RecordSafely(duration.TotalSeconds, tags);
     }
 }

@@ -61,7 +61,8 @@ internal sealed class StepAttempt<T>
     public async Task RunAsync()
     {
         Delivery.Token.ThrowIfCancellationRequested();
-        using var span = StartSpan();
+        var span = StartSpan();
+        using var spanEnd = span.StopAtExit();
         var started = Writer.Records.Clock.GetTimestamp();
         Delivery.Run.Limit.StartTimer(_step.Options.Timeout, $"The step has exceeded its Timeout of {_step.Options.Timeout}.");
         try
@@ -104,7 +105,7 @@ internal sealed class StepAttempt<T>
     {
         var saga = Writer.Definition.Name;
         var name = IsUndo ? $"{saga}: undo {_step.Name}" : $"{saga}: {_step.Name}";
-        return CoordinationDiagnostics.ActivitySource.StartActivity(name)?.SetTag("redis.saga.id", _turn.Id);
+        return CoordinationDiagnostics.ActivitySource.StartSafely(name)?.SetTag("redis.saga.id", _turn.Id);
     }
 
     private async Task<Next> CallAsync(object instance)

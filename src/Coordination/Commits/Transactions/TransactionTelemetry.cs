@@ -17,13 +17,13 @@ internal sealed class TransactionTelemetry(string[] namedLocks, CommitKind kind)
 
     // Without a parent, each transaction of a background loop would start its own trace.
     private readonly Activity? _span = CommandSpan.IsWanted
-        ? CoordinationDiagnostics.ActivitySource.StartActivity("transaction")
+        ? CoordinationDiagnostics.ActivitySource.StartSafely("transaction")
         : null;
 
     public void End(Commit? lastCommit, Exception? failure)
     {
         var outcome = new KeyValuePair<string, object?>("redis.transaction.outcome", failure is null ? "committed" : "failed");
-        s_duration.Record(Stopwatch.GetElapsedTime(_start).TotalSeconds, outcome);
+        s_duration.RecordSafely(Stopwatch.GetElapsedTime(_start).TotalSeconds, [outcome]);
         if (failure is not (null or OperationCanceledException))
         {
             _span.Fail(failure);
@@ -36,12 +36,12 @@ internal sealed class TransactionTelemetry(string[] namedLocks, CommitKind kind)
 
         if (lastCommit is not null)
         {
-            s_conflicts.Add(lastCommit.EarlierRuns);
+            s_conflicts.AddSafely(lastCommit.EarlierRuns, []);
             _span?.SetTag("redis.transaction.runs", lastCommit.EarlierRuns + 1);
             _span?.DisplayName = $"transaction {SubjectOf(lastCommit)}".TrimEnd();
         }
 
-        _span?.Dispose();
+        _span.StopSafely();
     }
 
     /// <summary>Names a transaction after its lock, or else its record types, or else the streams of its events.</summary>

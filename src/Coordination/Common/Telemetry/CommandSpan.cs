@@ -14,7 +14,7 @@ internal static class CommandSpan
     public static bool IsWanted => CoordinationDiagnostics.ActivitySource.HasListeners() && Activity.Current is not null;
 
     public static Activity? Start(string name)
-        => s_source.StartActivity(name, ActivityKind.Client)?.SetTag("db.system.name", "redis");
+        => s_source.StartSafely(name, ActivityKind.Client)?.SetTag("db.system.name", "redis");
 
     /// <summary>Starts a span that is named after a script.</summary>
     public static Activity? StartScript(string script) => Start(script)

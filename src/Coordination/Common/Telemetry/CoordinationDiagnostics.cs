@@ -40,7 +40,7 @@ public static class CoordinationDiagnostics
 
     /// <summary>Starts the span of an operation on Redis.</summary>
     internal static Activity? StartClientSpan(string name)
-        => ActivitySource.StartActivity(name, ActivityKind.Client)?.SetTag("db.system.name", "redis");
+        => ActivitySource.StartSafely(name, ActivityKind.Client)?.SetTag("db.system.name", "redis");
 
     /// <summary>Starts a span that does not become the current one. End it with <see cref="EndDetached"/>.</summary>
     internal static Activity? StartDetached(string name, ActivityKind kind, Activity? parent, in TagList tags = default)
@@ -51,7 +51,7 @@ public static class CoordinationDiagnostics
         }
         var current = Activity.Current;
         Activity.Current = null;
-        var span = ActivitySource.StartActivity(name, kind, parent?.Context ?? default, tags);
+        var span = ActivitySource.StartSafely(name, kind, parent?.Context ?? default, tags);
         TraceBaggage.Copy(parent, span);
         Activity.Current = current;
         return span;
@@ -63,7 +63,7 @@ public static class CoordinationDiagnostics
         if (span is not null)
         {
             var current = Activity.Current;
-            span.Dispose();
+            span.StopSafely();
             Activity.Current = current;
         }
     }

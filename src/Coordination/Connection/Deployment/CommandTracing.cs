@@ -51,9 +51,10 @@ internal static class CommandTracing
 
     private static async ValueTask<T> RunInSpanAsync<T>(this RedisPrimary primary, string? script, Func<Activity?, ValueTask<T>> runAsync)
     {
-        using var span = script is null
+        var span = script is null
             ? CommandSpan.Start("redis")
             : CommandSpan.StartScript(script);
+        using var spanEnd = span.StopAtExit();
         var start = primary.Clock.GetTimestamp();
         try
         {

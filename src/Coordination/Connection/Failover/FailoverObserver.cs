@@ -270,11 +270,12 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
 
         // The span has no parent, because a failover does not belong to a request.
         Activity.Current = null;
-        using var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
+        var activity = CoordinationDiagnostics.ActivitySource.StartSafely(
             "redis failover",
             ActivityKind.Internal,
             default(ActivityContext),
             startTime: TimeOf(start));
+        using var spanEnd = activity.StopAtExit();
         if (activity is null)
         {
             return;

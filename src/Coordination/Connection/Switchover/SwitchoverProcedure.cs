@@ -29,7 +29,8 @@ internal abstract class SwitchoverProcedure(ConfigurationOptions options, ILogge
 
     public async Task<PlannedSwitchoverResult> RunAsync(CancellationToken cancellationToken)
     {
-        using var activity = CoordinationDiagnostics.StartClientSpan("redis switchover");
+        var activity = CoordinationDiagnostics.StartClientSpan("redis switchover");
+        using var spanEnd = activity.StopAtExit();
         var start = clock.GetTimestamp();
         try
         {

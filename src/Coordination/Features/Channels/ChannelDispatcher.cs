@@ -28,7 +28,7 @@ internal sealed class ChannelDispatcher<T>(
     /// <summary>Reports a gap until the handler succeeds. Otherwise, the handler's data could stay stale forever.</summary>
     private async Task HandleGapAsync(ChannelGap gap, CancellationToken ending)
     {
-        ChannelMetrics.Gaps.Add(1, ChannelMetrics.Reason(channel.Name, gap.Reason));
+        ChannelMetrics.Gaps.AddSafely(1, ChannelMetrics.Reason(channel.Name, gap.Reason));
         if (gap.Reason == ChannelGapReason.Overflow)
         {
             logger.LogWarning(
@@ -65,23 +65,24 @@ internal sealed class ChannelDispatcher<T>(
         }
         catch (Exception e)
         {
-            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "unreadable"));
+            ChannelMetrics.Received.AddSafely(1, ChannelMetrics.Outcome(channel.Name, "unreadable"));
             logger.LogWarning("Dropped a message of channel {Channel}: {Reason}.", channel.Name, e.Message);
             await HandleGapAsync(new ChannelGap(ChannelGapReason.Unreadable, 1), ending).ConfigureAwait(false);
             return;
         }
 
-        using var activity = StartActivity(id, publisher);
+        var activity = StartActivity(id, publisher);
+        using var spanEnd = activity.StopAtExit();
         TraceBaggage.Restore(activity, baggage);
         try
         {
             await handler.HandleAsync((T)message, ending).ConfigureAwait(false);
-            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "handled"));
+            ChannelMetrics.Received.AddSafely(1, ChannelMetrics.Outcome(channel.Name, "handled"));
         }
         catch (Exception e) when (!ending.IsCancellationRequested)
         {
             activity.Fail(e);
-            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "failed"));
+            ChannelMetrics.Received.AddSafely(1, ChannelMetrics.Outcome(channel.Name, "failed"));
             logger.LogError(
                 e,
                 "The handler of channel {Channel} failed to handle message {MessageId}. "
@@ -99,11 +100,11 @@ internal sealed class ChannelDispatcher<T>(
         }
 
         // The publisher's span is both the parent and a link, as for streams.
-        var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
+        var activity = CoordinationDiagnostics.ActivitySource.StartSafely(
+            $"process {channel.Name}",
             ActivityKind.Consumer,
             publisher,
-            links: publisher == default ? null : [new ActivityLink(publisher)],
-            name: $"process {channel.Name}");
+            links: publisher == default ? null : [new ActivityLink(publisher)]);
         activity?.SetTag("messaging.system", "redis");
         activity?.SetTag("messaging.operation.type", "process");
         activity?.SetTag("messaging.operation.name", "SUBSCRIBE");

@@ -86,7 +86,7 @@ internal sealed class ChannelSubscription<T>(
         {
             if (!_buffer.Add(message.Message))
             {
-                ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "dropped"));
+                ChannelMetrics.Received.AddSafely(1, ChannelMetrics.Outcome(channel.Name, "dropped"));
             }
         });
         _queue = queue;

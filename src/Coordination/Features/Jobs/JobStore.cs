@@ -274,7 +274,7 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
             if (isDropped)
             {
                 var outcome = isGivenUp ? "given_up" : "skipped";
-                s_dropped.Add(1, new("redis.job.name", state.Name), new("redis.job.outcome", outcome));
+                s_dropped.AddSafely(1, [new("redis.job.name", state.Name), new("redis.job.outcome", outcome)]);
             }
         }
     }

@@ -56,7 +56,8 @@ internal sealed class Worker(GroupContext group, Action wake)
     {
         var queued = run.Events[index];
         var started = group.Clock.GetTimestamp();
-        using var activity = _telemetry.Start(run.Part, queued);
+        var activity = _telemetry.Start(run.Part, queued);
+        using var spanEnd = activity.StopAtExit();
         DeliveryDecision decision;
         try
         {
@@ -157,7 +158,8 @@ internal sealed class Worker(GroupContext group, Action wake)
     {
         var started = group.Clock.GetTimestamp();
         var startedAt = group.Clock.GetUtcNow();
-        using var activity = _telemetry.Start(run.Part, events);
+        var activity = _telemetry.Start(run.Part, events);
+        using var spanEnd = activity.StopAtExit();
         try
         {
             var route = group.Routes.Of(events[0].Fields)!;

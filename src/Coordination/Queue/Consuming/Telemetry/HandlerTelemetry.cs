@@ -91,7 +91,7 @@ internal sealed class HandlerTelemetry(GroupContext group)
             .Where(producer => producer != default)
             .Select(producer => new ActivityLink(producer));
         var activity = CoordinationDiagnostics.ActivitySource
-            .StartActivity(ActivityKind.Consumer, parent, _tags[part.Number ?? 0], links, name: $"process {part.Stream}");
+            .StartSafely($"process {part.Stream}", ActivityKind.Consumer, parent, _tags[part.Number ?? 0], links);
         activity?.SetTag("messaging.operation.type", "process");
         activity?.SetTag("messaging.operation.name", "XREADGROUP");
         activity?.SetTag("messaging.client.id", group.Consumer);
