@@ -1,3 +1,4 @@
+using System.Net.Mime;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.OpenApi;
 using Microsoft.OpenApi;
@@ -15,8 +16,11 @@ public static class ApiReference
     /// </summary>
     public static void MapApiReference(this WebApplication app)
     {
-        // ASP.NET Core keeps each requested name in memory for ever. Without the route parameter, it takes the name from the query.
-        app.MapOpenApi("/openapi/{documentName:regex(^v1$)}.json").AllowAnonymous();
+        // MapOpenApi would build the document for each request, and keep each requested name in memory for ever.
+        var document = new Lazy<Task<string>>(() => CreateDocumentAsync(app.Services));
+        app.MapGet("/openapi/v1.json", async () => TypedResults.Text(await document.Value, MediaTypeNames.Application.Json))
+            .AllowAnonymous()
+            .ExcludeFromDescription();
         if (app.Environment.IsDevelopment())
         {
             app.MapScalarApiReference(options => options.DisableDefaultFonts().DisableAgent().DisableMcp().DisableTelemetry())
@@ -46,5 +50,11 @@ public static class ApiReference
             }
             return Task.CompletedTask;
         });
+    }
+
+    private static async Task<string> CreateDocumentAsync(IServiceProvider services)
+    {
+        var document = await services.GetRequiredKeyedService<IOpenApiDocumentProvider>("v1").GetOpenApiDocumentAsync();
+        return await document.SerializeAsJsonAsync(OpenApiSpecVersion.OpenApi3_1);
     }
 }

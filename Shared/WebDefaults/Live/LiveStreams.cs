@@ -39,6 +39,8 @@ public sealed class LiveStreams(IOptions<LiveOptions> options, IHostApplicationL
     {
         if (_shares.TryTake(response.HttpContext.Connection.RemoteIpAddress) is not { } place)
         {
+            // With a shorter delay, Orders.Api would repeat a forwarded request several times before it answers.
+            response.Headers.RetryAfter = "5";
             return TypedResults.Problem(
                 "Your address has too many live streams. Close one of them.", statusCode: StatusCodes.Status503ServiceUnavailable);
         }

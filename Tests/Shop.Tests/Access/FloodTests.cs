@@ -47,6 +47,7 @@ public sealed class FloodTests(ShopFixture fixture) : IClassFixture<ShopFixture>
             using var disguised = await OpenAsync(client, forwardedFor: "203.0.113.7");
             Assert.Equal([HttpStatusCode.OK, HttpStatusCode.ServiceUnavailable, HttpStatusCode.ServiceUnavailable],
                 [first.StatusCode, second.StatusCode, disguised.StatusCode]);
+            Assert.Equal(TimeSpan.FromSeconds(5), second.Headers.RetryAfter?.Delta);
         }
 
         static async Task<HttpResponseMessage> OpenAsync(HttpClient client, string? forwardedFor)

@@ -46,6 +46,16 @@ public sealed class OpenApiTests(MemoryShopFixture fixture)
     }
 
     [Fact]
+    public async Task Document_does_not_depend_on_the_request()
+    {
+        using var request = new HttpRequestMessage(HttpMethod.Get, "/openapi/v1.json") { Headers = { Host = "localhost:1" } };
+
+        using var response = await _shop.Orders.SendAsync(request);
+
+        Assert.Equal(await _shop.Orders.GetStringAsync("/openapi/v1.json"), await response.Content.ReadAsStringAsync());
+    }
+
+    [Fact]
     public async Task API_browser_page_loads_no_external_resources()
     {
         foreach (var api in new[] { _shop.Orders, _shop.Inventory })
