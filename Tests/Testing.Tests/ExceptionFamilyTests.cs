@@ -25,6 +25,7 @@ public sealed partial class ExceptionFamilyTests : TestHosts
         ["full"] = new TransactionRejectedException(s_full),
         ["forbidden"] = new TransactionRejectedException(s_forbidden),
         ["slow transaction"] = new TransactionTimeoutException(TimeSpan.Zero),
+        ["unfinished projection"] = new ProjectionNotReadyException("row@v1"),
         ["busy lock"] = new LeaseNotAcquiredException("a", TimeSpan.Zero),
         ["lost lease"] = new LeaseLostException("a"),
         ["unsupported"] = new DurabilityNotSupportedException(Durability.Fsync, "no"),
