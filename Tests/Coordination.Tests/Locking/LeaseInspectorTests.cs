@@ -72,7 +72,8 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
 
         var page = await new LeaseFinder(client.Deployment, (_, _) => Task.FromResult(0L)).FindAsync(null, CancellationToken.None);
 
-        Assert.Equal(["{found}:held"], page.Items.Select(lease => lease.Status.Resource).Where(name => name.StartsWith("{found}")));
+        var names = page.Items.Select(lease => lease.Status.Resource);
+        Assert.Equal(["{found}:held"], names.Where(name => name.StartsWith("{found}", StringComparison.Ordinal)));
     }
 
     [Fact]

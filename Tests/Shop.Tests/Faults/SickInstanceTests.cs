@@ -42,7 +42,8 @@ public sealed class SickInstanceTests(ShopFixture fixture) : IClassFixture<ShopF
 
         // The service stops only after all requests have ended.
         await orders.StopAsync();
-        var aboutRequests = log.Lines.Where(line => line.Category.Contains("FailureLog") || line.Category.StartsWith("Microsoft.AspNetCore"));
+        var aboutRequests = log.Lines.Where(
+            line => line.Category.Contains("FailureLog") || line.Category.StartsWith("Microsoft.AspNetCore", StringComparison.Ordinal));
         Assert.Empty(aboutRequests.Where(line => line.Level >= LogLevel.Warning).Select(line => line.Text));
     }
 

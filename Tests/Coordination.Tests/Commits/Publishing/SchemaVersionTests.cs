@@ -1,3 +1,4 @@
+using System.Globalization;
 using AspireRedis.Harness;
 
 namespace AspireRedis.Coordination.Tests.Commits.Publishing;
@@ -84,7 +85,8 @@ public sealed class SchemaVersionTests(RedisFixture redis) : IClassFixture<Redis
 
         var letter = (await client.Database.StreamRangeAsync("{unknown}:dead")).Single();
         Assert.Contains("unknown schema version '2'", letter.Fields()["dead_reason"], StringComparison.Ordinal);
-        var waited = long.Parse(((string)letter.Id!).Split('-')[0]) - long.Parse(letter.Fields()["dead_entry_id"].Split('-')[0]);
+        var publishedAt = long.Parse(letter.Fields()["dead_entry_id"].Split('-')[0], CultureInfo.InvariantCulture);
+        var waited = long.Parse(((string)letter.Id!).Split('-')[0], CultureInfo.InvariantCulture) - publishedAt;
         Assert.True(waited >= 4900, $"after {waited} ms");
     }
 

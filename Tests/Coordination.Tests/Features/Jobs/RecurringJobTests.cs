@@ -1,3 +1,4 @@
+using System.Globalization;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Jobs;
 using Microsoft.Extensions.DependencyInjection;
@@ -77,7 +78,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
             Assert.Equal(runs == 1 ? At(second) : At(second).AddDays(1), (await scene.StatusAsync()).NextRun);
         }
 
-        Assert.Equal([first, second], scene.Occurrences.Select(time => time.ToString("yyyy-MM-ddTHH:mmzzz")));
+        Assert.Equal([first, second], scene.Occurrences.Select(time => time.ToString("yyyy-MM-ddTHH:mmzzz", CultureInfo.InvariantCulture)));
     }
 
     [Theory]

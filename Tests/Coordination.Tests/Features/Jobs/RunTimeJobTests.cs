@@ -1,3 +1,4 @@
+using System.Globalization;
 using AspireRedis.Harness;
 using static AspireRedis.Coordination.Tests.Support.JobScene;
 
@@ -28,7 +29,8 @@ public sealed class RunTimeJobTests(RedisFixture redis) : IClassFixture<RedisFix
 
         await scene.UntilRunsAsync(2);
         Assert.Equal([("{ann}:fence", "02:00+01:00"), ("bob", "03:00+00:00")],
-            scene.Runs.OrderBy(run => run.Occurrence).Select(run => (run.Argument, run.Occurrence.ToString("HH:mmzzz"))));
+            scene.Runs.OrderBy(run => run.Occurrence)
+                .Select(run => (run.Argument, run.Occurrence.ToString("HH:mmzzz", CultureInfo.InvariantCulture))));
         Assert.Equal(["bob", "{ann}:fence"], (await jobs.ListByNameAsync(scene.Name))!.Items.Select(job => job.Argument));
         Assert.Null(await jobs.GetAsync(scene.Name, "eve"));
         Assert.Empty(await jobs.ListAsync());

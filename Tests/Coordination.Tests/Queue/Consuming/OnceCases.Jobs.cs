@@ -1,3 +1,4 @@
+using System.Globalization;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Time.Testing;
@@ -73,7 +74,7 @@ public abstract partial class OnceCases
     {
         public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
         {
-            var scenario = test._scenarios[int.Parse(context.Argument!.Split('/')[1])];
+            var scenario = test._scenarios[int.Parse(context.Argument!.Split('/')[1], CultureInfo.InvariantCulture)];
             return scenario.RunAsync(store, new JobRun(test, scenario, context, ((ScopedLease)lease).Lease));
         }
     }

@@ -1,3 +1,4 @@
+using System.Globalization;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 
@@ -25,8 +26,8 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
         Assert.Equal(Enumerable.Range(0, 20), first.Received.Concat(second.Received).Numbers());
         foreach (var entry in await client.Database.StreamRangeAsync(topic.Key))
         {
-            var due = start.AddMilliseconds(1000 - (50 * int.Parse(entry.Fields()["number"])));
-            Assert.True(long.Parse(((string)entry.Id!).Split('-')[0]) >= due.ToUnixTimeMilliseconds());
+            var due = start.AddMilliseconds(1000 - (50 * int.Parse(entry.Fields()["number"], CultureInfo.InvariantCulture)));
+            Assert.True(long.Parse(((string)entry.Id!).Split('-')[0], CultureInfo.InvariantCulture) >= due.ToUnixTimeMilliseconds());
         }
         Assert.False(await client.Database.KeyExistsAsync("{due}:schedule"));
         Assert.False(await client.Database.KeyExistsAsync("{due}:scheduled"));

@@ -502,7 +502,8 @@ public sealed class ClusterOtherClientTests(ClusterFixture redis) : OtherClientC
         await other.Database.StreamAddAsync(found, "note", "plain");
 
         var category = typeof(BareNameMonitor).FullName!;
-        await Eventually.TrueAsync(() => service.Log.Of(category).Any(line => line.StartsWith("Could not")), "a check has failed");
+        await Eventually.TrueAsync(
+            () => service.Log.Of(category).Any(line => line.StartsWith("Could not", StringComparison.Ordinal)), "a check has failed");
         await Eventually.TrueAsync(() => service.Log.Of(category).Any(line => line.Contains(found)), "the other name is reported");
         Assert.Single(service.Log.Lines, line => line.Category == category && line.Level > LogLevel.Debug);
         await service.Events.PublishAsync(new Credited("ann"));

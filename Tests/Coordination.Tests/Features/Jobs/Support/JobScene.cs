@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Globalization;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using Microsoft.Extensions.DependencyInjection;
@@ -25,7 +26,7 @@ internal sealed class JobScene(string connectionString, string? start = null) : 
         """;
 
     private readonly List<Instance> _instances = [];
-    private long _now = start is null ? 0 : DateTimeOffset.Parse(start).UtcTicks;
+    private long _now = start is null ? 0 : At(start).UtcTicks;
     private int _runs;
     private Task? _firing;
     private volatile bool _isDisposed;
@@ -44,7 +45,7 @@ internal sealed class JobScene(string connectionString, string? start = null) : 
 
     public DateTimeOffset Now => new(Volatile.Read(ref _now), TimeSpan.Zero);
 
-    public static DateTimeOffset At(string time) => DateTimeOffset.Parse(time);
+    public static DateTimeOffset At(string time) => DateTimeOffset.Parse(time, CultureInfo.InvariantCulture);
 
     public Task<Instance> StartAsync(string? cron, Action<RedisJobOptions>? options = null, TimeProvider? clock = null)
         => StartAsync<Job>(cron, options, clock);
