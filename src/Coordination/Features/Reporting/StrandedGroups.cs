@@ -62,7 +62,8 @@ internal sealed class StrandedGroups(
 
     private static string Describe(KnownGroup group)
         => $"The group '{group.Group}' of {group.Stream.Name} has waiting events or overdue timers, but no service runs it any more. "
-            + "A release may have renamed the event or the group. To handle this work, add the old event class and its handler again. "
+            + "A release may have renamed the event or the group. To handle this work, add the old event class and its handler again, "
+            + "or give the new class the old Name with ConfigureEvent. "
             + "To abandon it, delete the group with IConsumerGroups.DeleteAsync.";
 
     private async Task CheckAsync(KnownGroup group, bool areAllInstancesKnown, CancellationToken cancellationToken)
