@@ -49,7 +49,7 @@ public sealed class RedisUserTests(RedisUserTests.Servers servers) : IClassFixtu
     [InlineData("DEL reserved-items:{products:0}:a/1", "inventory")]
     [InlineData("DEL inventory_lock:{products:3}/a", "inventory")]
     [InlineData("GET inventory_lock:{products:0}/a", "inventory", "orders")]
-    // The sales figures. The page for operators needs only their stream of changes.
+    // The sales figures. The page for operators needs only the stream of changes.
     [InlineData("HGET monthly-sales:history:{products:0}:a/2027-01 1", "inventory")]
     [InlineData("GET product-sales@v1:{products:0}:a", "inventory")]
     [InlineData("XINFO GROUPS monthly-sales:changes:{products:0}", "inventory", "orders")]

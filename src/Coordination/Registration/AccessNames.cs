@@ -12,7 +12,7 @@ internal static partial class AccessNames
     private static readonly string[] s_bookkeeping = ["commit", "fence", "group", "handled", "idempotency", "redis"];
     private static readonly string[] s_firstParts = [.. s_bookkeeping, "events", "index", "job", "leader", "lock", "ratelimit"];
 
-    // The words that follow a name in its other keys. More of them follow the name of a stream that has a hash tag.
+    // The library appends these words to a name to form keys. It appends those of the second list after a stream's hash tag.
     private static readonly string[] s_laterParts = [.. KindsOfRecordKeys, "partitions", "retention", "commits"];
     private static readonly string[] s_partsAfterHashTag
         = ["dead", "erased", "copy", "schedule", "scheduled", "state", "queue"];

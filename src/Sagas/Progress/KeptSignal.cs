@@ -2,7 +2,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>A signal that no <c>WaitFor</c> step has consumed yet.</summary>
 /// <param name="Payload">The signal.</param>
-/// <param name="ArrivedAt">The time at which Redis has appended it to the stream, on Redis's clock.</param>
+/// <param name="ArrivedAt">The time at which Redis appended it to the stream, on Redis's clock.</param>
 internal sealed record KeptSignal(SagaPayload Payload, DateTimeOffset ArrivedAt);
 
 /// <summary>The numbers of the kept signals of one type.</summary>

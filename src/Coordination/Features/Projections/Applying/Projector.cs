@@ -22,7 +22,7 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
     private readonly SliceReader _reader = new(projection, source, pass.CancellationToken);
 
     /// <summary>Does the same as <see cref="ApplyAsync"/> for the current build.</summary>
-    /// <remarks>While no build accepts changes, there is nothing to do: the next one reads all histories afterwards.</remarks>
+    /// <remarks>Does nothing if no build accepts changes yet, because the coming scan will read these histories.</remarks>
     /// <exception cref="InvalidOperationException">Other code has built the rows.</exception>
     public static async Task<List<InvalidDataException>> CatchUpAsync(
         Projection projection,
