@@ -27,7 +27,7 @@ internal abstract class GeneratedType
     public abstract Type Type { get; }
 
     public static ModuleBuilder NewRelease()
-        => AssemblyBuilder.DefineDynamicAssembly(new($"Release{Guid.NewGuid():N}"), AssemblyBuilderAccess.Run).DefineDynamicModule("Types");
+        => AssemblyBuilder.DefineDynamicAssembly(new("GeneratedService"), AssemblyBuilderAccess.Run).DefineDynamicModule("Types");
 
     public static GeneratedType Emit(ModuleBuilder release, string name, IReadOnlyList<GeneratedField> fields)
     {
