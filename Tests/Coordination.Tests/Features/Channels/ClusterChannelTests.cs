@@ -25,8 +25,12 @@ public sealed class ClusterChannelTests(ClusterFixture redis)
         {
             var to = redis.Cluster.Topology.Primaries[move == 1 ? 2 : 1];
             var heardBefore = listener.Heard.Count;
+            var formerShard = other.Deployment.PrimaryOf(tag);
             await redis.Cluster.MoveSlotAsync(slot, from, to);
             from = to;
+
+            // A new connection can report a gap too. Without this wait, the slot could be back before the subscriber has noticed.
+            await Eventually.TrueAsync(() => other.Deployment.PrimaryOf(tag) != formerShard, "the subscriber knows the new shard");
 
             // The former node keeps delivering messages until the subscriber has noticed the move.
             await Eventually.TrueAsync(() => listener.Heard.Skip(heardBefore).OfType<ChannelGap>().Any(), "the gap is reported");
