@@ -46,7 +46,7 @@ public sealed partial class SnapshotTests
     [GeneratedRegex("""(Create(Observable)?(Counter|Histogram|Gauge|UpDownCounter)(<\w+>)?|Diagnostics\.Duration)\(\s*"(?<name>[^"]+)""")]
     private static partial Regex Instrument();
 
-    [GeneratedRegex("""((StartActivity|StartClientSpan|(?:Operate|Activate)Async|StartScript|CommandSpan\.Start|[^\w.]Start)\(\s*(ActivityKind[^;]*name: )?|span\.DisplayName = )\$?"(?<name>[^"]+)""")]
+    [GeneratedRegex("""((StartActivity|StartSafely|StartClientSpan|(?:Operate|Activate)Async|StartScript|CommandSpan\.Start|[^\w.]Start)\(\s*|span\.DisplayName = )\$?"(?<name>[^"]+)""")]
     private static partial Regex Span();
 
     [GeneratedRegex("""const string \w*(MeterName|SourceName|Name) = "(?<name>AspireRedis[^"]*)""")]

@@ -116,7 +116,7 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
     // A function that selects a row can hang. The transactions of the rows have their own timeout.
     private async Task<List<HistorySlice>> ReadInTimeAsync(List<SourceRecord> records, int maxEvents)
     {
-        var reading = Task.Run(() => _reader.ReadAsync(records, maxEvents)).Observed();
+        var reading = Background.Start(() => Task.Run(() => _reader.ReadAsync(records, maxEvents))).Observed();
         await ((Task)reading).WaitAsync(s_readTimeout, pass.CancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         pass.CancellationToken.ThrowIfCancellationRequested();
         if (!reading.IsCompleted)
