@@ -5,6 +5,7 @@ using AspireRedis.Benchmarks.Availability;
 using AspireRedis.Benchmarks.Locks;
 using AspireRedis.Benchmarks.Orders;
 using AspireRedis.Benchmarks.Outbox;
+using AspireRedis.Benchmarks.Projections;
 using AspireRedis.Benchmarks.RateLimits;
 using AspireRedis.Benchmarks.Sagas;
 using AspireRedis.Benchmarks.Streams;
@@ -13,8 +14,8 @@ using AspireRedis.Benchmarks.Transactions;
 ISuite[] suites =
 [
     new AvailabilitySuite(), new BacklogSuite(), new FairnessSuite(), new LocksSuite(), new MigrationSuite(), new OrdersSuite(),
-    new OutboxSuite(), new RateLimitsSuite(), new SagasSuite(), new SchedulesSuite(), new StreamsSuite(), new TransactionsSuite(),
-    new TwinSuite(),
+    new OutboxSuite(), new ProjectionsSuite(), new RateLimitsSuite(), new SagasSuite(), new SchedulesSuite(), new StreamsSuite(),
+    new TransactionsSuite(), new TwinSuite(),
 ];
 
 if (args is [Worker.Verb, var of, .. var rest])
