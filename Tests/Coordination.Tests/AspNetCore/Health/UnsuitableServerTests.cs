@@ -30,10 +30,13 @@ public sealed class UnsuitableServerTests
         await using var own = await OwnServers.StartAsync();
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
         await using var host = await TestHost.StartAsync(own.ConnectionString);
-        await Task.WhenAll(Enumerable.Range(0, 25_000).Select(number => admin.Database.StringSetAsync($"key:{number}", number)));
+        foreach (var numbers in Enumerable.Range(0, 150_000).Chunk(10_000))
+        {
+            await Task.WhenAll(numbers.Select(number => admin.Database.StringSetAsync($"key:{number}", number)));
+        }
 
         // The server replies to other clients once in 1,024 commands of the file, and waits 0.2 ms after each command.
-        // A new connection needs several of these turns before it can read the state.
+        // So it loads for at least 30 s, and the host has time to connect again. Then the test ends the delay.
         await admin.Database.ExecuteAsync("CONFIG", "SET", "key-load-delay", 200);
         await admin.Database.ExecuteAsync("CONFIG", "REWRITE");
         await own.Server.StopAsync();
@@ -45,6 +48,7 @@ public sealed class UnsuitableServerTests
             loading = new ServerReading(node, NodeFields.OfInfo(info), before: null, DateTimeOffset.UtcNow);
             return loading.Info.Find("loading") == "1";
         }, "the server is loading");
+        await own.Server.ExecuteAsync(default, "CONFIG", "SET", "key-load-delay", "0");
         await starting;
 
         Assert.Equal("0", loading!.Info.Find("aof_enabled"));
