@@ -93,7 +93,7 @@ public sealed class RedisAccessRules
     /// histories of its sources.
     /// </summary>
     /// <param name="name">The name of the projection's record type, without a version.</param>
-    /// <param name="sources">The names of the record types that it projects, also in a version that has not been deleted yet.</param>
+    /// <param name="sources">The record types that it reads, by name. Include those that an older version still reads.</param>
     public RedisAccessRules Projects(string name, params string[] sources)
     {
         AccessNames.CheckRecords([name]);

@@ -53,7 +53,7 @@ internal sealed partial class SimulatedSaga
     // The result that the current step has committed in SQL.
     private Next? _inbox;
 
-    /// <summary>Initializes a saga that a service without steps has started. It begins in the first release.</summary>
+    /// <summary>Initializes a saga that a service without steps has started. At first, it runs the first of the releases.</summary>
     public SimulatedSaga(SagaDefinition[] releases, SimulationOptions options)
     {
         _releases = releases;

@@ -15,7 +15,7 @@ internal sealed class ProjectionKeys(RecordType rows)
     /// <summary>Returns the key of a record's <see cref="HistoryPosition"/>. It is beside the row with the record's id.</summary>
     public string PositionOf(RecordType source, HistoryChange record) => NoteOf(record.TagIn(rows), $"{source.Name}:{record.Hash}");
 
-    /// <summary>Returns the key with the number of a history's events that the rows of another partition have.</summary>
+    /// <summary>Returns the key that counts how many events of a history were applied to the rows of another partition.</summary>
     public string CountOf(string tag, HistoryPosition position) => NoteOf(tag, position.First!);
 
     /// <summary>Returns the key of the index that lists the positions with a <see cref="HistoryPosition.Failure"/>.</summary>
