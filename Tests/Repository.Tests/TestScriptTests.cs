@@ -9,12 +9,13 @@ public sealed class TestScriptTests
     // The summary of a real report has the outcome Failed both after a failed test and after a crash.
     private const string Script = """
         dotnet() {
+            echo "dotnet $*" >&3
             while [[ $1 != --results-directory ]]; do shift; done
             printf '<UnitTestResult testId="1" outcome="%s" />\n<ResultSummary outcome="%s">\n' "$TEST" "$RUN" >"$2/chosen.trx"
             [[ $RUN == Completed ]]
         }
         export -f dotnet
-        ./test --no-build --filter Any
+        ./test --no-build $ARGUMENTS 3>&1 2>&1
         """;
 
     [BashFact]
@@ -29,19 +30,57 @@ public sealed class TestScriptTests
     public async Task Crashed_test_host_counts_as_a_failure()
         => Assert.Equal((1, "1 passed, 1 failed"), await RunAsync(testOutcome: "Passed", runOutcome: "Failed"));
 
+    [BashFact]
+    public async Task Project_and_filter_select_tests_together()
+    {
+        var (exitCode, lines) = await RunScriptAsync("--project Shop.Tests --filter Refund");
+
+        Assert.Equal(0, exitCode);
+        var call = Assert.Single(lines, IsCall).Split(' ');
+        Assert.Equal(["Shop.Tests.dll"], call.Where(word => word.EndsWith(".dll", StringComparison.Ordinal)).Select(Path.GetFileName));
+        Assert.Contains("Refund", call);
+    }
+
+    [BashFact]
+    public async Task Project_without_fast_tests_runs_its_full_tests()
+    {
+        var (exitCode, lines) = await RunScriptAsync("--project Packages.Tests");
+
+        Assert.Equal(0, exitCode);
+        Assert.Contains("Speed!=Fast&Speed!=Long", Assert.Single(lines, IsCall), StringComparison.Ordinal);
+    }
+
+    [BashFact]
+    public async Task Unknown_project_is_rejected_with_the_list_of_projects()
+    {
+        var (exitCode, lines) = await RunScriptAsync("--project Shop");
+
+        Assert.Equal(2, exitCode);
+        Assert.Contains(" Shop.Tests ", Assert.Single(lines), StringComparison.Ordinal);
+    }
+
+    private static bool IsCall(string line) => line.StartsWith("dotnet test", StringComparison.Ordinal);
+
     private static async Task<(int ExitCode, string LastLine)> RunAsync(string testOutcome, string runOutcome)
+    {
+        var (exitCode, lines) = await RunScriptAsync("--filter Any", testOutcome, runOutcome);
+        return (exitCode, lines[^1]);
+    }
+
+    private static async Task<(int ExitCode, string[] Lines)> RunScriptAsync(
+        string arguments, string testOutcome = "Passed", string runOutcome = "Completed")
     {
         var start = new ProcessStartInfo("bash", ["-c", Script])
         {
             WorkingDirectory = SourceTree.Root,
             RedirectStandardOutput = true,
-            Environment = { ["TEST"] = testOutcome, ["RUN"] = runOutcome },
+            Environment = { ["TEST"] = testOutcome, ["RUN"] = runOutcome, ["ARGUMENTS"] = arguments },
         };
         using var timeout = new CancellationTokenSource(TimeSpan.FromMinutes(1));
         using var process = Process.Start(start)!;
         var output = await process.StandardOutput.ReadToEndAsync(timeout.Token);
         await process.WaitForExitAsync(timeout.Token);
-        return (process.ExitCode, output.TrimEnd().Split('\n')[^1]);
+        return (process.ExitCode, output.TrimEnd().Split('\n'));
     }
 
     [AttributeUsage(AttributeTargets.Method)]
