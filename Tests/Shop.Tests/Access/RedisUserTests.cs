@@ -107,6 +107,7 @@ public sealed class RedisUserTests(RedisUserTests.Servers servers) : IClassFixtu
         public async Task InitializeAsync()
             => Own = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 0, Sentinels = 0 }.ForShop());
 
-        public async Task DisposeAsync() => await Own.DisposeAsync();
+        // Without redis-server, the start fails, but xunit still disposes the fixture.
+        public Task DisposeAsync() => Own?.DisposeAsync().AsTask() ?? Task.CompletedTask;
     }
 }
