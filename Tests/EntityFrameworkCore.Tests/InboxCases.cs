@@ -361,24 +361,23 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     [DatabaseFact]
-    public async Task Duplicate_changes_nothing_in_SQL_if_the_first_event_has_committed_in_Redis()
+    public async Task Repeated_delivery_changes_nothing_in_SQL_after_a_commit_in_Redis()
     {
-        List<bool> results = [];
+        var runs = 0;
         var app = await StartAsync(new App
         {
-            Handle = async (message, context, ledger) => results.Add(results.Count == 0
-                ? await context.CommitAsync(tx => tx.Publish(new Said("handled")))
-                : await App.NoteAsync(message, context, ledger)),
+            Handle = (message, context, ledger) => ++runs == 1
+                ? context.CommitAsync(tx => tx.Publish(new Said("handled")))
+                : App.NoteAsync(message, context, ledger),
         });
+        app.Redis.LoseNextReply<Said>();
 
-        for (var copy = 0; copy < 2; copy++)
-        {
-            await app.Get<IEventPublisher>().PublishAsync(new Numbered("a", 1), new PublishOptions { EventId = "same" });
-            await app.Redis.WaitUntilIdleAsync();
-        }
+        await HandleAsync(app);
+        await app.Redis.AdvanceAsync(TimeSpan.FromMinutes(1));
 
-        Assert.Equal([true, false], results);
+        Assert.Single(app.Redis.Published<Said>());
         Assert.Empty(await app.NotesAsync());
+        Assert.Empty(app.Redis.DeadLetters());
     }
 
     [DatabaseFact]

@@ -120,13 +120,6 @@ public static class InboxExtensions
         {
             var id = InboxMark.IdOf(delivery.Mark.DeliveryId, delivery.IsGivingUp);
             var commit = new SqlCommit(database, id, level, delivery.Token);
-
-            // An earlier release may have made its final commit in Redis.
-            if (await delivery.TryResumeAsync().WaitAsync(token).ConfigureAwait(false))
-            {
-                return false;
-            }
-
             var mark = await commit.RunAsync(ChangeAsync, token).ConfigureAwait(false);
             return mark.CommitId == commit.CommitId;
         });
