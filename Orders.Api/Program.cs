@@ -4,7 +4,6 @@ using AspireRedis.Orders.Demo;
 using AspireRedis.Orders.Limiting;
 using AspireRedis.Orders.Managing;
 using AspireRedis.Orders.Placing;
-using AspireRedis.Orders.Standby;
 using AspireRedis.ServiceDefaults;
 using AspireRedis.WebDefaults;
 
@@ -25,7 +24,6 @@ app.UseWebDefaults();
 app.UseMiddleware<AddressHashing>();
 app.UseRateLimiter();
 app.UseMiddleware<OrderLimiterMiddleware>();
-app.UseMiddleware<DurabilityMiddleware>();
 app.UseShopPage();
 
 app.MapDefaultEndpoints(Policies.Monitors);

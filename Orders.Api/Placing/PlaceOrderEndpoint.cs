@@ -1,22 +1,25 @@
+using System.ComponentModel;
+using System.ComponentModel.DataAnnotations;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Orders.Limiting;
-using AspireRedis.Orders.Standby;
 using AspireRedis.WebDefaults;
 using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.Http.Features;
+using Microsoft.AspNetCore.Mvc;
 
 namespace AspireRedis.Orders.Placing;
 
 /// <summary>Handles <c>POST /orders</c>.</summary>
 /// <remarks>
-/// A request passes through the rate limiter, <see cref="OrderLimiterMiddleware"/> and <see cref="DurabilityMiddleware"/>.
+/// A request passes through the rate limiter and <see cref="OrderLimiterMiddleware"/>.
 /// It then claims its idempotency key, from which the order id is derived. Filters check the body and the customer. Finally,
 /// <see cref="OrderPlacement"/> reserves the items and commits the order.
 /// </remarks>
 internal static class PlaceOrderEndpoint
 {
     private const string Name = "PlaceOrder";
+    private const string DurabilityHeader = "Durability";
 
     public static bool Handles(HttpContext http)
         => http.GetEndpoint()?.Metadata.GetMetadata<IEndpointNameMetadata>()?.EndpointName == Name;
@@ -40,9 +43,9 @@ internal static class PlaceOrderEndpoint
                 key.Caller = IdentifyAsync;
                 // After a failover, a client repeats its request in the other region.
                 key.IgnoreHost = true;
+                key.Durability = http => ParseDurability(http.Request.Headers[DurabilityHeader]);
             })
             .AddEndpointFilter(CheckCustomerAsync)
-            .AddOpenApiOperationTransformer(DurabilityMiddleware.DescribeHeader)
             .Accepts<PlaceOrderRequest>("application/json")
             .Produces<PlacedOrder>(StatusCodes.Status201Created)
             .Produces<PlacedOrder>(StatusCodes.Status200OK)
@@ -57,17 +60,26 @@ internal static class PlaceOrderEndpoint
 
     private static async Task<IResult> HandleAsync(
         PlaceOrderRequest body,
+        [FromHeader(Name = DurabilityHeader)]
+        [Description("With 'region', the response waits until the standby region has the order.")]
+        string? durability,
         HttpContext http,
         IIdempotentRequest idempotency,
         OrderPlacement placement,
         Pseudonyms pseudonyms)
     {
-        var options = DurabilityMiddleware.OptionsOf(http);
         var holder = await pseudonyms.OfAsync(http.CallerName(), http.RequestAborted);
         var connection = http.Features.GetRequiredFeature<CustomerConnection>();
-        var order = new NewOrder(idempotency.Id, body, holder, options.Durability) { CustomerLeft = connection.Closed };
-        return await placement.PlaceAsync(order, async change => await idempotency.CommitAsync(change, options));
+        var order = new NewOrder(idempotency.Id, body, holder, ParseDurability(durability)) { CustomerLeft = connection.Closed };
+        return await placement.PlaceAsync(order, async change => await idempotency.CommitAsync(change));
     }
+
+    private static Durability? ParseDurability(string? header) => header switch
+    {
+        null => null,
+        "region" => Durability.Region,
+        _ => throw new ValidationException("The header Durability must be 'region' if it is present."),
+    };
 
     /// <summary>Lets guests order, and lets a customer who is signed in order only for that customer's own id.</summary>
     private static async ValueTask<object?> CheckCustomerAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)

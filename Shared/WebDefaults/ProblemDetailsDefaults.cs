@@ -1,3 +1,4 @@
+using System.ComponentModel.DataAnnotations;
 using System.Diagnostics;
 using System.Globalization;
 using System.Net.Http.Headers;
@@ -125,7 +126,7 @@ internal static class ProblemDetailsDefaults
     {
         BadHttpRequestException bad => bad.StatusCode,
         DurabilityNotSupportedException { Durability: Durability.Region } => StatusCodes.Status422UnprocessableEntity,
-        ArgumentException { ParamName: "cursor" } => StatusCodes.Status400BadRequest,
+        ValidationException or ArgumentException { ParamName: "cursor" } => StatusCodes.Status400BadRequest,
         _ when ExplainUnavailability(exception) is not null => StatusCodes.Status503ServiceUnavailable,
         _ => StatusCodes.Status500InternalServerError,
     };
@@ -139,6 +140,7 @@ internal static class ProblemDetailsDefaults
         {
             StatusCodes.Status400BadRequest when context.Exception is BadHttpRequestException bad => Explain(bad, context),
             StatusCodes.Status400BadRequest when context.Exception is ArgumentException => "'cursor' must be 'next' from another page.",
+            StatusCodes.Status400BadRequest => context.Exception?.Message,
             StatusCodes.Status401Unauthorized => "Send a valid key or token as 'Authorization: Bearer ...'.",
             StatusCodes.Status403Forbidden => "You are signed in but not allowed to do this.",
             StatusCodes.Status413PayloadTooLarge => $"A request body may have at most {MaxRequestBodySize} bytes.",

@@ -52,7 +52,8 @@ public sealed class RedisExceptionHandler(IProblemDetailsService problems, Retry
     /// <summary>Returns an explanation if the same request may succeed later; otherwise, null.</summary>
     private static string? Explain(Exception exception) => exception switch
     {
-        CoordinationException { Outcome: WriteOutcome.NotDurable }
+        NotDurableException { IsChange: false } => "Too few servers have the data for this response. Try again.",
+        NotDurableException
             => "The change was made, but a failover could still undo it. Repeat the request to find out whether the change is permanent.",
         CoordinationException { Outcome: WriteOutcome.Unknown } => "Redis did not respond. The outcome is unknown. Try again.",
         // A repeated request acquires a new lease.

@@ -27,7 +27,8 @@ public sealed class OpenApiTests(MemoryShopFixture fixture)
     {
         var placing = (await DocumentAsync(_shop.Orders)).GetProperty("paths").GetProperty("/orders").GetProperty("post");
 
-        Assert.Single(placing.GetProperty("parameters").EnumerateArray(), header => header.GetProperty("name").ValueEquals("Idempotency-Key"));
+        var headers = placing.GetProperty("parameters").EnumerateArray().Select(header => header.GetProperty("name").GetString());
+        Assert.Equal(["Durability", "Idempotency-Key"], headers.Order());
         Assert.Equal(["200", "201", "400", "409", "410", "422"], placing.GetProperty("responses").EnumerateObject().Select(r => r.Name).Order());
     }
 

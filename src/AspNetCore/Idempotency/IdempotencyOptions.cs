@@ -77,6 +77,13 @@ public sealed class IdempotencyOptions
     /// </summary>
     public string? ApplicationName { get; set; }
 
+    /// <summary>
+    /// Gets or sets a function that returns the durability that a request asks for, or null. It overrides the level of
+    /// the final commit, and a replay waits for it too. The default is null.
+    /// </summary>
+    /// <remarks>If the servers cannot reach that level, the request throws before its endpoint runs.</remarks>
+    public Func<HttpContext, Durability?>? Durability { get; set; }
+
     internal void Validate()
     {
         OptionRange.CheckTime(RetentionPeriod, TimeSpan.FromSeconds(1));

@@ -26,6 +26,7 @@ internal sealed class IdempotentRequest(
 
     private RequestAttempt? _attempt;
     private KeyClaim? _claim;
+    private Durability? _durability;
     private string _id = Guid.NewGuid().ToString("N");
 
     public string Id
@@ -55,6 +56,12 @@ internal sealed class IdempotentRequest(
         RedisTransactionOptions? options = null,
         CancellationToken cancellationToken = default)
     {
+        if (_durability is not null)
+        {
+            options = options?.Clone() ?? new();
+            options.Durability = _durability;
+        }
+
         var response = await Attempt.CommitAsync(transaction, options, cancellationToken).ConfigureAwait(false);
         return new CommitResult<TResult>(response);
     }
@@ -89,14 +96,11 @@ internal sealed class IdempotentRequest(
         RequestDelegate endpoint,
         IdempotencyOptions options)
     {
+        _durability = options.Durability?.Invoke(context);
         var keys = context.Request.Headers[Header];
         if (keys.Count == 0 && options.IsOptional)
         {
-            var partitionKey = await FindPartitionKeyAsync(context, options).ConfigureAwait(false);
-            var partition = options.PartitionOf(partitionKey ?? _id);
-            _id = RequestIds.InPartition(RandomNumberGenerator.GetBytes(16), partition, options);
-            _attempt = new RequestAttempt(context, root.Store, partition, claim: null, logger);
-            return await _attempt.RespondAsync(endpoint).ConfigureAwait(false);
+            return await RunWithoutKeyAsync(context, endpoint, options).ConfigureAwait(false);
         }
 
         // The draft puts the key in quotes, but many clients do not. A comma may be a proxy's way to join two headers.
@@ -107,6 +111,25 @@ internal sealed class IdempotentRequest(
         }
 
         return await RunWithKeyAsync(context, endpoint, key, options).ConfigureAwait(false);
+    }
+
+    private async Task<IResult> RunWithoutKeyAsync(HttpContext context, RequestDelegate endpoint, IdempotencyOptions options)
+    {
+        var partitionKey = await FindPartitionKeyAsync(context, options).ConfigureAwait(false);
+        var partition = options.PartitionOf(partitionKey ?? _id);
+        if (_durability is not null)
+        {
+            // Like a claim, this read throws if the servers cannot reach the level.
+            var key = StoredRequest.PrefixOf(options.ApplicationName ?? host.ApplicationName, partition);
+            var level = new RedisTransactionOptions { Durability = _durability };
+            await root.Store
+                .RunSystemAsync(tx => StoredRequest.ReadAsync(tx, key), level, context.RequestAborted)
+                .ConfigureAwait(false);
+        }
+
+        _id = RequestIds.InPartition(RandomNumberGenerator.GetBytes(16), partition, options);
+        _attempt = new RequestAttempt(context, root.Store, partition, claim: null, logger);
+        return await _attempt.RespondAsync(endpoint).ConfigureAwait(false);
     }
 
     private async Task<IResult> RunWithKeyAsync(
@@ -149,7 +172,7 @@ internal sealed class IdempotentRequest(
 
         var prefix = StoredRequest.PrefixOf(application, partition);
         var request = new StoredRequest(id, fingerprint, hostName);
-        var claim = new KeyClaim(root.Store, $"{prefix}:key:{hash}", request, options, root.Clock);
+        var claim = new KeyClaim(root.Store, $"{prefix}:key:{hash}", request, options, _durability, root.Clock);
         await using var release = claim.ConfigureAwait(false);
         _claim = claim;
         if (await claim.TakeAsync(context.RequestAborted).ConfigureAwait(false) is { } earlier)

@@ -7,18 +7,20 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <summary>Claims an idempotency key for one attempt of a request, and stores the response in the final commit.</summary>
 /// <remarks>
 /// An attempt commits only while the key belongs to its request and has no response. The claim merely makes duplicates
-/// wait. Claiming waits for no replica: if a failover loses the key, the client has to repeat its request.
+/// wait. By default, claiming waits for no replica: if a failover loses the key, the client has to repeat its request.
 /// </remarks>
 /// <param name="store">The store.</param>
 /// <param name="key">The Redis key of the <see cref="StoredRequest"/>.</param>
 /// <param name="request">This request.</param>
 /// <param name="options">The endpoint's options.</param>
+/// <param name="requested">The durability that the request asks for; null if it asks for none.</param>
 /// <param name="clock">The clock.</param>
 internal sealed class KeyClaim(
     RedisStore store,
     string key,
     StoredRequest request,
     IdempotencyOptions options,
+    Durability? requested,
     TimeProvider clock) : IAsyncDisposable
 {
     private const int MaxPauseMilliseconds = 200;
@@ -85,6 +87,7 @@ internal sealed class KeyClaim(
         CancellationToken cancellationToken)
     {
         StoredRequest? stored = null;
+        transaction ??= new() { Durability = requested };
         var own = await store.RunFinalAsync(work, RunAsync, transaction, cancellationToken).ConfigureAwait(false);
         if (own is not null)
         {
@@ -136,7 +139,9 @@ internal sealed class KeyClaim(
     {
         try
         {
-            return await store.RunSystemAsync(RunAsync, s_withoutReplicas, default).ConfigureAwait(false);
+            // This transaction also reads a stored response, so a replay waits for the requested level.
+            var level = new RedisTransactionOptions { Durability = requested ?? Durability.Memory };
+            return await store.RunSystemAsync(RunAsync, level, default).ConfigureAwait(false);
         }
         catch (TransactionRejectedException) when (expectsNewKey)
         {
@@ -223,6 +228,7 @@ internal sealed class KeyClaim(
     /// <summary>Stores a response for as long as docs/guides/requests.md promises.</summary>
     private void Store(Transaction tx, StoredResponse response, bool isHeld)
     {
+        tx.Commit.IsOnlyBookkeeping = !tx.HasChanges;
         var isRefusal = response.Status >= 400 && !tx.HasChanges;
         var isInvalid = response.Status is 400 or 401 or 403 or 413 or 415;
         var mayRunAgain = IsTransient(response.Status) || (isInvalid && isHeld && MayFreeKey);

@@ -53,11 +53,13 @@ internal sealed class CommitSender
         {
             var line = lines[i];
             var result = calls[i].Result;
+            var commit = calls[i].Commit;
             if (line.Length == 0 && notDurable is not null)
             {
-                result.SetException(notDurable);
+                var isChange = commit.HasChanges && !commit.IsOnlyBookkeeping;
+                result.SetException(isChange ? notDurable : notDurable.WithoutChange());
             }
-            else if (notDurable is { FollowsLostReply: true } && calls[i].Commit.HasChanges)
+            else if (notDurable is { FollowsLostReply: true } && commit.HasChanges)
             {
                 // A failover can replace this refusal with an earlier attempt that was applied. Another run of the
                 // function would then apply its changes twice.

@@ -52,6 +52,8 @@ public sealed class RedisTransactionOptions
     /// <summary>Gets a value indicating whether a full Redis must accept the commit, because its work frees memory.</summary>
     internal bool EvenIfFull { get; init; }
 
+    internal RedisTransactionOptions Clone() => (RedisTransactionOptions)MemberwiseClone();
+
     internal void Validate()
     {
         ArgumentNullException.ThrowIfNull(Locks);

@@ -130,6 +130,7 @@ internal sealed class TransactionCall<T>(
         var commit = new Commit
         {
             Kind = kind,
+            IsOnlyBookkeeping = kind == CommitKind.System,
             Durability = options.Durability,
             MayExceedMemory = options.EvenIfFull || work is { MayExceedMemory: true },
             EarlierRuns = _lastCommit is null ? 0 : _lastCommit.EarlierRuns + 1,

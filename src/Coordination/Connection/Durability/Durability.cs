@@ -98,4 +98,14 @@ public sealed class NotDurableException : CoordinationException
     /// can then bring back the earlier attempt, which may have had another result.
     /// </summary>
     internal bool FollowsLostReply { get; set; }
+
+    /// <summary>Gets a value indicating whether the caller's own data has changed, unlike in a read.</summary>
+    internal bool IsChange { get; private set; } = true;
+
+    internal NotDurableException WithoutChange()
+    {
+        var copy = (NotDurableException)MemberwiseClone();
+        copy.IsChange = false;
+        return copy;
+    }
 }
