@@ -19,7 +19,7 @@ internal sealed class Stock(
     /// <summary>Reserves all items, or none if a line is refused. Repeating the call has no further effect.</summary>
     public Task<LineCheck[]> ReserveAsync(Buyer buyer, IReadOnlyList<ReservationLine> lines, CancellationToken cancellationToken)
     {
-        // 1. Lock the products. Buyers get a lock in the order of their arrival.
+        // 1. Name the locks of the products. Only buyers who compete acquire them, in the order of their arrival.
         var locked = new RedisTransactionOptions { Locks = LocksOf(lines), Timeout = LockTimeout };
         return store.TransactAsync(async tx =>
         {
@@ -30,7 +30,7 @@ internal sealed class Stock(
                 return checks;
             }
 
-            // 3. Reserve the items. Redis refuses the commit if another buyer has taken a lock in the meantime.
+            // 3. Reserve the items. Redis refuses the commit if the stock has changed, or another caller holds a lock.
             await SetAsideAsync(tx, buyer, checks);
             return checks;
         }, locked, cancellationToken);

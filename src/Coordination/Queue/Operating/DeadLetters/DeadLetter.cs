@@ -22,6 +22,7 @@ public sealed record DeadLetter(
     /// <summary>Gets the id of the trace that contains the last delivery; null if the event was not traced.</summary>
     public string? TraceId { get; init; }
 
-    /// <summary>Gets the last exception with its stack trace, up to 16,000 characters; null if it is unknown, as after a crash.</summary>
+    /// <summary>Gets the last exception with its stack trace, up to 8,000 characters; null if it is unknown, as after a crash.</summary>
+    /// <remarks>Once a partition has 100 dead letters, each group stores only one stack trace a minute.</remarks>
     public string? StackTrace { get; init; }
 }
