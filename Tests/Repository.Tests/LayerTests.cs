@@ -86,7 +86,8 @@ public sealed partial class LayerTests
     [InlineData("src/Hosting")]
     [InlineData("src/Sagas")]
     public void One_using_directive_covers_every_public_type(string package)
-        => SourceTreeTests.AssertNone(SourceTree.Lines($"{package}/PublicAPI.Unshipped.txt")
+        => SourceTreeTests.AssertNone(SourceTree.Lines($"{package}/PublicAPI.Shipped.txt")
+            .Concat(SourceTree.Lines($"{package}/PublicAPI.Unshipped.txt"))
             .Where(line => Regex.IsMatch(line, @"^AspireRedis\.[\w.]+$") && line.Count(c => c == '.') != 2));
 
     [Fact]
