@@ -29,9 +29,19 @@ public sealed partial class TestLayoutTests
     public void Fast_tests_neither_sleep_nor_cause_faults()
     {
         var fast = TestSources.SelectMany(path => FastClassOrMethod().Matches(Text(path)).Select(code => (path, code.Value))).ToList();
+        var inherited = fast.Select(test => FileOfBaseClass(test.path, test.Value)).Intersect(TestSources).ToList();
 
         Assert.NotEmpty(fast);
+        Assert.NotEmpty(inherited);
         SourceTreeTests.AssertNone(fast.Where(test => SleepOrFault().IsMatch(test.Value)).Select(test => test.path));
+        SourceTreeTests.AssertNone(inherited.Where(path => SleepOrFault().IsMatch(Text(path))));
+    }
+
+    // A class of cases is in the same folder as its subclasses.
+    private static string FileOfBaseClass(string path, string code)
+    {
+        var folder = path[..path.LastIndexOf('/')];
+        return $"{folder}/{BaseClass().Match(code).Groups["name"].Value}.cs";
     }
 
     private static bool Exists(string folder) => Directory.Exists(Path.Combine(SourceTree.Root, folder));
@@ -48,7 +58,11 @@ public sealed partial class TestLayoutTests
     [GeneratedRegex(@"^(?<indent> *)\[Trait\(""Speed"", ""Fast""\)\][\s\S]*?(?=\n\n\k<indent>\S|\z)", RegexOptions.Multiline)]
     private static partial Regex FastClassOrMethod();
 
+    [GeneratedRegex(@"\bclass \w+[^{;:]*: (?<name>\w+)")]
+    private static partial Regex BaseClass();
+
     // A delay that is endless or follows a fake clock does not depend on real time.
-    [GeneratedRegex(@"Task\.Delay\((?!Timeout\.Infinite|.*[Cc]lock)|Thread\.Sleep|\.(Kill|Freeze)\(|FaultyProxy|PuppetProcess|\[Program")]
+    [GeneratedRegex(@"Task\.Delay\((?!Timeout\.Infinite|.*([Cc]lock|TimeProvider>))|Thread\.Sleep"
+        + @"|\.(Kill|Freeze)\(|FaultyProxy|PuppetProcess|\[Program")]
     private static partial Regex SleepOrFault();
 }

@@ -456,7 +456,7 @@ public abstract class ConformanceCases : TestHosts
             {
                 // The other retries become due while this one occupies the only worker.
                 publishedAt = Deliveries.Count;
-                await Task.Delay(2 * s_brief, token);
+                await WaitForRetriesAsync(s_brief, token);
                 await Store.WriteAsync(tx => tx.Publish(new Credited("new")), new() { IsRepeatable = true }, token);
             }
         };
@@ -474,6 +474,9 @@ public abstract class ConformanceCases : TestHosts
 
     /// <summary>Lets a few seconds pass at most, after which the assertions must hold.</summary>
     protected abstract Task SoonAsync(Func<Task> assertions);
+
+    /// <summary>Waits in a handler until the retries that were requested with a given delay are due.</summary>
+    protected abstract Task WaitForRetriesAsync(TimeSpan delay, CancellationToken cancellationToken);
 
     /// <summary>Takes a lease from its holder, who notices this before the next caller gets the lease.</summary>
     protected abstract Task LoseLeaseAsync(string resource, TimeSpan ttl);

@@ -17,6 +17,9 @@ public sealed class MemoryConformanceTests : ConformanceCases
         await assertions();
     }
 
+    // The fake clock stands still while handlers run, so all retries become due together.
+    protected override Task WaitForRetriesAsync(TimeSpan delay, CancellationToken cancellationToken) => Task.CompletedTask;
+
     protected override Task LoseLeaseAsync(string resource, TimeSpan ttl)
     {
         _redis.LoseLeases(resource);

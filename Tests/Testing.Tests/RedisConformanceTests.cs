@@ -20,6 +20,9 @@ public sealed class RedisConformanceTests(RedisFixture redis) : ConformanceCases
 
     protected override Task SoonAsync(Func<Task> assertions) => Eventually.HoldsAsync(assertions, "the assertions hold");
 
+    protected override Task WaitForRetriesAsync(TimeSpan delay, CancellationToken cancellationToken)
+        => Task.Delay(2 * delay, cancellationToken);
+
     // Another client holds the key for one TTL, so the holder's renewals fail.
     protected override Task LoseLeaseAsync(string resource, TimeSpan ttl)
         => Get<IRedisCommands>().RunAsync(resource, database => database.StringSetAsync($"{resource}:{{default}}", "other", ttl), repeatable: true);

@@ -518,10 +518,12 @@ public abstract class FinalCommitCases : TestHosts
 
     protected abstract Task AssertNoMarksAsync();
 
-    // The delay only makes it likely that a library that does not wait loses the write.
-    private static async Task CreditSlowlyAsync(IRedisTransaction tx)
+    /// <summary>Delays a commit, which makes it likely that a library that does not wait loses the write.</summary>
+    protected abstract Task DelayCommitAsync();
+
+    private async Task CreditSlowlyAsync(IRedisTransaction tx)
     {
-        await Task.Delay(30);
+        await DelayCommitAsync();
         await CreditAsync(tx);
     }
 

@@ -19,6 +19,8 @@ public sealed class MemoryFinalCommitTests : FinalCommitCases
 
     protected override Task PassWindowAsync() => _redis.AdvanceAsync(Window);
 
+    protected override async Task DelayCommitAsync() => await Task.Yield();
+
     // A test cannot list the keys of the in-memory Redis. The cases also observe the marks through their effects.
     protected override Task AssertNoMarksAsync() => Task.CompletedTask;
 }

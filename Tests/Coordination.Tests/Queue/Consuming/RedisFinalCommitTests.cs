@@ -18,6 +18,8 @@ public sealed class RedisFinalCommitTests(RedisFixture redis) : FinalCommitCases
     protected override Task SoonAsync(Func<Task> assertions) => Eventually.HoldsAsync(assertions, "the assertions hold");
 
     // Redis has a clock of its own, so this method deletes the marks that would expire.
+    protected override Task DelayCommitAsync() => Task.Delay(30);
+
     protected override async Task PassWindowAsync()
     {
         await using var connection = await ConnectAsync();

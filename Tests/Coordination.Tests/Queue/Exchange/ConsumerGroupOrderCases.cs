@@ -87,7 +87,8 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(Ordered("{second-life}"), Enumerable.Range(0, 100).Select(n => new Numbered(n)));
         await using (var first = new RunningGroup<Numbered>(
-            client, Ordered("{second-life}"), Options(o => o.DrainTimeout = TimeSpan.Zero), (_, token) => Task.Delay(-1, token)))
+            client, Ordered("{second-life}"), Options(o => o.DrainTimeout = TimeSpan.Zero),
+            (_, token) => Task.Delay(Timeout.Infinite, token)))
         {
             await first.ReceivedAsync(5);
         }
