@@ -43,7 +43,10 @@ public sealed class SalesTests
         {
             var clock = (FakeTimeProvider)shop.Memory.Clock;
             var month = Months.Of(clock.GetUtcNow()).AddMonths(count);
-            clock.SetUtcNow(new DateTimeOffset(month, new TimeOnly(hour: 4, minute: 0), TimeSpan.Zero));
+
+            // Unlike SetUtcNow, this does not fire each periodic timer millions of times.
+            clock.AdjustTime(new DateTimeOffset(month, new TimeOnly(hour: 4, minute: 0), TimeSpan.Zero));
+            clock.Advance(TimeSpan.FromMinutes(1));
             await shop.WaitUntilSettledAsync();
         }
 
