@@ -36,7 +36,7 @@ public enum OrderStatus
 internal enum OrderTrigger
 {
     PaymentPending,
-    PaymentAuthorised,
+    PaymentAuthorized,
     PaymentDeclined,
     PaymentOverdue,
     PaymentRefunded,
@@ -99,7 +99,7 @@ internal sealed record Order(
         {
             return WhileOpen(trigger, now);
         }
-        if (HasEndedUnpaid && trigger == OrderTrigger.PaymentAuthorised)
+        if (HasEndedUnpaid && trigger == OrderTrigger.PaymentAuthorized)
         {
             return new OrderChange(this, new RefundRequested(OrderId));
         }
@@ -136,7 +136,7 @@ internal sealed record Order(
         {
             case OrderTrigger.PaymentPending when Status == OrderStatus.Placed:
                 return new OrderChange(To(OrderStatus.AwaitingPayment, now));
-            case OrderTrigger.PaymentAuthorised:
+            case OrderTrigger.PaymentAuthorized:
                 return Confirm(now);
             case OrderTrigger.PaymentDeclined:
                 return End(OrderStatus.Rejected, "The payment was declined.", OrderEmails.Declined(this), now);

@@ -1,7 +1,7 @@
 namespace AspireRedis.Orders;
 
 /// <summary>The payment gateway has authorized or declined a payment that was pending.</summary>
-internal sealed record PaymentResult(string OrderId, bool IsAuthorised, DateTimeOffset RequestedAt);
+internal sealed record PaymentResult(string OrderId, bool IsAuthorized, DateTimeOffset RequestedAt);
 
 /// <summary>The time for an order's payment has passed.</summary>
 internal sealed record PaymentOverdue(string OrderId);

@@ -10,7 +10,7 @@ internal interface IPaymentGateway
     /// Starts a payment. Returns whether it is authorized, or null if it is pending. The provider then reports the result later. In
     /// production, the endpoint for these reports publishes a <see cref="PaymentResult"/>. A repeated call returns the current state.
     /// </summary>
-    Task<bool?> AuthoriseAsync(string orderId, decimal amount, CancellationToken cancellationToken);
+    Task<bool?> AuthorizeAsync(string orderId, decimal amount, CancellationToken cancellationToken);
 
     /// <summary>Returns whether a payment is authorized, without starting it. Returns null if it is pending or has not started.</summary>
     Task<bool?> GetResultAsync(string orderId, CancellationToken cancellationToken);

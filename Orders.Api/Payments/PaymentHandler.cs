@@ -9,9 +9,9 @@ namespace AspireRedis.Orders.Payments;
 internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway)
     : IEventHandler<OrderPlaced>, ITransactionalHandler<PaymentResult>, IEventHandler<RefundRequested>
 {
-    public static OrderTrigger TriggerOf(bool? isAuthorised) => isAuthorised switch
+    public static OrderTrigger TriggerOf(bool? isAuthorized) => isAuthorized switch
     {
-        true => OrderTrigger.PaymentAuthorised,
+        true => OrderTrigger.PaymentAuthorized,
         false => OrderTrigger.PaymentDeclined,
         null => OrderTrigger.PaymentPending,
     };
@@ -19,29 +19,29 @@ internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway)
     public async Task HandleAsync(OrderPlaced message, EventContext context, CancellationToken cancellationToken)
     {
         var order = await orders.FindAsync(message.OrderId, cancellationToken);
-        bool? isAuthorised;
+        bool? isAuthorized;
         if (order is { IsOpen: true })
         {
-            using var span = Tracing.Source.StartActivity("authorise payment");
-            isAuthorised = await gateway.AuthoriseAsync(order.OrderId, order.Total, cancellationToken);
+            using var span = Tracing.Source.StartActivity("authorize payment");
+            isAuthorized = await gateway.AuthorizeAsync(order.OrderId, order.Total, cancellationToken);
         }
         else
         {
             // An order that has ended must not be charged. But an earlier attempt may have charged it, which needs a refund.
-            isAuthorised = await gateway.GetResultAsync(message.OrderId, cancellationToken);
-            if (order is null && isAuthorised == true)
+            isAuthorized = await gateway.GetResultAsync(message.OrderId, cancellationToken);
+            if (order is null && isAuthorized == true)
             {
                 orders.ThrowIfBeyondRetention(message.OrderId, context.OccurredAt);
             }
         }
-        await context.CommitAsync(tx => orders.ApplyAsync(tx, message.OrderId, TriggerOf(isAuthorised)), cancellationToken);
+        await context.CommitAsync(tx => orders.ApplyAsync(tx, message.OrderId, TriggerOf(isAuthorized)), cancellationToken);
     }
 
     public async Task HandleAsync(PaymentResult message, IRedisTransaction tx, EventContext context)
     {
-        var trigger = TriggerOf(message.IsAuthorised);
+        var trigger = TriggerOf(message.IsAuthorized);
         var order = await orders.ApplyAsync(tx, message.OrderId, trigger);
-        if (!order.WasPlaced && message.IsAuthorised)
+        if (!order.WasPlaced && message.IsAuthorized)
         {
             orders.ThrowIfBeyondRetention(message.OrderId, message.RequestedAt);
         }

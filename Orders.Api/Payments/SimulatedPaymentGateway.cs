@@ -4,28 +4,28 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.Orders.Payments;
 
 /// <summary>A pending payment, and the time at which the simulated provider reports its result.</summary>
-internal sealed record SimulatedPayment(bool IsAuthorised, DateTimeOffset DueAt);
+internal sealed record SimulatedPayment(bool IsAuthorized, DateTimeOffset DueAt);
 
 /// <summary>Authorizes payments up to <see cref="OrderOptions.DeclineAbove"/>, after <see cref="OrderOptions.PaymentDelay"/>.</summary>
 internal sealed class SimulatedPaymentGateway(IRedisStore store, IOptions<OrderOptions> options, TimeProvider clock)
     : IPaymentGateway
 {
-    public async Task<bool?> AuthoriseAsync(string orderId, decimal amount, CancellationToken cancellationToken)
+    public async Task<bool?> AuthorizeAsync(string orderId, decimal amount, CancellationToken cancellationToken)
     {
-        var isAuthorised = amount <= options.Value.DeclineAbove;
+        var isAuthorized = amount <= options.Value.DeclineAbove;
         var delay = options.Value.PaymentDelay;
         if (delay == TimeSpan.Zero)
         {
-            return isAuthorised;
+            return isAuthorized;
         }
         return await store.TransactAsync(async tx =>
         {
             var payment = await tx.GetAsync<SimulatedPayment>(orderId);
             if (payment is null)
             {
-                payment = new SimulatedPayment(isAuthorised, clock.GetUtcNow() + delay);
+                payment = new SimulatedPayment(isAuthorized, clock.GetUtcNow() + delay);
                 tx.Set(orderId, payment, delay + OrderOptions.UnpaidRetentionPeriod);
-                tx.Schedule(new PaymentResult(orderId, isAuthorised, clock.GetUtcNow()), delay);
+                tx.Schedule(new PaymentResult(orderId, isAuthorized, clock.GetUtcNow()), delay);
             }
             return ResultOf(payment);
         }, new() { IsRepeatable = true }, cancellationToken);
@@ -42,6 +42,6 @@ internal sealed class SimulatedPaymentGateway(IRedisStore store, IOptions<OrderO
     private bool? ResultOf(SimulatedPayment payment)
     {
         var isDue = payment.DueAt <= clock.GetUtcNow();
-        return isDue ? payment.IsAuthorised : null;
+        return isDue ? payment.IsAuthorized : null;
     }
 }

@@ -23,8 +23,8 @@ internal sealed class TimeoutHandler(OrderStore orders, IPaymentGateway gateway,
             return;
         }
         // The customer may have paid in time although the report has not arrived, for example because this service was down.
-        var isAuthorised = await TryGetResultAsync(order.OrderId, cancellationToken);
-        var trigger = isAuthorised is null ? OrderTrigger.PaymentOverdue : PaymentHandler.TriggerOf(isAuthorised);
+        var isAuthorized = await TryGetResultAsync(order.OrderId, cancellationToken);
+        var trigger = isAuthorized is null ? OrderTrigger.PaymentOverdue : PaymentHandler.TriggerOf(isAuthorized);
         await context.CommitAsync(tx => orders.ApplyAsync(tx, order.OrderId, trigger), cancellationToken);
     }
 

@@ -27,7 +27,7 @@ public sealed class TelemetryTests(StartedAppHost host)
                 Assert.Equal(["inventory-api", "notifications-worker", "orders-api"], trace.Select(s => s.Service).Distinct().Order());
                 Assert.Contains(trace, s => s.Name.StartsWith("process email_stream", StringComparison.Ordinal));
                 Assert.Contains(trace, s => s.Text.Contains("inventory_lock:", StringComparison.Ordinal));
-                Assert.Contains(trace, s => s.Name == "authorise payment");
+                Assert.Contains(trace, s => s.Name == "authorize payment");
                 Assert.Contains(trace, s => s.Name == "transaction recipient");
                 Assert.InRange(trace.Length, 1, 25);
             },

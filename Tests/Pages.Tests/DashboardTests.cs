@@ -78,7 +78,7 @@ public sealed class DashboardTests(StartedAppHost host, Chromium chromium) : ICl
             "no other order can share a batch with the next one");
         var order = await host.PlaceAsync("93", "chair");
 
-        string[] steps = ["POST /orders", "under inventory_lock", "authorise payment", "product-sales", "send mail", "process email_stream"];
+        string[] steps = ["POST /orders", "under inventory_lock", "authorize payment", "product-sales", "send mail", "process email_stream"];
         var traceId = "";
         await Eventually.HoldsAsync(
             async () =>

@@ -13,7 +13,7 @@ public sealed class OrderTests
     private static readonly Dictionary<string, Func<Order, OrderChange>> s_events = new()
     {
         ["pending"] = order => order.On(OrderTrigger.PaymentPending, s_now),
-        ["paid"] = order => order.On(OrderTrigger.PaymentAuthorised, s_now),
+        ["paid"] = order => order.On(OrderTrigger.PaymentAuthorized, s_now),
         ["declined"] = order => order.On(OrderTrigger.PaymentDeclined, s_now),
         ["timeout"] = order => order.On(OrderTrigger.PaymentOverdue, s_now),
         ["refunded"] = order => order.On(OrderTrigger.PaymentRefunded, s_now),
@@ -89,7 +89,7 @@ public sealed class OrderTests
     {
         var order = OrderIn(Placed);
 
-        var (next, events) = order.On(OrderTrigger.PaymentAuthorised, s_now.AddSeconds(1));
+        var (next, events) = order.On(OrderTrigger.PaymentAuthorized, s_now.AddSeconds(1));
 
         Assert.Equal([new(Placed, s_now), new(Confirmed, s_now.AddSeconds(1))], next.Steps);
         Assert.Equal(new OrderPaid("1", order.Lines), events[0]);

@@ -117,7 +117,7 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
         var placedAt = _shop.Memory.Clock.GetUtcNow() - TimeSpan.FromDays(401);
         var orderId = ShopSystem.NewOrderId();
 
-        await _shop.OrdersInstance.Get<IEventPublisher>().PublishAsync(new PaymentResult(orderId, IsAuthorised: true, placedAt));
+        await _shop.OrdersInstance.Get<IEventPublisher>().PublishAsync(new PaymentResult(orderId, IsAuthorized: true, placedAt));
         await _shop.Memory.WaitUntilIdleAsync();
 
         Assert.DoesNotContain(orderId, _shop.Gateway.Refunds);

@@ -22,7 +22,7 @@ internal sealed class ManualGateway : IPaymentGateway
 
     public bool IsPaid(string orderId) => _paid.ContainsKey(orderId);
 
-    public Task<bool?> AuthoriseAsync(string orderId, decimal amount, CancellationToken cancellationToken)
+    public Task<bool?> AuthorizeAsync(string orderId, decimal amount, CancellationToken cancellationToken)
     {
         Receive(Charges, orderId);
         return Task.FromResult<bool?>(IsPaid(orderId) ? true : null);

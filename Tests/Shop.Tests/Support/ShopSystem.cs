@@ -228,10 +228,10 @@ public sealed class ShopSystem : IAsyncDisposable
     public Task PayAsync(string orderId)
     {
         Gateway.Pay(orderId);
-        return ReportPaymentAsync(orderId, isAuthorised: true);
+        return ReportPaymentAsync(orderId, isAuthorized: true);
     }
 
-    public Task DeclineAsync(string orderId) => ReportPaymentAsync(orderId, isAuthorised: false);
+    public Task DeclineAsync(string orderId) => ReportPaymentAsync(orderId, isAuthorized: false);
 
     /// <summary>Lets the time for an order's payment pass. Returns false if the order has no such timer.</summary>
     public Task<bool> TimeOutPaymentAsync(string orderId) => TimeOutAsync(Payments, orderId, $"payment-overdue:{orderId}");
@@ -467,7 +467,7 @@ public sealed class ShopSystem : IAsyncDisposable
     }
 
     // In production, the endpoint for the payment provider's reports does the same.
-    private Task ReportPaymentAsync(string orderId, bool isAuthorised)
+    private Task ReportPaymentAsync(string orderId, bool isAuthorized)
         => OrdersInstance.Get<IEventPublisher>().PublishAsync(
-            new AspireRedis.Orders.PaymentResult(orderId, isAuthorised, OrdersInstance.Get<TimeProvider>().GetUtcNow()));
+            new AspireRedis.Orders.PaymentResult(orderId, isAuthorized, OrdersInstance.Get<TimeProvider>().GetUtcNow()));
 }
