@@ -89,7 +89,7 @@ internal sealed class MailHandler(
         TimeSpan? timeToLive = email.IsAboutUnpaidOrder ? null : s_addressRetentionPeriod;
         var mailedAt = isSent ? clock.GetUtcNow() : recipient.MailedAt;
         tx.Set(email.OrderId, recipient with { MailedAt = mailedAt }, timeToLive);
-        tx.Send(new OrderChanged(email.OrderId));
+        tx.Broadcast(new OrderChanged(email.OrderId));
     }
 
     private async Task<bool> ClaimMailboxAsync(string address, string orderId, CancellationToken cancellationToken)

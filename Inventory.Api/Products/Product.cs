@@ -98,6 +98,6 @@ internal static class ProductExtensions
     public static void Save(this IRedisTransaction tx, Product product)
     {
         tx.Set(product.Sku, product);
-        tx.Send(new ProductChanged(product.Sku));
+        tx.Broadcast(new ProductChanged(product.Sku));
     }
 }

@@ -96,7 +96,7 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
             }
             tx.Set(orderId, order with { UserId = null });
             tx.Delete<Recipient>(orderId);
-            tx.Send(new OrderChanged(orderId));
+            tx.Broadcast(new OrderChanged(orderId));
         }, cancellationToken);
     }
 
@@ -139,7 +139,7 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         if (order.Status != stored?.Status)
         {
             tx.Set(orderId, order);
-            tx.Send(new OrderChanged(orderId));
+            tx.Broadcast(new OrderChanged(orderId));
         }
 
         if (order.Status == OrderStatus.AwaitingPayment)

@@ -401,14 +401,14 @@ public abstract class ConformanceCases : TestHosts
         await StartAsync();
         await StartAsync(redis => redis.AddChannelHandler<Audited, Handler>());
 
-        await Get<IChannels>().SendAsync(new Audited("first"));
-        await Get<IChannels>().SendAsync(new Audited("poison"));
+        await Get<IChannels>().BroadcastAsync(new Audited("first"));
+        await Get<IChannels>().BroadcastAsync(new Audited("poison"));
         await Assert.ThrowsAsync<IOException>(() => Store.WriteAsync(tx =>
         {
-            tx.Send(new Audited("discarded"));
+            tx.Broadcast(new Audited("discarded"));
             return Task.FromException(new IOException());
         }));
-        await Store.WriteAsync(tx => tx.Send(new Audited("last")));
+        await Store.WriteAsync(tx => tx.Broadcast(new Audited("last")));
 
         await SoonAsync(() => Assert.Equal(["first", "last"], Notes));
     }

@@ -38,7 +38,7 @@ public sealed class InMemoryRedisTests : TestHosts
         OnJob = token => Events.PublishAsync(new Credited("ann", 50), new() { IsRepeatable = true }, token);
         OnEvent = (credited, context, token) => credited.Amount > 1
             ? context.CommitAsync(tx => tx.Publish(credited with { Amount = credited.Amount - 1 }), token)
-            : Get<IChannels>().SendAsync(new Audited("done"), token);
+            : Get<IChannels>().BroadcastAsync(new Audited("done"), token);
         await StartAsync(redis => redis.AddRecurringJob<Handler>("hourly", "0 * * * *")
             .AddHandler<Credited, Handler>("bank").AddChannelHandler<Audited, Handler>());
 
@@ -235,7 +235,7 @@ public sealed class InMemoryRedisTests : TestHosts
         await StartAsync(redis => redis.ConfigureChannel<Audited>(channel => channel.Capacity = 1));
         var subscriber = new FailingSubscriber();
         await using var subscription = await Get<IChannels>().SubscribeAsync(subscriber);
-        await Store.WriteAsync(tx => Enumerable.Range(0, 3).ToList().ForEach(n => tx.Send(new Audited($"{n}"))));
+        await Store.WriteAsync(tx => Enumerable.Range(0, 3).ToList().ForEach(n => tx.Broadcast(new Audited($"{n}"))));
 
         Assert.Equal(HealthStatus.Healthy, await HealthAfterAsync(seconds: 50));
         Assert.Equal(HealthStatus.Degraded, await HealthAfterAsync(seconds: 20));

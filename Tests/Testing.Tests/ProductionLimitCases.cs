@@ -372,7 +372,7 @@ public abstract class ProductionLimitCases : TestHosts
         var subscriber = new SlowSubscriber(Get<TimeProvider>());
         await using var subscription = await Get<IChannels>().SubscribeAsync(subscriber);
 
-        await Store.WriteAsync(tx => Enumerable.Range(0, 100).ToList().ForEach(n => tx.Send(new Audited($"{n}"))));
+        await Store.WriteAsync(tx => Enumerable.Range(0, 100).ToList().ForEach(n => tx.Broadcast(new Audited($"{n}"))));
 
         await SoonAsync(() => Assert.Equal(100, subscriber.Handled + subscriber.Dropped));
         Assert.True(subscriber.Dropped > 0);

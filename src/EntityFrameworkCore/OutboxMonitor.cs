@@ -27,7 +27,7 @@ internal sealed class OutboxMonitor<TContext>(Outbox<TContext> outbox, TimeProvi
         {
             await foreach (var _ in outbox.RemoteWakeUps.Reader.ReadAllAsync(stoppingToken).ConfigureAwait(false))
             {
-                await outbox.Channels.SendAsync(new OutboxWake(outbox.Name), stoppingToken).ConfigureAwait(false);
+                await outbox.Channels.BroadcastAsync(new OutboxWake(outbox.Name), stoppingToken).ConfigureAwait(false);
             }
         }
 

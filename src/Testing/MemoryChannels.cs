@@ -8,14 +8,14 @@ namespace AspireRedis.Testing;
 /// <summary>Passes messages to the subscribers in all hosts. Only a full buffer loses messages.</summary>
 internal sealed class MemoryChannels(MemoryState state, ChannelTypes types, ILogger<RedisChannels> logger) : IChannels
 {
-    public Task SendAsync<T>(T message, CancellationToken cancellationToken = default)
+    public Task BroadcastAsync<T>(T message, CancellationToken cancellationToken = default)
         where T : class
     {
         ArgumentNullException.ThrowIfNull(message);
         cancellationToken.ThrowIfCancellationRequested();
         var type = types.Of(typeof(T));
         var payload = ChannelEnvelope.Write(type, message, Guid.CreateVersion7().ToString(), null);
-        state.Change(() => state.Send(type, payload));
+        state.Change(() => state.Broadcast(type, payload));
         return Task.CompletedTask;
     }
 

@@ -137,7 +137,7 @@ internal sealed class MemoryState
         return record.Stored;
     }
 
-    public void Send(ChannelType channel, byte[] payload)
+    public void Broadcast(ChannelType channel, byte[] payload)
     {
         foreach (var subscription in Subscriptions)
         {

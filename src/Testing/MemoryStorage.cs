@@ -296,8 +296,8 @@ internal sealed class MemoryStorage(
             case Change.Index index:
                 state.Indexes.GetValueOrDefault(index.Key)?.Remove(index.Id);
                 break;
-            case Change.Send send:
-                state.Send(send.Channel, send.Payload);
+            case Change.Broadcast broadcast:
+                state.Broadcast(broadcast.Channel, broadcast.Payload);
                 break;
             default:
                 throw new NotSupportedException($"The change {change.GetType().Name} is not supported in memory.");

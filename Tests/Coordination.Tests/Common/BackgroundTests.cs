@@ -20,7 +20,7 @@ public sealed class BackgroundTests(RedisFixture redis) : IClassFixture<RedisFix
         var topic = new TestChannel(client.Deployment, "ambient");
         s_request.Value = "request";
         await using var subscription = await topic.SubscribeAsync(new Listener(_ => SeeAsync()));
-        await topic.SendAsync(new Said("hello"));
+        await topic.BroadcastAsync(new Said("hello"));
 
         Assert.Null(await _seen.Task.WaitAsync(Eventually.DefaultBound));
     }

@@ -265,13 +265,13 @@ public sealed class AclTests
 
         await using (await host.Get<IChannels>().SubscribeAsync(listener))
         {
-            await host.Get<IChannels>().SendAsync(new Said("alone"));
-            await host.Store.WriteAsync(tx => tx.Send(new Said("committed")));
+            await host.Get<IChannels>().BroadcastAsync(new Said("alone"));
+            await host.Store.WriteAsync(tx => tx.Broadcast(new Said("committed")));
             await Eventually.TrueAsync(() => listener.Texts is ["alone", "committed"], "both messages arrive");
         }
 
         await NothingWasRefusedAsync(own);
-        await RefusedAsync(() => host.Get<IChannels>().SendAsync(new Audited("other")));
+        await RefusedAsync(() => host.Get<IChannels>().BroadcastAsync(new Audited("other")));
     }
 
     [Fact]

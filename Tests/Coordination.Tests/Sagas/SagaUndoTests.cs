@@ -198,7 +198,7 @@ public sealed class SagaUndoTests : FakeClockSagaHosts
                 call.Context.OnCommit(tx => tx.Publish(new Audited("in the default partition")));
                 break;
             default:
-                call.Context.OnCommit(tx => Array.ForEach(new int[10_001], _ => tx.Send(new Audited("one of many"))));
+                call.Context.OnCommit(tx => Array.ForEach(new int[10_001], _ => tx.Broadcast(new Audited("one of many"))));
                 break;
         }
 

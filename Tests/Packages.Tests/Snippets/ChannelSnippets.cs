@@ -12,8 +12,8 @@ internal static class ChannelSnippets
         builder.AddRedisCoordination()
             .AddChannelHandler<PriceChanged, PriceBoard>();
 
-        // Inject IChannels. In a transaction, call tx.Send instead.
-        await channels.SendAsync(new PriceChanged("chair"));
+        // Inject IChannels. In a transaction, call tx.Broadcast instead.
+        await channels.BroadcastAsync(new PriceChanged("chair"));
         #endregion
     }
 

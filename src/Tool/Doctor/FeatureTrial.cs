@@ -179,7 +179,7 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
         var message = new TrialMessage("message");
         var channels = Get<IChannels>();
         await using var subscription = await channels.SubscribeAsync(this, token);
-        await channels.SendAsync(message, token);
+        await channels.BroadcastAsync(message, token);
         Expect(await _received.Reader.ReadAsync(token) == message, "Another message has arrived.");
     }
 

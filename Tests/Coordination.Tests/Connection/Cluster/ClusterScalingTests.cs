@@ -102,7 +102,7 @@ public sealed class ClusterScalingTests
                     await host.Store.TransactAsync(async tx => tx.Publish(new Credited(id, await tx.CreditAsync(id))));
                     Interlocked.Increment(ref committed[account]);
                 }
-                await host.Get<IChannels>().SendAsync(new Said(id));
+                await host.Get<IChannels>().BroadcastAsync(new Said(id));
                 await Task.Delay(50);
             }
         }

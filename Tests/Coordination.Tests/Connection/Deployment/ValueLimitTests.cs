@@ -27,7 +27,7 @@ public sealed class ValueLimitTests(RedisFixture redis) : IClassFixture<RedisFix
         await RefusedAsync(() => deployment.EvaluateAsync(script, ["long"], [s_long]));
         await using var writer = client.CreateWriter();
         await RefusedAsync(() => writer.EvaluateAsync(script, ["long"], [s_long], Durability.Replica, CancellationToken.None));
-        await RefusedAsync(() => new TestChannel(deployment, "long").SendAsync(new Said(new string('x', s_long.Length))));
+        await RefusedAsync(() => new TestChannel(deployment, "long").BroadcastAsync(new Said(new string('x', s_long.Length))));
 
         await deployment.EvaluateAsync(RedisScript.FromText("length", "return #ARGV[1]"), ["long"], [new byte[1024 * 1024]]);
         Assert.Equal(0, closed);

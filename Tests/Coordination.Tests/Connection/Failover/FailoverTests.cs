@@ -38,7 +38,7 @@ public sealed class FailoverTests(SentinelFixture redis) : IClassFixture<Sentine
 
         await Eventually.TrueAsync(() => listener.Gaps.Count > 0, "the subscription reports that messages may be missing", s_bound);
         // After the gap notification, the subscription must not miss any messages.
-        await channel.SendAsync(new Said("after"));
+        await channel.BroadcastAsync(new Said("after"));
         await Eventually.TrueAsync(() => listener.Texts is ["after"], "the subscription receives new messages");
         await Eventually.HoldsAsync(() => writer.EvaluateAsync(s_count, ["failover:count"], [], Durability.Replica, default),
             "new durable writes are acknowledged", s_bound);

@@ -33,7 +33,7 @@ public sealed class FormerPrimaryTests
         await Eventually.TrueAsync(async () => await other.Store.BalanceAsync("after") == 1, "the consumer uses the new primary");
         await Eventually.HoldsAsync(async () =>
         {
-            await other.Get<IChannels>().SendAsync(new Said("after"));
+            await other.Get<IChannels>().BroadcastAsync(new Said("after"));
             Assert.Contains("after", listener.Texts);
         }, "the subscription uses the new primary");
         Assert.NotEmpty(listener.Gaps);

@@ -107,13 +107,13 @@ public sealed class OneAddressTests(ITestOutputHelper output)
         // All connections sign in with a short token. Then the provider renews it.
         var expiry = tokens.Expiry = DateTimeOffset.UtcNow.AddSeconds(10);
         await redis.CommandAsync("close-connections");
-        await Eventually.HoldsAsync(() => channels.SendAsync(new Numbered(-2)), "the client has reconnected");
+        await Eventually.HoldsAsync(() => channels.BroadcastAsync(new Numbered(-2)), "the client has reconnected");
         await Eventually.HoldsAsync(tokens.RenewAsync, "all connections have signed in again");
         await Eventually.TrueAsync(() => DateTimeOffset.UtcNow > expiry.AddSeconds(-1), "the short token is about to expire");
         var gaps = _listener.Gaps;
         await Eventually.TrueAsync(() => DateTimeOffset.UtcNow > expiry.AddSeconds(1), "the short token has expired");
 
-        await channels.SendAsync(new Numbered(-1));
+        await channels.BroadcastAsync(new Numbered(-1));
         await app.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Numbered(1));
         await Eventually.TrueAsync(() => _listener.Numbers.Contains(1) && _listener.Numbers.Contains(-1), "the message and the event have arrived");
         Assert.Equal(gaps, _listener.Gaps);
@@ -164,7 +164,7 @@ public sealed class OneAddressTests(ITestOutputHelper output)
         await Eventually.TrueAsync(() => !acknowledged.Except(_listener.Numbers).Any(), "no acknowledged event is lost");
         await Eventually.HoldsAsync(async () =>
         {
-            await channels.SendAsync(new Numbered(-1));
+            await channels.BroadcastAsync(new Numbered(-1));
             Assert.Contains(-1, _listener.Numbers);
         }, "the subscription has moved too");
     }

@@ -33,10 +33,10 @@ public sealed class ChannelDatabaseTests(RedisFixture redis) : IClassFixture<Red
         await using var host = await TestHost.StartAsync($"{redis.ConnectionString},defaultDatabase=2");
         Assert.Equal(0, CountWarnings(host));
 
-        await host.Store.WriteAsync(tx => tx.Send(new Audited("first")));
+        await host.Store.WriteAsync(tx => tx.Broadcast(new Audited("first")));
         Assert.Equal(1, CountWarnings(host));
 
-        await host.Get<IChannels>().SendAsync(new Credited("second"));
+        await host.Get<IChannels>().BroadcastAsync(new Credited("second"));
         Assert.Equal(1, CountWarnings(host));
     }
 

@@ -19,7 +19,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
         await using var subscription = await topic.SubscribeAsync(listener);
 
         using var root = new Activity("request").SetIdFormat(ActivityIdFormat.W3C).Start();
-        await topic.SendAsync(new Said("hello", 7));
+        await topic.BroadcastAsync(new Said("hello", 7));
         root.Stop();
 
         await Eventually.TrueAsync(() => listener.Heard.OfType<Said>().SequenceEqual([new Said("hello", 7)]), "the message is received");
@@ -44,8 +44,8 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
         await using var without = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var another = await new TestChannel(without.Deployment, name).SubscribeAsync(other);
 
-        await host.Get<IChannels>().SendAsync(new Said("by command"));
-        await host.Store.WriteAsync(tx => tx.Send(new Said("by transaction")));
+        await host.Get<IChannels>().BroadcastAsync(new Said("by command"));
+        await host.Store.WriteAsync(tx => tx.Broadcast(new Said("by transaction")));
 
         await Eventually.TrueAsync(() => listener.Texts is ["by command", "by transaction"], "both messages are received");
         // The listener can hear of a gap, because a new connection may report late that it is complete.
@@ -61,18 +61,18 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
         var gate = new TaskCompletionSource();
         var listener = new Listener(said => said.Number == 0 ? gate.Task : Task.CompletedTask);
         await using var subscription = await topic.SubscribeAsync(listener);
-        await topic.SendAsync(new Said("0"));
+        await topic.BroadcastAsync(new Said("0"));
         await Eventually.TrueAsync(() => listener.Texts is ["0"], "the handler is busy");
         using var telemetry = new Telemetry();
 
         for (var i = 1; i <= 10; i++)
         {
-            await topic.SendAsync(new Said($"{i}", i));
+            await topic.BroadcastAsync(new Said($"{i}", i));
         }
         await Eventually.TrueAsync(() => telemetry.With("dropped").Count >= 7, "seven messages are dropped");
         gate.SetResult();
         await Eventually.TrueAsync(() => listener.Gaps.Sum(gap => gap.Dropped) == 7, "the gap is reported");
-        await topic.SendAsync(new Said("11", 11));
+        await topic.BroadcastAsync(new Said("11", 11));
 
         await Eventually.TrueAsync(() => listener.Texts.Contains("11"), "new messages are received");
         Assert.Equal(["0", "1", "2", "3", "11"], listener.Texts);
@@ -108,8 +108,8 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
         {
             await client.Database.PublishAsync(topic.Channel, odd);
         }
-        await topic.SendAsync(new Said("bad"));
-        await topic.SendAsync(new Said("good"));
+        await topic.BroadcastAsync(new Said("bad"));
+        await topic.BroadcastAsync(new Said("good"));
         await Eventually.TrueAsync(() => listener.Texts is ["bad", "good"], "the valid message is received");
 
         await subscription.DisposeAsync();
@@ -123,7 +123,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
     public async Task Blank_channel_name_is_rejected()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await Assert.ThrowsAsync<InvalidOperationException>(() => new TestChannel(client.Deployment, " ").SendAsync(new Said("x")));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => new TestChannel(client.Deployment, " ").BroadcastAsync(new Said("x")));
     }
 
     [Fact]
@@ -133,7 +133,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
         var topic = new TestChannel(client.Deployment, "cut");
         var listener = new Listener();
         await using var subscription = await topic.SubscribeAsync(listener);
-        await topic.SendAsync(new Said("before"));
+        await topic.BroadcastAsync(new Said("before"));
         await Eventually.TrueAsync(() => listener.Texts.Count == 1, "the message is received");
 
         var earlierGaps = listener.Gaps.Count;
@@ -142,7 +142,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
         // A new connection may report a needless gap, so a gap alone does not prove that the client has subscribed again.
         await Eventually.TrueAsync(async () => listener.Gaps.Count > earlierGaps
             && (int)(await client.Database.ExecuteAsync("PUBSUB", "NUMSUB", "cut"))[1] == 1, "the gap is reported");
-        await topic.SendAsync(new Said("after"));
+        await topic.BroadcastAsync(new Said("after"));
         await Eventually.TrueAsync(() => listener.Texts is ["before", "after"], "the next message is received");
         Assert.All(listener.Gaps, gap => Assert.Equal(ChannelGapReason.Interrupted, gap.Reason));
     }
@@ -159,7 +159,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
         await own.Server.StartAsync();
 
         await Eventually.TrueAsync(() => listener.Gaps.Count > 0, "the handler learns that it may have missed messages");
-        await host.Get<IChannels>().SendAsync(new Said("hello"));
+        await host.Get<IChannels>().BroadcastAsync(new Said("hello"));
         await Eventually.TrueAsync(() => listener.Texts is ["hello"], "the message is received");
     }
 
@@ -175,7 +175,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
         await using var subscription = await topic.SubscribeAsync(listener);
 
         await client.Database.PublishAsync(topic.Channel, """{"event_type":"newer","data":{"number":1.5}}""");
-        await topic.SendAsync(new Said("next"));
+        await topic.BroadcastAsync(new Said("next"));
 
         await received.Task.WaitAsync(Eventually.DefaultBound);
         var heard = listener.Heard.Where(item => item is not ChannelGap { Reason: ChannelGapReason.Interrupted });

@@ -17,7 +17,7 @@ public sealed class ClusterChannelTests(ClusterFixture redis)
         var topic = new TestChannel(one.Deployment, $"moving:{tag}");
         var listener = new Listener();
         await using var subscription = await new TestChannel(other.Deployment, $"moving:{tag}").SubscribeAsync(listener);
-        await topic.SendAsync(new Said("before"));
+        await topic.BroadcastAsync(new Said("before"));
         await Eventually.TrueAsync(() => listener.Texts.Contains("before"), "the message is received before the move");
 
         // Moves the slot to another primary and back.
@@ -38,7 +38,7 @@ public sealed class ClusterChannelTests(ClusterFixture redis)
             // Retries, because messages are lost if they are published before the subscriber has reconnected.
             await Eventually.TrueAsync(async () =>
             {
-                await topic.SendAsync(new Said($"after {move}"));
+                await topic.BroadcastAsync(new Said($"after {move}"));
                 return listener.Texts.Contains($"after {move}");
             }, $"the message is received after move {move}");
         }

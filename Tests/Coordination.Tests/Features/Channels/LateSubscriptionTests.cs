@@ -20,8 +20,8 @@ public sealed class LateSubscriptionTests
         var calls = handler.Calls.Reader;
         Assert.Equal("failure", await calls.ReadAsync(bound.Token));
 
-        await host.Get<IChannels>().SendAsync(new Audited("first"));
-        await host.Get<IChannels>().SendAsync(new Audited("second"));
+        await host.Get<IChannels>().BroadcastAsync(new Audited("first"));
+        await host.Get<IChannels>().BroadcastAsync(new Audited("second"));
         handler.IsRepaired = true;
 
         var successes = calls.ReadAllAsync(bound.Token).Where(call => call != "failure");

@@ -78,7 +78,7 @@ public sealed class ClusterStreamTests(ClusterFixture redis)
             var name = $"news:{tag}";
             var listener = new Listener();
             await using var subscription = await new TestChannel(other.Deployment, name).SubscribeAsync(listener);
-            await new TestChannel(one.Deployment, name).SendAsync(new Said("news"));
+            await new TestChannel(one.Deployment, name).BroadcastAsync(new Said("news"));
             await Eventually.TrueAsync(() => listener.Texts is ["news"], "the message is received");
         }
     }

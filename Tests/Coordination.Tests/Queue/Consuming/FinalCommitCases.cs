@@ -185,7 +185,7 @@ public abstract class FinalCommitCases : TestHosts
             "transaction" => CreditAsync(),
             "publish" => Events.PublishAsync(new Credited("bob"), token),
             "schedule" => Store.WriteAsync(tx => tx.Schedule(new Credited("bob"), TimeSpan.Zero), cancellationToken: token),
-            _ => Store.WriteAsync(tx => tx.Send(new Audited("sent")), cancellationToken: token),
+            _ => Store.WriteAsync(tx => tx.Broadcast(new Audited("sent")), cancellationToken: token),
         };
         await StartBankAsync(isElsewhere: false);
 

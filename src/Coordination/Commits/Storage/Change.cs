@@ -31,8 +31,8 @@ internal abstract record Change(string Key)
     /// <summary>Adds an entry to an index or, if the score is null, removes it.</summary>
     public sealed record Index(string Key, string Id, double? Score) : Change(Key);
 
-    /// <summary>Sends a channel message.</summary>
-    public sealed record Send(ChannelType Channel, byte[] Payload) : Change(Channel.Channel.ToString());
+    /// <summary>Broadcasts a channel message.</summary>
+    public sealed record Broadcast(ChannelType Channel, byte[] Payload) : Change(Channel.Channel.ToString());
 
     /// <summary>Sets the time to live of a key.</summary>
     public sealed record Expire(string Key, TimeSpan TimeToLive) : Change(Key);

@@ -62,7 +62,7 @@ internal sealed class Commit
         Change.Write write => write.Stored.Value is null,
         Change.Index index => index.Score is null,
         Change.Append append => append.ReportsDeletion,
-        Change.Unschedule or Change.Expire or Change.Send => true,
+        Change.Unschedule or Change.Expire or Change.Broadcast => true,
         _ => false,
     };
 }

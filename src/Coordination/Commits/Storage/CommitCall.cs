@@ -166,8 +166,8 @@ internal sealed class CommitCall
             case Change.Index index:
                 Add("ZREM", index.Key, index.Id);
                 break;
-            case Change.Send send:
-                Add("PUBLISH", key: null, _channelPrefix + send.Key, send.Payload);
+            case Change.Broadcast broadcast:
+                Add("PUBLISH", key: null, _channelPrefix + broadcast.Key, broadcast.Payload);
                 break;
             case Change.Expire expiry:
                 Add("PEXPIRE", change.Key, ToMilliseconds(expiry.TimeToLive));

@@ -73,9 +73,9 @@ public interface IRedisTransaction
     void CancelScheduled<T>(string key)
         where T : class;
 
-    /// <summary>Sends a message to the current subscribers of its channel when the transaction commits.</summary>
+    /// <summary>Broadcasts a message to the current subscribers of its channel when the transaction commits.</summary>
     /// <remarks>The primary sends the message at once. Subscribers can therefore see a change that a failover later loses.</remarks>
-    void Send<T>(T message)
+    void Broadcast<T>(T message)
         where T : class;
 
     /// <summary>

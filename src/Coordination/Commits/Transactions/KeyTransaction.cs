@@ -156,7 +156,7 @@ internal abstract class KeyTransaction(Commit commit, ReadCache cache)
         lock (Lock)
         {
             // Every node of a cluster can send to any channel.
-            Use(change is Change.Send ? null : change.Key);
+            Use(change is Change.Broadcast ? null : change.Key);
             commit.Changes.Add(change);
             if (layout is not null)
             {

@@ -128,14 +128,14 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     public void CancelScheduled(EventType type, string key)
         => Add(new Change.Unschedule(type.PartOf(key).Key, $"{type.Name}:{key}"), type.Stream.Layout);
 
-    public void Send<T>(T message)
+    public void Broadcast<T>(T message)
         where T : class
     {
         ArgumentNullException.ThrowIfNull(message);
         var type = Store.Channels.Of(typeof(T));
         var (payload, span) = type.Prepare(message, Activity.Current);
         _spans.Push(span);
-        Add(new Change.Send(type, payload));
+        Add(new Change.Broadcast(type, payload));
     }
 
     /// <summary>Publishes an event, and returns the fields of its entry.</summary>

@@ -2,14 +2,14 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Sends messages to all current subscribers. Each message type has its own channel.</summary>
+/// <summary>Broadcasts messages to all current subscribers. Each message type has its own channel.</summary>
 /// <remarks>
 /// Redis does not store messages. Use a channel to announce a change, and store the change itself in a record or an
-/// event. To send a message only if a transaction commits, use <c>IRedisTransaction.Send</c>. Safe for concurrent use.
+/// event. To broadcast only if a transaction commits, use <c>IRedisTransaction.Broadcast</c>. Safe for concurrent use.
 /// </remarks>
 public interface IChannels
 {
-    /// <summary>Sends a message. If the reply is lost, the message is not sent again.</summary>
+    /// <summary>Broadcasts a message. If the reply is lost, the message is not sent again.</summary>
     /// <param name="message">The message.</param>
     /// <param name="cancellationToken">
     /// The token to monitor for cancellation requests. A cancelled call may still send the message.
@@ -21,7 +21,7 @@ public interface IChannels
     /// <exception cref="RedisServerException">
     /// Redis rejected the message, for example because a permission is missing.
     /// </exception>
-    Task SendAsync<T>(T message, CancellationToken cancellationToken = default)
+    Task BroadcastAsync<T>(T message, CancellationToken cancellationToken = default)
         where T : class;
 
     /// <summary>

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination;
 internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes types, TimeProvider clock, ILogger<RedisChannels> logger)
     : IChannels
 {
-    public async Task SendAsync<T>(T message, CancellationToken cancellationToken = default)
+    public async Task BroadcastAsync<T>(T message, CancellationToken cancellationToken = default)
         where T : class
     {
         ArgumentNullException.ThrowIfNull(message);

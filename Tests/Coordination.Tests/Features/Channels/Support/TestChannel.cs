@@ -15,7 +15,7 @@ internal sealed class TestChannel(RedisDeployment deployment, string name, int c
 
     private RedisChannels Channels => new(deployment, _types, TimeProvider.System, NullLogger<RedisChannels>.Instance);
 
-    public Task SendAsync(Said said) => Channels.SendAsync(said);
+    public Task BroadcastAsync(Said said) => Channels.BroadcastAsync(said);
 
     public Task<IAsyncDisposable> SubscribeAsync(Listener listener) => Channels.SubscribeAsync(listener);
 }
