@@ -80,7 +80,7 @@ internal static class Extensions
             // If the payment gateway is unavailable, this group retries for more than two days.
             group.MaxDeliveries = 10_000;
             group.MaxRetryDelay = TimeSpan.FromSeconds(30);
-            group.SkippedEvents.Add("payment-overdue");
+            group.Skip<PaymentOverdue>();
         }
     }
 
@@ -93,7 +93,8 @@ internal static class Extensions
         {
             // The event comes from the partition of a product, but its handler changes an order.
             group.CommitIn<ReservationOverdue>(partitions.Orders, overdue => overdue.OrderId);
-            group.SkippedEvents.UnionWith(["payment-result", "refund-requested"]);
+            group.Skip<PaymentResult>();
+            group.Skip<RefundRequested>();
         }
     }
 

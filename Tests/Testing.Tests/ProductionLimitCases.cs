@@ -186,9 +186,25 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Group_skips_a_type_if_its_options_say_so()
+    public async Task Group_skips_a_type_by_its_configured_name()
     {
-        await StartHandlerAsync(group => group.SkippedEvents.Add("audited"));
+        await StartAsync(redis => redis
+            .ConfigureEvent<Audited>(events =>
+            {
+                events.Stream = Stream;
+                events.Name = "checked";
+            })
+            .AddHandler<Credited, Handler>("bank", group => group.Skip<Audited>()));
+
+        await Events.PublishAsync(new Audited("skipped"));
+
+        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Pending: 0, Lag: 0, DeadLetters: 0 }));
+    }
+
+    [Fact]
+    public async Task Group_skips_an_event_without_a_class_by_its_name()
+    {
+        await StartHandlerAsync(group => group.Skip("audited"));
         var other = await StartAsync(redis => redis.ConfigureEvent<Audited>(events => events.Stream = Stream));
 
         await other.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Audited("skipped"));

@@ -15,10 +15,9 @@ public sealed class ConfigurationTests
     public void Settings_of_one_consumer_group_override_the_settings_for_all_groups()
     {
         var options = Read<ConsumerGroupOptions>("mailers", ("Consumer:MaxConcurrency", "3"), ("Consumer:MaxDeliveries", "4"),
-            ("Consumer:mailers:MaxDeliveries", "5"), ("Consumer:sales:MaxDeliveries", "6"), ("Consumer:mailers:SkippedEvents:0", "audited"));
+            ("Consumer:mailers:MaxDeliveries", "5"), ("Consumer:sales:MaxDeliveries", "6"));
 
         Assert.Equal((3, 5, 7), (options.MaxConcurrency, options.MaxDeliveries, options.BatchSize));
-        Assert.Equal(["audited"], options.SkippedEvents);
     }
 
     [Fact]
@@ -67,8 +66,7 @@ public sealed class ConfigurationTests
     [Theory]
     [InlineData("RateLimits:rent:Period", "ReplenishmentPeriod")]
     [InlineData("Consumer:mailers:Concurrency", "MaxConcurrency")]
-    [InlineData("Consumer:mailers:StartAt", "SkippedEvents")]
-    [InlineData("Consumer:mailers:SkippedEvents", "must be a list")]
+    [InlineData("Consumer:mailers:StartAt", "MaxDeliveries")]
     [InlineData("Consumer:archive:mailers:Concurrency", "MaxConcurrency")]
     [InlineData("Consumer:Health:MaxSilence", "MaxPendingAge")]
     [InlineData("Redis:DurableWriter:Timeout", "AcknowledgeTimeout")]
@@ -85,7 +83,6 @@ public sealed class ConfigurationTests
 
     [Theory]
     [InlineData("Consumer:MAILERS:maxconcurrency")]
-    [InlineData("Consumer:mailers:SkippedEvents:0")]
     [InlineData("Consumer:group-of-another-service:Anything")]
     [InlineData("Consumer:Anything")]
     [InlineData("Redis:Anything")]

@@ -15,33 +15,18 @@ internal static class KnownSettings
         IEnumerable<Type> options,
         IEnumerable<string> otherSections)
     {
-        var properties = options.SelectMany(type => type.GetProperties()).Where(IsBindable).ToList();
-        foreach (var setting in section.GetChildren())
-        {
-            if (otherSections.Any(path => $"{path}:".StartsWith($"{setting.Path}:", StringComparison.OrdinalIgnoreCase)))
-            {
-                continue;
-            }
-
-            var property = properties.Find(known => known.Name.Equals(setting.Key, StringComparison.OrdinalIgnoreCase));
-            if (property is null)
-            {
-                var names = properties.Select(known => known.Name).Order(StringComparer.Ordinal);
-                yield return $"The setting '{setting.Path}' is unknown. The known settings are {string.Join(", ", names)}.";
-            }
-            else if (IsList(property) && !string.IsNullOrEmpty(setting.Value))
-            {
-                yield return $"The setting '{setting.Path}' must be a list. Set '{setting.Path}:0' to its first value.";
-            }
-        }
+        var properties = options.SelectMany(type => type.GetProperties()).Where(IsBindable);
+        var names = properties.Select(known => known.Name).Order(StringComparer.Ordinal).ToList();
+        return section.GetChildren()
+            .Where(setting => !names.Contains(setting.Key, StringComparer.OrdinalIgnoreCase))
+            .Where(setting => !otherSections.Any(path => $"{path}:".StartsWith($"{setting.Path}:", StringComparison.OrdinalIgnoreCase)))
+            .Select(setting => $"The setting '{setting.Path}' is unknown. The known settings are {string.Join(", ", names)}.");
     }
-
-    private static bool IsList(PropertyInfo property) => property.PropertyType.IsAssignableTo(typeof(ICollection<string>));
 
     private static bool IsBindable(PropertyInfo property)
     {
         var type = Nullable.GetUnderlyingType(property.PropertyType) ?? property.PropertyType;
         var isText = type.IsPrimitive || type.IsEnum || type == typeof(string) || type == typeof(TimeSpan);
-        return IsList(property) || (isText && property.GetSetMethod() is not null);
+        return isText && property.GetSetMethod() is not null;
     }
 }

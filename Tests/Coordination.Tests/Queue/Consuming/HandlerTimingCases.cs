@@ -38,7 +38,7 @@ public abstract class HandlerTimingCases(IRedisFixture redis) : HandlerTestBase(
         };
         await (await StartAsync(script, more: app => Shared(app).AddHandler<Audited, Handler>("g"))).DisposeAsync();
         await using (var old = await StartAsync(
-            script, more: app => Shared(app).AddHandler<Credited, Handler>("credits", group => group.SkippedEvents.Add($"{_name}-audited"))))
+            script, more: app => Shared(app).AddHandler<Credited, Handler>("credits", group => group.Skip<Audited>())))
         {
             await old.Events.PublishAsync(new Audited("new"));
             await old.Events.PublishAsync(new Credited("a"));

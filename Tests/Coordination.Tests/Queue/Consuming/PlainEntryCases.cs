@@ -189,7 +189,7 @@ public abstract class PlainEntryCases : TestHosts
         await DeployAsync(more: redis => redis
             .ConfigureEvent<Credited>(options => options.Stream = Name)
             .AddHandler<Credited, Handler>("g")
-            .AddHandler<Credited, Handler>("other", group => group.SkippedEvents.Add("order")));
+            .AddHandler<Credited, Handler>("other", group => group.Skip<Order>()));
 
         await AppendAsync(Valid);
 

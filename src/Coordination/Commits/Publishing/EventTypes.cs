@@ -47,6 +47,9 @@ internal sealed class EventTypes
     /// <summary>Returns the description of a type or, in a class hierarchy, that of its root class.</summary>
     public EventType Of(Type type) => _types.TryGetValue(type, out var known) ? known : Add(type);
 
+    /// <summary>Returns the name of a type's events. Unlike <see cref="Of"/>, it adds no stream to this instance.</summary>
+    public string NameOf(Type type) => TypeName.Of(type, _configured.GetValueOrDefault(type)?.Name);
+
     /// <summary>Returns the descriptions of some types by the names that a history stores.</summary>
     /// <exception cref="InvalidOperationException">Two of the types have the same name.</exception>
     public Dictionary<string, EventType> ByName(IEnumerable<Type> types)
@@ -185,7 +188,7 @@ internal sealed class EventTypes
     {
         var names = _configured
             .Where(type => type.Value.AcceptsPlainEntries && StreamNameOf(type.Key, type.Value) == stream)
-            .Select(type => TypeName.Of(type.Key, type.Value.Name))
+            .Select(type => NameOf(type.Key))
             .ToList();
         if (names.Count > 1)
         {

@@ -79,11 +79,6 @@ public class ConsumerGroupOptions
     internal TimeSpan UnreadableTimeout { get; set; } = TimeSpan.FromHours(1);
 
     /// <summary>
-    /// Gets the names of the event types, such as <c>order-paid</c>, that the group acknowledges without a handler. The default is none.
-    /// </summary>
-    public ISet<string> SkippedEvents { get; } = new HashSet<string>(StringComparer.Ordinal);
-
-    /// <summary>
     /// Gets or sets the durability that an event must reach before it is handled. The default is null, which uses the default durability of
     /// the deployment. With <see cref="Durability.Memory"/>, a failover can lose an event that was already handled.
     /// </summary>
@@ -163,6 +158,21 @@ public class ConsumerGroupOptions
     internal TimeSpan KeyInterval => MaxKeyRate is { } rate ? TimeSpan.FromSeconds(1 / rate) : TimeSpan.Zero;
 
     internal Dictionary<Type, CommitPartition> CommitPartitions { get; } = [];
+
+    internal List<Type> SkippedTypes { get; } = [];
+
+    /// <summary>Gets the names of the skipped events. The start of the group adds those of <see cref="SkippedTypes"/>.</summary>
+    internal HashSet<string> SkippedNames { get; } = [];
+
+    /// <summary>Makes the group acknowledge the events of a type for which it has no handler.</summary>
+    /// <typeparam name="TEvent">An event type that shares its <see cref="EventOptions.Stream"/> with a handled type.</typeparam>
+    public void Skip<TEvent>()
+        where TEvent : class
+        => SkippedTypes.Add(typeof(TEvent));
+
+    /// <summary>Makes the group acknowledge events for which this service has no class.</summary>
+    /// <param name="eventName">The <see cref="EventOptions.Name"/> of the events, such as <c>order-paid</c>.</param>
+    public void Skip(string eventName) => SkippedNames.Add(eventName);
 
     /// <summary>Declares that the final commit for an event type is in other partitions than the event.</summary>
     /// <remarks>

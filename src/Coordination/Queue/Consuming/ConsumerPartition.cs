@@ -358,7 +358,8 @@ internal sealed class ConsumerPartition(GroupContext group, IEventQueue queue, S
 
         var reason = new StreamDecodeException(
             $"{waiting.Count} events {waiting.Format} wait for up to {group.Options.UnreadableTimeout}. "
-            + "Deploy an instance that can read them, or add their type to SkippedEvents.");
+            + "Deploy an instance that can read them, or call Skip<TEvent>() in the options of the group. "
+            + "If this service has no class for them, pass their name to Skip.");
         group.Failures.Report(part, Decoding, reason, LogLevel.Warning);
     }
 

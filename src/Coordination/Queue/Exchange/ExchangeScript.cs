@@ -79,7 +79,7 @@ internal sealed class ExchangeScript(GroupContext group, StreamPart part, string
 
         json.WriteString("defaultType", group.Stream.PlainEventName ?? group.Routes.Of([])!.Type.Name);
         json.WriteStartObject("types");
-        foreach (var name in options.SkippedEvents)
+        foreach (var name in options.SkippedNames)
         {
             json.WriteString(name, "skipped");
         }

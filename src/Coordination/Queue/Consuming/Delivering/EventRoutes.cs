@@ -41,7 +41,7 @@ internal sealed class EventRoutes(EventRoute[] routes, ConsumerGroupOptions opti
     }
 
     /// <summary>Returns true if the group skips a type for which it has no handler.</summary>
-    public bool Skips(string eventName) => options.SkippedEvents.Contains(eventName);
+    public bool Skips(string eventName) => options.SkippedNames.Contains(eventName);
 
     /// <summary>Returns true if this instance can handle or skip the events of a format.</summary>
     public bool Knows(EventFormat format)
