@@ -62,11 +62,13 @@ internal static class Extensions
         // This event is rare. With this option, its stream is set up at the start, and not during the outage of a shard.
         redis.ConfigureEvent<OrderEnded>(options => options.RetentionPeriod = TimeSpan.FromHours(1));
 
+        // Without the group, the stream would delete requests for emails after an hour if Notifications.Worker has never started.
+        redis.ConfigureEvent<EmailRequested>(options => options.RequiredGroups.Add("mailers"));
+
         // Both groups read the stream events:payments, and each skips the other's events.
         AddPaymentsGroup(redis);
         AddTimeoutsGroup(redis, partitions);
         redis.AddRecurringJob<DeleteOldOrders>("delete-old-orders", "* * * * *", job => job.FreesMemory = true);
-        builder.Services.AddHostedService<MailGroupCreator>();
     }
 
     private static void AddPaymentsGroup(RedisCoordinationBuilder redis)

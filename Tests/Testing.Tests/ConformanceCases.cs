@@ -37,6 +37,38 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
+    public async Task Required_group_gets_earlier_events_even_if_its_handler_starts_at_the_end()
+    {
+        await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.RequiredGroups.Add("bank")));
+        await Events.PublishAsync(new Credited("early"));
+        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Lag: 1 }));
+
+        await StartHandlerAsync(group => group.StartAt = StartPosition.End);
+
+        await SoonAsync(() => Assert.Equal("early", Assert.Single(Deliveries).Event.AccountId));
+    }
+
+    [Fact]
+    public async Task Required_group_that_already_exists_keeps_its_position()
+    {
+        await StartAsync();
+        await Events.PublishAsync(new Credited("before the group"));
+        await Groups.CreateAsync(Stream, "bank", StartPosition.End);
+        await Events.PublishAsync(new Credited("waiting"));
+
+        var publisher = await StoreAsync(redis => redis.ConfigureEvent<Credited>(events =>
+        {
+            events.RequiredGroups.Add("bank");
+            events.RequiredGroups.Add("audit");
+        }));
+        await publisher.WriteAsync(tx => tx.Publish(new Credited("new")));
+
+        // The groups are created in order, so the first one has been checked when the second one exists.
+        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "audit") is { Lag: 3 }));
+        Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Lag: 2 });
+    }
+
+    [Fact]
     public async Task Update_keeps_the_time_to_live_unless_it_sets_another()
     {
         await StartAsync();

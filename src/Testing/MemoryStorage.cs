@@ -308,6 +308,10 @@ internal sealed class MemoryStorage(
     {
         // An outbox can relay the events of a stream that this host does not know.
         var known = events.Streams.FirstOrDefault(stream => stream.Parts.Any(part => part.Key == change.Key));
-        return state.StreamOf(known?.Name ?? change.Key.Split(":{")[0]);
+        var stored = state.StreamOf(known?.Name ?? change.Key.Split(":{")[0]);
+
+        // No maintenance runs in memory, so the required groups are created just before an event is stored.
+        known?.RequiredGroups.ForEach(group => stored.CreateGroup(group, StartPosition.Beginning));
+        return stored;
     }
 }

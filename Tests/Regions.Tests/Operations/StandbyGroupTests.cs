@@ -1,7 +1,9 @@
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Regions.Tests.Operations;
 
@@ -34,6 +36,38 @@ public sealed class StandbyGroupTests
         await Task.WhenAll(first.StopAsync(), second.StopAsync());
     }
 
+    [Fact]
+    public async Task Standby_creates_a_required_group_only_after_the_switch_and_raises_no_alarm()
+    {
+        await using var regions = await TwoRegions.StartAsync(TimeSpan.FromMilliseconds(1));
+        await regions.StartAgentAsync(TwoRegions.A);
+        await regions.StartAgentAsync(TwoRegions.B);
+        await regions.UntilAttachedAsync();
+        using var log = new LogLines();
+        using var active = await StartServiceAsync(regions, TwoRegions.A, redis => Require(redis, "of-active"));
+        using var standby = await StartServiceAsync(
+            regions, TwoRegions.B, redis => Require(redis, "of-standby").Services.AddSingleton<ILoggerProvider>(log));
+
+        await Eventually.HoldsAsync(() => AssertGroupsAsync(active, "of-active"), "the active region has its group", s_bound);
+
+        await regions.CreateOperator(TwoRegions.A).SwitchAsync(TwoRegions.B);
+
+        await Eventually.HoldsAsync(() => AssertGroupsAsync(standby, "of-active", "of-standby"), "both groups exist", s_bound);
+        var warnings = log.Lines.Where(line => line.Level >= LogLevel.Warning);
+        Assert.DoesNotContain(warnings, line => line.Category == typeof(StreamMaintenance).FullName);
+        Assert.Empty(ProblemsOf(standby).Concat(standby.Services.Deployment().Maintenance!.Problems));
+        await Task.WhenAll(active.StopAsync(), standby.StopAsync());
+
+        static RedisCoordinationBuilder Require(RedisCoordinationBuilder redis, string group)
+            => redis.ConfigureEvent<InvoiceDue>(events => events.RequiredGroups.Add(group));
+
+        static async Task AssertGroupsAsync(IHost host, params string[] expected)
+        {
+            var groups = await host.Services.GetRequiredService<IConsumerGroups>().ListAsync();
+            Assert.Equal(expected, groups.Select(status => status.Group));
+        }
+    }
+
     private static IEnumerable<string> ProblemsOf(IHost host) => host.Services.Deployment().GroupWatcher.Problems;
 
     /// <summary>Leaves a group with a waiting event, as an earlier release of the service would.</summary>
@@ -45,13 +79,16 @@ public sealed class StandbyGroupTests
         await root.Backend.GroupDirectory.RememberAsync("Billing", group, CancellationToken.None);
     }
 
-    private static async Task<IHost> StartServiceAsync(TwoRegions regions, string region)
+    private static Task<IHost> StartServiceAsync(TwoRegions regions, string region)
+        => StartServiceAsync(regions, region, redis => redis.AddHandler<InvoiceDue, Idle>("current"));
+
+    private static async Task<IHost> StartServiceAsync(TwoRegions regions, string region, Action<RedisCoordinationBuilder> configure)
     {
         var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "Billing" });
         builder.Configuration.AddJsonFile(regions.ConfigurationFor(region));
         builder.Configuration["ConnectionStrings:redis"] = regions[region].ConnectionString;
         builder.AddRedisRegion();
-        builder.Services.AddRedisCoordinationCore().AddHandler<InvoiceDue, Idle>("current");
+        configure(builder.Services.AddRedisCoordinationCore());
         var host = builder.Build();
         await host.StartAsync();
         return host;

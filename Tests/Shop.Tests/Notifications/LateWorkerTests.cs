@@ -18,9 +18,10 @@ public sealed class LateWorkerTests
         await using var shop = new LocalShop(topology.ConnectionString, HostedService.Options(_ => { }));
         await shop.Inventory[0].StartAsync();
         await shop.Orders[0].StartAsync();
+        var groups = shop.Orders[0].Get<IConsumerGroups>();
+        await Eventually.TrueAsync(async () => await groups.DescribeAsync(ShopSystem.Mails, "mailers") is not null, "the group exists");
         await shop.Inventory[0].Http.PutProductAsync("chair", stock: 1);
         using var placed = await shop.Orders[0].Http.PostAsJsonAsync("/orders", OrderRequest.For("chair"));
-        var groups = shop.Orders[0].Get<IConsumerGroups>();
         await Eventually.TrueAsync(async () => await groups.DescribeAsync(ShopSystem.Mails, "mailers") is { Lag: 1 }, "the email waits");
 
         await new StreamTrimmer(deployment).TrimAsync("email_stream:{orders:0}", retentionPeriod: TimeSpan.Zero);

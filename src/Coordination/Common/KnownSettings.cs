@@ -15,8 +15,11 @@ internal static class KnownSettings
         IEnumerable<Type> options,
         IEnumerable<string> otherSections)
     {
-        var properties = options.SelectMany(type => type.GetProperties()).Where(IsBindable);
-        var names = properties.Select(known => known.Name).Order(StringComparer.Ordinal).ToList();
+        var names = options.SelectMany(type => type.GetProperties())
+            .Where(IsBindable)
+            .Select(known => known.Name)
+            .Order(StringComparer.Ordinal)
+            .ToList();
         return section.GetChildren()
             .Where(setting => !names.Contains(setting.Key, StringComparer.OrdinalIgnoreCase))
             .Where(setting => !otherSections.Any(path => $"{path}:".StartsWith($"{setting.Path}:", StringComparison.OrdinalIgnoreCase)))

@@ -125,7 +125,15 @@ internal sealed class DeploymentRoot
         var retention = new StoredRetention(deployment, _application.GetService<IHostEnvironment>()?.ApplicationName ?? "");
         var letters = redis.CreateDeadLetters(Types.Events);
         Maintenance = new StreamMaintenance(
-            deployment, Types.Events, Consumers.Registrations, retention, letters, redis.GroupMonitor, Clock, Logger<StreamMaintenance>());
+            deployment,
+            Types.Events,
+            Consumers.Registrations,
+            redis.ConsumerGroups,
+            retention,
+            letters,
+            redis.GroupMonitor,
+            Clock,
+            Logger<StreamMaintenance>());
 
         // The connection monitor comes first, because the other services need the connection when they start.
         return

@@ -212,6 +212,27 @@ public abstract class TwoServicesCases : TestHosts
         OtherAssembly.Call(redis.AddHandler<InvoiceDue, Idle<InvoiceDue>>, handler, group, null);
     }
 
+    [Fact]
+    public async Task Required_group_raises_no_alarm_before_or_after_its_service_starts()
+    {
+        var api = await DeployAsync("Api", redis => redis.ConfigureEvent<InvoiceDue>(events => events.RequiredGroups.Add("billing")));
+        await api.Store().WriteAsync(tx => tx.Publish(new InvoiceDue("7")));
+        await UntilLagAsync(1);
+
+        await PassAsync(TimeSpan.FromMinutes(11));
+        AssertNoAlarm(api);
+        await AssertHealthyAsync(api);
+
+        var billing = await DeployAsync("Billing", Handle<InvoiceDue>);
+        await UntilLagAsync(0);
+        await PassAsync(TimeSpan.FromMinutes(11));
+        AssertNoAlarm(api, billing);
+        await AssertHealthyAsync(api, billing);
+
+        Task UntilLagAsync(long lag) => Eventually.HoldsAsync(
+            async () => Assert.Equal(lag, (await GroupsOf(api).DescribeAsync(OldStream, "billing"))?.Lag), $"{lag} events wait");
+    }
+
     protected static List<string> WarningsOf(IHost host)
     {
         var lines = host.Services.GetRequiredService<LogLines>().Lines;

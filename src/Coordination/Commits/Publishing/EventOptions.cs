@@ -56,6 +56,16 @@ public class EventOptions
     /// <summary>Gets or sets how long dead letters are kept. The default is null, which keeps them until they are deleted.</summary>
     public TimeSpan? DeadLetterRetentionPeriod { get; set; }
 
+    /// <summary>
+    /// Gets the names of the consumer groups that must not miss an event, even if their service has never started. The default is
+    /// none. Add them in the service that publishes.
+    /// </summary>
+    /// <remarks>
+    /// This service creates each missing group at its start and once a minute, so remove a name here before you delete its group.
+    /// A new group starts at the oldest event, whatever its <c>StartAt</c> is. An existing group keeps its position.
+    /// </remarks>
+    public IList<string> RequiredGroups { get; } = [];
+
     /// <summary>Gets the JSON contract of an event that the library itself defines; otherwise, null.</summary>
     internal Schema? Schema { get; init; }
 

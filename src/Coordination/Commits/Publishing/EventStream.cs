@@ -38,12 +38,15 @@ internal sealed class EventStream
 
     public TimeSpan? DeadLetterRetentionPeriod { get; init; }
 
+    /// <summary>Gets the <see cref="EventOptions.RequiredGroups"/> of all its types. They do not change after the start.</summary>
+    public List<string> RequiredGroups { get; } = [];
+
     /// <summary>Gets or sets a value indicating whether this instance has a handler for the stream.</summary>
     public bool IsHandled { get; set; }
 
     /// <summary>
-    /// Gets or sets a value indicating whether this instance publishes to the stream or sets its retention. Only then does it store its
-    /// <see cref="RetentionPeriod"/> in Redis.
+    /// Gets or sets a value indicating whether this instance publishes to the stream, or sets its retention or required groups.
+    /// Only then does it store its <see cref="RetentionPeriod"/> in Redis.
     /// </summary>
     public bool IsOwned
     {

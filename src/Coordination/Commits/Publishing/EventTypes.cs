@@ -120,10 +120,7 @@ internal sealed class EventTypes
         return found.Parts;
     }
 
-    private static string StreamNameOf(Type type, EventOptions options)
-    {
-        return options.Stream ?? $"events:{TypeName.Of(type, options.Name)}";
-    }
+    private string StreamNameOf(Type type) => _configured.GetValueOrDefault(type)?.Stream ?? $"events:{NameOf(type)}";
 
     private EventType Add(Type type)
     {
@@ -187,7 +184,7 @@ internal sealed class EventTypes
     private string? FindPlainEvent(string stream)
     {
         var names = _configured
-            .Where(type => type.Value.AcceptsPlainEntries && StreamNameOf(type.Key, type.Value) == stream)
+            .Where(type => type.Value.AcceptsPlainEntries && StreamNameOf(type.Key) == stream)
             .Select(type => NameOf(type.Key))
             .ToList();
         if (names.Count > 1)
@@ -201,17 +198,18 @@ internal sealed class EventTypes
 
     private EventStream StreamOf(Type type, EventOptions options)
     {
-        var name = StreamNameOf(type, options);
+        var name = StreamNameOf(type);
         ValidateStream(name, type, options);
 
         var sharing = _configured
-            .Where(other => StreamNameOf(other.Key, other.Value) == name)
+            .Where(other => StreamNameOf(other.Key) == name)
             .Select(other => other.Value)
             .ToList();
         var stream = _streams.GetOrAdd(name, _ => new EventStream(name, options.Partitions, options.UseNameAsKey)
         {
             PlainEventName = FindPlainEvent(name),
-            IsOwned = sharing.Exists(other => other.RetentionPeriod is not null || other.AcceptsPlainEntries),
+            IsOwned = sharing.Exists(
+                other => other.RetentionPeriod is not null || other.AcceptsPlainEntries || other.RequiredGroups.Count > 0),
             RetentionPeriod = sharing.Max(other => other.RetentionPeriod) ?? _retentionPeriod,
             DeadLetterRetentionPeriod = sharing.Max(other => other.DeadLetterRetentionPeriod),
         });
@@ -221,6 +219,7 @@ internal sealed class EventTypes
                 $"All event types in the stream '{name}' need the same Partitions and UseNameAsKey, but {type} differs.");
         }
 
+        stream.RequiredGroups.AddRange(options.RequiredGroups);
         return stream;
     }
 }

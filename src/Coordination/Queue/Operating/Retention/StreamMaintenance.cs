@@ -12,6 +12,7 @@ internal sealed class StreamMaintenance(
     RedisDeployment deployment,
     EventTypes events,
     IReadOnlyList<ConsumerGroupRegistration> ownGroups,
+    IConsumerGroups groups,
     StoredRetention retention,
     RedisDeadLetters letters,
     GroupMonitor monitor,
@@ -71,7 +72,7 @@ internal sealed class StreamMaintenance(
             await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
             foreach (var stream in events.Streams.Where(stream => stream.IsOwned).Where(_stored.Add))
             {
-                // If this fails, the next round of trimming stores the retention period.
+                // If this fails, the next round of trimming repeats it.
                 await TryAsync(() => StoreSettingsAsync(stream, stopping), stream.Name, stopping).ConfigureAwait(false);
             }
 
@@ -81,6 +82,12 @@ internal sealed class StreamMaintenance(
 
     private async Task StoreSettingsAsync(EventStream stream, CancellationToken stopping)
     {
+        // The groups come first, because any service may trim the stream once it has a retention period.
+        foreach (var group in stream.RequiredGroups)
+        {
+            await groups.CreateAsync(stream.Name, group, StartPosition.Beginning, stopping).ConfigureAwait(false);
+        }
+
         await retention.StoreAsync(stream, stopping).ConfigureAwait(false);
         if (!stream.IsHandled)
         {
@@ -153,7 +160,7 @@ internal sealed class StreamMaintenance(
     {
         if (stream.IsOwned)
         {
-            // A failover or a restore may have lost the period.
+            // A failover or a restore may have lost the period or a required group.
             await StoreSettingsAsync(stream, stopping).ConfigureAwait(false);
         }
 
@@ -210,7 +217,7 @@ internal sealed class StreamMaintenance(
             {
                 problems.Add(
                     $"Group {status.Group} keeps {part.Stream} from being trimmed, because no consumer reads its events. "
-                    + "If it is no longer used, delete it with IConsumerGroups.DeleteAsync.");
+                    + "If it is no longer used, remove it from any RequiredGroups, and delete it with IConsumerGroups.DeleteAsync.");
             }
         }
 

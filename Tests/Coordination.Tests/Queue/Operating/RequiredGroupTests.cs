@@ -1,0 +1,129 @@
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Time.Testing;
+
+namespace AspireRedis.Coordination.Tests.Queue.Operating;
+
+/// <summary>Tests the groups that a publisher creates for services that have never started.</summary>
+public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<ClusterFixture>
+{
+    private const string Stream = "events:credited";
+    private const string Key = $"{Stream}:{{default}}";
+    private const string Group = "mailers";
+
+    private readonly FakeTimeProvider _clock = new(DateTimeOffset.UtcNow);
+
+    [Fact]
+    public async Task Trimming_keeps_the_events_of_a_group_that_has_never_started()
+    {
+        // Redis trims only whole blocks of up to 100 entries.
+        const int Count = 300;
+        await using var servers = await OwnServers.StartAsync();
+        var user = await servers.Redis.AddUserAsync(new RedisAccessRules("shop").Publishes(Stream));
+        await using var publisher = await TestHost.StartAsync($"{servers.ConnectionString},{user}", Require);
+        await UntilGroupExistsAsync(publisher);
+        await Task.WhenAll(Enumerable.Range(0, Count).Select(_ => publisher.Events.PublishAsync(new Credited("ann"))));
+
+        var removed = await new StreamTrimmer(publisher.Get<RedisDeployment>()).TrimAsync(Key, retentionPeriod: TimeSpan.Zero);
+
+        Assert.Equal(0, removed);
+        Assert.True(await DescribeAsync(publisher) is { Lag: Count, IsExternal: false });
+        await publisher.UntilHealthAsync("consumers", HealthStatus.Healthy);
+        Assert.Empty(FailuresOf(publisher));
+    }
+
+    [Fact]
+    public async Task Publisher_that_cannot_create_the_group_warns_and_allows_no_trimming()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        var rules = new RedisAccessRules("shop").Publishes(Stream);
+        var user = await servers.Redis.AddUserAsync(rules, word => word == "+xgroup|create" ? "+ping" : word);
+
+        await using var publisher = await TestHost.StartAsync($"{servers.ConnectionString},{user}", Require);
+
+        await Eventually.TrueAsync(() => FailuresOf(publisher).Count >= 2, "both the setup and the first trimming have failed");
+        Assert.False(await publisher.Database.KeyExistsAsync(StreamKeys.RetentionOf(Stream)));
+    }
+
+    [Fact]
+    public async Task Group_is_created_in_each_partition_of_a_cluster_before_the_first_event()
+    {
+        await using var publisher = await TestHost.StartAsync(cluster.ConnectionString, redis =>
+        {
+            redis.Partition("accounts", 8).Event<Credited>(credited => credited.AccountId);
+            Require(redis);
+        });
+
+        var keys = Enumerable.Range(0, 8).Select(number => $"{Stream}:{{accounts:{number}}}");
+        foreach (var key in keys)
+        {
+            await Eventually.TrueAsync(() => publisher.Database.KeyExistsAsync(key), $"{key} exists");
+            var group = Assert.Single(await publisher.Database.StreamGroupInfoAsync(key));
+            Assert.Equal((Group, "0-0"), (group.Name, group.LastDeliveredId));
+        }
+    }
+
+    [Fact]
+    public async Task Group_is_created_when_Redis_returns_after_the_start()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        await servers.Server.StopAsync();
+        await using var publisher = await TestHost.StartAsync(servers.ConnectionString, redis =>
+        {
+            Require(redis);
+            redis.Services.AddSingleton<TimeProvider>(_clock);
+            redis.Services.AddLogging(logging => logging.SetMinimumLevel(LogLevel.Debug));
+        });
+        await Eventually.TrueAsync(
+            () => publisher.Log.Of(typeof(StreamMaintenance).FullName!).Count() >= 2,
+            "both the setup and the first trimming have failed",
+            TimeSpan.FromMinutes(1));
+
+        await servers.Server.StartAsync();
+
+        await AdvanceUntilGroupExistsAsync(publisher);
+        Assert.Empty(FailuresOf(publisher));
+    }
+
+    [Fact]
+    public async Task Lost_group_is_created_again_at_the_oldest_event()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        await using var publisher = await TestHost.StartAsync(servers.ConnectionString, redis =>
+        {
+            Require(redis);
+            redis.Services.AddSingleton<TimeProvider>(_clock);
+        });
+        await UntilGroupExistsAsync(publisher);
+        await publisher.Events.PublishAsync(new Credited("ann"));
+
+        await publisher.Database.StreamDeleteConsumerGroupAsync(Key, Group);
+
+        await AdvanceUntilGroupExistsAsync(publisher);
+        Assert.True(await DescribeAsync(publisher) is { Lag: 1, LostEntries: 0 });
+    }
+
+    private static void Require(RedisCoordinationBuilder redis)
+        => redis.ConfigureEvent<Credited>(events => events.RequiredGroups.Add(Group));
+
+    private static Task<ConsumerGroupStatus?> DescribeAsync(TestHost host) => host.Get<IConsumerGroups>().DescribeAsync(Stream, Group);
+
+    private static Task UntilGroupExistsAsync(TestHost host)
+        => Eventually.TrueAsync(async () => await DescribeAsync(host) is not null, "the group exists");
+
+    private static List<string> FailuresOf(TestHost host)
+    {
+        var warnings = host.Log.Lines.Where(line => line.Level >= LogLevel.Warning && line.Category == typeof(StreamMaintenance).FullName);
+        return [.. warnings.Select(line => line.Text)];
+    }
+
+    private Task AdvanceUntilGroupExistsAsync(TestHost host) => Eventually.HoldsAsync(
+        async () =>
+        {
+            _clock.Advance(TimeSpan.FromMinutes(1));
+            Assert.NotNull(await DescribeAsync(host));
+        },
+        "the next round of trimming has created the group");
+}
