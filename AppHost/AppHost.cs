@@ -30,6 +30,7 @@ builder.AddDotnetProject("notifications-worker", "../Notifications.Worker/Notifi
     .WithRedis(redis, user: "notifications");
 
 builder.AddStandbyServicesIfEnabled(redis, keys);
+builder.AddPseudonymSecrets();
 builder.AddProjectDefaults(keys);
 builder.AddDemoCommands(keys);
 builder.AddSampleProducts(keys);

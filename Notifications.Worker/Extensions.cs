@@ -1,4 +1,5 @@
 using AspireRedis.Contracts;
+using AspireRedis.WebDefaults;
 using OpenTelemetry.Trace;
 
 namespace AspireRedis.Notifications;
@@ -12,7 +13,7 @@ internal static class Extensions
             .ValidateDataAnnotations()
             .ValidateOnStart();
         builder.Services.AddSingleton<MimeMessageFactory>();
-        builder.Services.AddSingleton<Pseudonyms>();
+        builder.Services.AddPseudonyms();
         builder.Services.AddSingleton(typeof(IMailTransport), builder.WritesFiles() ? typeof(PickupFolder) : typeof(SmtpTransport));
         builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(MailHandler.SourceName));
     }
@@ -22,7 +23,6 @@ internal static class Extensions
     {
         var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
         var redis = builder.AddRedisCoordination().AddShopContracts(partitions);
-        redis.Record<PseudonymKey>(record => record.Name("mailbox-key"));
 
         // A mail server accepts only a few connections from each client. If it is unavailable, the group retries for more than an hour.
         var concurrency = builder.WritesFiles() ? 32 : 8;

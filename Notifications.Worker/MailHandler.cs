@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
+using AspireRedis.WebDefaults;
 using Microsoft.Extensions.Options;
 using MimeKit;
 
@@ -94,7 +95,7 @@ internal sealed class MailHandler(
 
     private async Task<bool> ClaimMailboxAsync(string address, string orderId, CancellationToken cancellationToken)
     {
-        var id = await pseudonyms.OfAsync(MailboxOf(address), cancellationToken);
+        var id = pseudonyms.Of(MailboxOf(address));
         return await store.TransactAsync(async tx =>
         {
             var earlier = await tx.GetAsync<NotifiedMailbox>(id);

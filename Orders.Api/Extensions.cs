@@ -16,6 +16,7 @@ internal static class Extensions
     public static void AddApplicationServices(this IHostApplicationBuilder builder)
     {
         builder.Services.AddLiveStreams();
+        builder.Services.AddPseudonyms();
         builder.Services.AddOptions<OrderOptions>()
             .BindConfiguration("Orders")
             .ValidateDataAnnotations()
@@ -24,7 +25,6 @@ internal static class Extensions
 
         builder.Services.AddSingleton<InventoryClient>();
         builder.Services.AddSingleton<OrderStore>();
-        builder.Services.AddSingleton<Pseudonyms>();
         builder.Services.AddSingleton<OrderLimiter>();
         builder.Services.AddSingleton<OrderPlacement>();
         builder.Services.AddSingleton<OrderFeed>();
@@ -51,7 +51,6 @@ internal static class Extensions
     {
         var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
         var redis = builder.AddRedisCoordination().AddShopContracts(partitions);
-        redis.Record<PseudonymKey>(record => record.Name("caller-key"));
         redis.Partition(partitions.Orders)
             .Record<Order>(OrderStore.DeclareIndexes)
             .Record<SimulatedPayment>()

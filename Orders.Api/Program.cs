@@ -14,14 +14,13 @@ builder.AddWebDefaults();
 builder.AddApplicationServices();
 builder.AddRecordsAndHandlers();
 builder.AddDemo();
-builder.AddRedisRateLimits(AddressHashing.Hash);
+builder.AddRedisRateLimits((http, address) => http.RequestServices.GetRequiredService<Pseudonyms>().Of(address));
 builder.Services.AddOpenApi(ApiReference.Configure);
 builder.Services.AddValidation();
 
 var app = builder.Build();
 
 app.UseWebDefaults();
-app.UseMiddleware<AddressHashing>();
 app.UseRateLimiter();
 app.UseMiddleware<OrderLimiterMiddleware>();
 app.UseShopPage();

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using AspireRedis.Contracts;
 
 namespace AspireRedis.AppHost;
 
@@ -23,6 +24,21 @@ internal static class ShopKeysExtensions
             AddKey(builder, "operator-key", "The API key for operators. Send it as 'Authorization: Bearer KEY'.").ExcludeFromManifest(),
             AddKey(builder, "metrics-key", "The API key for metrics and for the details of /health.").ExcludeFromManifest(),
             AddKey(builder, "service-key", "The API key for requests between Orders.Api and Inventory.Api."));
+    }
+
+    /// <summary>Gives Orders.Api and Notifications.Worker each their own secret, which is the same in both regions.</summary>
+    public static void AddPseudonymSecrets(this IDistributedApplicationBuilder builder)
+    {
+        foreach (var service in new[] { ShopService.Orders, ShopService.Notifications })
+        {
+            var description = $"The secret with which {service.Project} hashes addresses.";
+            // Kept data contains these hashes, so the next start needs the same secret.
+            var secret = AddKey(builder, $"{service.User}-pseudonym-secret", description, persist: true);
+            foreach (var shop in Shop.AllOf(builder))
+            {
+                shop.Services[service].WithEnvironment("Pseudonyms__Secret", secret);
+            }
+        }
     }
 
     /// <summary>Passes the hash of a key, with which a service can check the key but not use it.</summary>
@@ -50,9 +66,10 @@ internal static class ShopKeysExtensions
     private static IResourceBuilder<ParameterResource> AddKey(
         IDistributedApplicationBuilder builder,
         string name,
-        string description)
+        string description,
+        bool persist = false)
     {
         var generated = new GenerateParameterDefault { MinLength = Length, Special = false };
-        return builder.AddParameter(name, generated, secret: true).WithDescription(description);
+        return builder.AddParameter(name, generated, secret: true, persist).WithDescription(description);
     }
 }

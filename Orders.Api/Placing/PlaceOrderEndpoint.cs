@@ -68,7 +68,7 @@ internal static class PlaceOrderEndpoint
         OrderPlacement placement,
         Pseudonyms pseudonyms)
     {
-        var holder = await pseudonyms.OfAsync(http.CallerName(), http.RequestAborted);
+        var holder = pseudonyms.Of(http.CallerName());
         var connection = http.Features.GetRequiredFeature<CustomerConnection>();
         var order = new NewOrder(idempotency.Id, body, holder, ParseDurability(durability)) { CustomerLeft = connection.Closed };
         return await placement.PlaceAsync(order, async change => await idempotency.CommitAsync(change));

@@ -21,7 +21,7 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
 
     /// <summary>Gets the service that owns the orders and serves the pages for customers and operators.</summary>
     public static ShopService Orders { get; } = new("Orders.Api", new RedisAccessRules("orders")
-        .Records("order", "recipient", "simulated-payment", "caller-key")
+        .Records("order", "recipient", "simulated-payment")
         .Jobs("delete-old-orders")
         .InspectsLocks("inventory_lock:")
         .OperatorPage()
@@ -36,7 +36,7 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
 
     /// <summary>Gets the service that sends the emails.</summary>
     public static ShopService Notifications { get; } = new("Notifications.Worker", new RedisAccessRules("notifications")
-        .Records("recipient", "notified-mailbox", "mailbox-key")
+        .Records("recipient", "notified-mailbox")
         .Handles("mailers", "email_stream")
         .Channels("order-changed"));
 

@@ -15,6 +15,16 @@ public static class WebDefaultsExtensions
         builder.AddRequestLimits();
     }
 
+    /// <summary>Adds <see cref="Pseudonyms"/>. The service then refuses to start without their secret.</summary>
+    public static void AddPseudonyms(this IServiceCollection services)
+    {
+        services.AddOptions<PseudonymOptions>()
+            .BindConfiguration("Pseudonyms")
+            .ValidateDataAnnotations()
+            .ValidateOnStart();
+        services.AddSingleton<Pseudonyms>();
+    }
+
     /// <summary>Adds the middleware for access control, timeouts and errors. Call it before you map any endpoint.</summary>
     public static void UseWebDefaults(this WebApplication app)
     {

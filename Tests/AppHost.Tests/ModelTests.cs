@@ -134,6 +134,21 @@ public sealed class ModelTests
         Assert.Equal(["Authentication__MetricsKeyHashes"], names.Where(name => name.StartsWith("Authentication", StringComparison.Ordinal)));
     }
 
+    [Theory]
+    [InlineData("orders-api", "orders-pseudonym-secret")]
+    [InlineData("notifications-worker", "notifications-pseudonym-secret")]
+    public async Task Service_has_its_own_pseudonym_secret_in_both_regions(string service, string parameter)
+    {
+        await using var app = await BuildAsync($"--Redis:Mode={RedisMode.ForModel}", "--Redis:Regions=true");
+
+        var secret = app.Resources.OfType<ParameterResource>().Single(resource => resource.Name == parameter);
+
+        // The settings of a service in a region are available only after the start.
+        var services = app.Resources.Where(
+            resource => resource.Annotations.OfType<ResourceRelationshipAnnotation>().Any(link => link.Resource == secret));
+        Assert.Equal([service, $"{service}-eu"], services.Select(resource => resource.Name));
+    }
+
     [Fact]
     public void Each_topology_generates_a_password()
     {
@@ -305,8 +320,9 @@ public sealed class ModelTests
         await built.RunAsync();
         using var manifest = JsonDocument.Parse(await File.ReadAllTextAsync(Directory.EnumerateFiles(directory.Path, "*.json").Single()));
         var resources = manifest.RootElement.GetProperty("resources");
-        Assert.Equal(["inventory-api", "metrics-key-hash", "notifications-worker", "operator-key-hash", "orders-api", "redis-inventory", "redis-notifications",
-            "redis-orders", "service-key"], resources.EnumerateObject().Select(p => p.Name).Order());
+        Assert.Equal(["inventory-api", "metrics-key-hash", "notifications-pseudonym-secret", "notifications-worker", "operator-key-hash",
+            "orders-api", "orders-pseudonym-secret", "redis-inventory", "redis-notifications", "redis-orders", "service-key"],
+            resources.EnumerateObject().Select(p => p.Name).Order());
         foreach (var (service, user) in new[]
         {
             ("inventory-api", "inventory"), ("orders-api", "orders"), ("notifications-worker", "notifications"),

@@ -28,6 +28,7 @@ public sealed class LocalShop : IAsyncDisposable
             ["AllowedHosts"] = "localhost;127.0.0.1;127.0.0.2",
             ["Authentication__OperatorKeyHashes"] = ShopKeys.HashOf(ShopKeys.Operator),
             ["Authentication__ServiceKey"] = ShopKeys.Service,
+            ["Pseudonyms__Secret"] = ShopKeys.PseudonymSecret,
             // All customers of a test have the same address, so they would share the limits of one stranger.
             ["Reservations__MaxUnpaidShare"] = "1",
             ["Reservations__MaxAbandonedLines"] = "1000000000",

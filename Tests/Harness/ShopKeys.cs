@@ -13,6 +13,9 @@ public static class ShopKeys
     /// <summary>Gets the API key that the shop's services use to call each other.</summary>
     public static string Service { get; } = RandomNumberGenerator.GetHexString(40);
 
+    /// <summary>Gets the secret with which the services hash addresses, in all regions.</summary>
+    public static string PseudonymSecret { get; } = RandomNumberGenerator.GetHexString(40);
+
     /// <summary>Returns the hash of a key, as the settings of a service contain it.</summary>
     public static string HashOf(string key) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(key)));
 

@@ -33,7 +33,6 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("customer's orders", false, $"index:order:{Tag}:of-customer/.+"),
         new("notified mailbox", false, $"notified-mailbox:{Tag}:[0-9a-f]+"),
         new("abandoned lines of a caller", false, $"used-quota:{Tag}:[^/]+/abandoned/.+"),
-        new("key for pseudonyms", false, $"(caller|mailbox)-key:{Tag}:current"),
         new("product", false, $"(product|stock-change):{Tag}:.+"),
         new("history of sales", false, $"monthly-sales:(history:|id:)?{Tag}:.+|index:monthly-sales:{Tag}:by-month"),
         new("sales figures", false, $"product-sales@v(1:(state:)?|ersions:){Tag}.*|lock:product-sales@v1:.*:fence"),

@@ -1,8 +1,6 @@
-using AspireRedis.Contracts;
-using AspireRedis.Coordination;
-using AspireRedis.Testing;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Time.Testing;
+using AspireRedis.Harness;
+using AspireRedis.WebDefaults;
+using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Shop.Tests.Access;
 
@@ -10,52 +8,33 @@ namespace AspireRedis.Shop.Tests.Access;
 public sealed class PseudonymTests
 {
     [Fact]
-    public async Task Only_instances_with_the_same_key_can_compute_a_pseudonym()
+    public void Only_instances_with_the_same_secret_can_compute_a_pseudonym()
     {
-        var redis = new InMemoryRedis(TimeProvider.System);
+        var pseudonym = Compute("secret", "10.0.0.1");
 
-        var pseudonym = await ComputeAsync("caller-key", "10.0.0.1");
+        Assert.Equal(pseudonym, Compute("secret", "10.0.0.1"));
+        Assert.NotEqual(pseudonym, Compute("secret", "10.0.0.2"));
+        Assert.NotEqual(pseudonym, Compute("other secret", "10.0.0.1"));
 
-        Assert.Equal(pseudonym, await ComputeAsync("caller-key", "10.0.0.1"));
-        Assert.NotEqual(pseudonym, await ComputeAsync("caller-key", "10.0.0.2"));
-        Assert.NotEqual(pseudonym, await ComputeAsync("other-key", "10.0.0.1"));
-
-        async Task<string> ComputeAsync(string name, string text)
-        {
-            var services = new ServiceCollection();
-            services.AddRedisCoordinationCore().Record<PseudonymKey>(record => record.Name(name));
-            await using var instance = services.UseInMemoryRedis(redis).BuildServiceProvider();
-            var pseudonyms = new Pseudonyms(instance.GetRequiredService<IRedisStore>(), TimeProvider.System);
-            return await pseudonyms.OfAsync(text, CancellationToken.None);
-        }
+        static string Compute(string secret, string text)
+            => new Pseudonyms(Options.Create(new PseudonymOptions { Secret = secret })).Of(text);
     }
 
     [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task Instances_agree_again_after_Redis_has_lost_the_key(bool isNewInstanceFirst)
+    [InlineData(ShopServices.OrdersApi, null, "Pseudonyms:Secret is missing")]
+    [InlineData(ShopServices.NotificationsWorker, null, "Pseudonyms:Secret is missing")]
+    [InlineData(ShopServices.OrdersApi, "too short", "minimum length of '32'")]
+    public async Task Service_in_production_refuses_to_start_without_a_long_secret(string project, string? secret, string message)
     {
-        var clock = new FakeTimeProvider();
-        var services = new ServiceCollection();
-        services.AddRedisCoordinationCore().Record<PseudonymKey>(record => record.Name("caller-key"));
-        await using var provider = services.UseInMemoryRedis(new InMemoryRedis(TimeProvider.System)).BuildServiceProvider();
-        var store = provider.GetRequiredService<IRedisStore>();
-        var oldInstance = new Pseudonyms(store, clock);
-        var newInstance = new Pseudonyms(store, clock);
-        var before = await ComputeAsync(oldInstance);
+        await using var shop = new LocalShop("127.0.0.1:1");
+        ShopServices.RunAsDeployed(shop.Settings);
+        shop.Settings["Pseudonyms__Secret"] = secret;
+        var service = shop.Services.Single(instance => instance.Project == project);
 
-        await store.TransactAsync(tx =>
-        {
-            tx.Delete<PseudonymKey>("current");
-            return Task.CompletedTask;
-        });
-        clock.Advance(TimeSpan.FromMinutes(2));
-        var after = await ComputeAsync(isNewInstanceFirst ? newInstance : oldInstance);
+        await service.LaunchAsync();
 
-        Assert.Equal(isNewInstanceFirst, after != before);
-        Assert.Equal(after, await ComputeAsync(oldInstance));
-        Assert.Equal(after, await ComputeAsync(newInstance));
-
-        static Task<string> ComputeAsync(Pseudonyms instance) => instance.OfAsync("10.0.0.1", CancellationToken.None);
+        await Eventually.TrueAsync(() => service.Running.HasExited, "the service exits");
+        Assert.NotEqual(0, service.Running.ExitCode);
+        Assert.Contains(message, service.Running.Output, StringComparison.Ordinal);
     }
 }

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Http.Headers;
 using System.Net.Http.Json;
 using AspireRedis.Contracts;
+using AspireRedis.WebDefaults;
 
 namespace AspireRedis.Shop.Tests.Access;
 
@@ -67,7 +68,7 @@ public sealed class RateLimitTests(LimitedShopFixture fixture) : IClassFixture<L
         using var placed = await PostAsync(sku, address, orders.Http);
 
         Assert.Equal(HttpStatusCode.Created, placed.StatusCode);
-        Assert.Contains(await KeyOfAsync(network), await _shop.KeysAsync("ratelimit:*"));
+        Assert.Contains(KeyOf(network), await _shop.KeysAsync("ratelimit:*"));
         Assert.Empty(await _shop.KeysAsync($"*{network}*"));
     }
 
@@ -148,12 +149,12 @@ public sealed class RateLimitTests(LimitedShopFixture fixture) : IClassFixture<L
         var now = (double.Parse(time[0], CultureInfo.InvariantCulture) * 1e6) + double.Parse(time[1], CultureInfo.InvariantCulture);
         double[] state = [now, (500 + Debt) * 1e6, 500, 1e6, 0, 0];
         await _shop.Database.StringSetAsync(
-            await KeyOfAsync(address), state.SelectMany(BitConverter.GetBytes).ToArray(), TimeSpan.FromMinutes(10));
+            KeyOf(address), state.SelectMany(BitConverter.GetBytes).ToArray(), TimeSpan.FromMinutes(10));
     }
 
-    private async Task<string> KeyOfAsync(string address)
+    private string KeyOf(string address)
     {
-        var hash = await _shop.OrdersInstance.Get<Pseudonyms>().OfAsync(address, CancellationToken.None);
+        var hash = _shop.OrdersInstance.Get<Pseudonyms>().Of(address);
         return $"ratelimit:orders:Orders.Api:{{{hash}}}:token-bucket";
     }
 }

@@ -32,7 +32,11 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
         await _shop.RunAsync("grep -q hunter2 secrets/notifications-worker/* && ! docker compose config | grep hunter2");
         await _shop.UntilAsync("[ \"$(stat -c %a mail mail/*.eml | sort -u | xargs)\" = '600 700' ]");
 
+        const string PseudonymSecrets = "sort -u secrets/*/Pseudonyms__Secret";
+        var secrets = await _shop.RunAsync(PseudonymSecrets);
         await _shop.RunAsync($"{Readme("replace all passwords")} && ! curl https://localhost:$PORT/orders -H \"$auth\"");
+        Assert.Equal(2, secrets.Split('\n').Length);
+        Assert.Equal(secrets, await _shop.RunAsync(PseudonymSecrets));
         await _shop.FollowReadmeAsync("/products/stool");
 
         var listeners = IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners().Where(listener => listener.Port == _shop.Port);

@@ -25,6 +25,9 @@ spec:
                     - {key: metrics-key-hash, path: Authentication__MetricsKeyHashes}
                     - {key: operator-key-hash, path: Authentication__OperatorKeyHashes}
                     - {key: service.key, path: Authentication__ServiceKey}
+              - secret:
+                  name: shop-pseudonyms
+                  items: [{key: orders.key, path: Pseudonyms__Secret}]
 ---
 apiVersion: v1
 kind: Service
@@ -115,6 +118,9 @@ spec:
                   name: shop
                   items:
                     - {key: metrics-key-hash, path: Authentication__MetricsKeyHashes}
+              - secret:
+                  name: shop-pseudonyms
+                  items: [{key: notifications.key, path: Pseudonyms__Secret}]
               - secret:
                   name: shop-smtp
                   optional: true
