@@ -3,7 +3,7 @@ using System.Security.Claims;
 namespace MovedApp;
 
 /// <summary>A service with two modules and tenants that has moved to Redis; see docs/guides/move-an-application.md.</summary>
-/// <remarks>Run: ConnectionStrings__redis=localhost:6379 dotnet run --project samples/MovedApp</remarks>
+/// <remarks>Run: dotnet run --project samples/MovedApp -- --ConnectionStrings:redis=localhost:6379</remarks>
 internal static class Startup
 {
     public static async Task Main(string[] args)
