@@ -8,6 +8,8 @@ namespace AspireRedis.Packages.Tests;
 [Trait("Speed", "Long")]
 public sealed class ToolTests(PackedPackages packages)
 {
+    private const string Password = "secret-of-the-server";
+
     private const string StoppedRegions = """
         {
           "Regions": {
@@ -30,11 +32,11 @@ public sealed class ToolTests(PackedPackages packages)
             "tool", "install", "AspireRedis.Tool", "--version", packages.Version, "--source", packages.Feed, "--tool-path", _folder);
         await File.WriteAllTextAsync(Path.Combine(_folder, "regions.json"), StoppedRegions);
         await using var servers = await OwnServers.StartAsync(
-            new() { Replicas = 0, Sentinels = 0, ServerSettings = ["appendfsync always"] });
+            new() { Replicas = 0, Sentinels = 0, Password = Password, ServerSettings = ["appendfsync always"] });
         var server = servers.Server;
         await server.ExecuteAsync(default, "SET", "order", "saved");
 
-        await RunAsync(["region", "backup", "--dir", server.Directory, "--to", "shop.tar.gz", "--", .. server.CliOptions]);
+        await RunAsync("region", "backup", "--dir", server.Directory, "--to", "shop.tar.gz", "--", "-u", $"redis://{server.Node.Address}");
         await server.ExecuteAsync(default, "SET", "order", "newer");
         await server.StopAsync();
         await RunAsync("region", "restore", "--dir", server.Directory, "--from", "shop.tar.gz", "--config", "regions.json");
@@ -49,13 +51,18 @@ public sealed class ToolTests(PackedPackages packages)
         {
             WorkingDirectory = _folder,
             RedirectStandardError = true,
-            // The tool needs this variable if .NET is not in its default folder.
-            Environment = { ["DOTNET_ROOT"] = Path.GetDirectoryName(Environment.ProcessPath) },
+            Environment =
+            {
+                // The tool needs this variable if .NET is not in its default folder.
+                ["DOTNET_ROOT"] = Path.GetDirectoryName(Environment.ProcessPath),
+                ["REDISCLI_AUTH"] = Password,
+            },
         })!;
         using var bound = new CancellationTokenSource(TimeSpan.FromMinutes(2));
         await using var killing = bound.Token.Register(() => tool.Kill(entireProcessTree: true));
         var errors = await tool.StandardError.ReadToEndAsync(bound.Token);
         await tool.WaitForExitAsync(bound.Token);
         Assert.True(tool.ExitCode == 0, errors);
+        Assert.DoesNotContain("AUTH failed", errors);
     }
 }
