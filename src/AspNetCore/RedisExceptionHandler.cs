@@ -52,9 +52,9 @@ public sealed class RedisExceptionHandler(IProblemDetailsService problems, Retry
     /// <summary>Returns an explanation if the same request may succeed later; otherwise, null.</summary>
     private static string? Explain(Exception exception) => exception switch
     {
-        NotDurableException { IsChange: false } => "Too few servers have the data for this response. Try again.",
-        NotDurableException
+        NotDurableException { IsMainChange: true }
             => "The change was made, but a failover could still undo it. Repeat the request to find out whether the change is permanent.",
+        NotDurableException => "Too few servers have the data for this response. The outcome is unknown. Try again.",
         CoordinationException { Outcome: WriteOutcome.Unknown } => "Redis did not respond. The outcome is unknown. Try again.",
         // A repeated request acquires a new lease.
         LeaseNotAcquiredException or LeaseLostException => "Another request is changing the same resource. Try again.",

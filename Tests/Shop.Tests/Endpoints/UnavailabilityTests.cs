@@ -18,7 +18,8 @@ public sealed class UnavailabilityTests
 
     public static TheoryData<Exception, string> TransientFailures => new()
     {
-        { new NotDurableException(1, 0, TimeSpan.Zero, RedisResult.Create(1)), "The change was made" },
+        { new NotDurableException(1, 0, TimeSpan.Zero, RedisResult.Create(1)).ForMainChange(), "The change was made" },
+        { new NotDurableException(1, 0, TimeSpan.Zero, RedisResult.Create(1)), "The outcome is unknown" },
         { new RedisOutcomeUnknownException(new IOException()), "The outcome is unknown" },
         { new RedisUnavailableException(new IOException()), "did not accept" },
         { new TransactionTimeoutException(TimeSpan.Zero), "did not accept" },

@@ -100,7 +100,10 @@ internal sealed class IdempotentRequest(
         var keys = context.Request.Headers[Header];
         if (keys.Count == 0 && options.IsOptional)
         {
-            return await RunWithoutKeyAsync(context, endpoint, options).ConfigureAwait(false);
+            var partitionKey = await FindPartitionKeyAsync(context, options).ConfigureAwait(false);
+            var partition = options.PartitionOf(partitionKey ?? _id);
+            _id = RequestIds.InPartition(RandomNumberGenerator.GetBytes(16), partition, options);
+            return await AttemptAsync(context, endpoint, partition, options).ConfigureAwait(false);
         }
 
         // The draft puts the key in quotes, but many clients do not. A comma may be a proxy's way to join two headers.
@@ -111,25 +114,6 @@ internal sealed class IdempotentRequest(
         }
 
         return await RunWithKeyAsync(context, endpoint, key, options).ConfigureAwait(false);
-    }
-
-    private async Task<IResult> RunWithoutKeyAsync(HttpContext context, RequestDelegate endpoint, IdempotencyOptions options)
-    {
-        var partitionKey = await FindPartitionKeyAsync(context, options).ConfigureAwait(false);
-        var partition = options.PartitionOf(partitionKey ?? _id);
-        if (_durability is not null)
-        {
-            // Like a claim, this read throws if the servers cannot reach the level.
-            var key = StoredRequest.PrefixOf(options.ApplicationName ?? host.ApplicationName, partition);
-            var level = new RedisTransactionOptions { Durability = _durability };
-            await root.Store
-                .RunSystemAsync(tx => StoredRequest.ReadAsync(tx, key), level, context.RequestAborted)
-                .ConfigureAwait(false);
-        }
-
-        _id = RequestIds.InPartition(RandomNumberGenerator.GetBytes(16), partition, options);
-        _attempt = new RequestAttempt(context, root.Store, partition, claim: null, logger);
-        return await _attempt.RespondAsync(endpoint).ConfigureAwait(false);
     }
 
     private async Task<IResult> RunWithKeyAsync(
@@ -180,7 +164,29 @@ internal sealed class IdempotentRequest(
             return earlier;
         }
 
-        _attempt = new RequestAttempt(context, root.Store, partition, claim, logger);
-        return await _attempt.RespondAsync(endpoint).ConfigureAwait(false);
+        return await AttemptAsync(context, endpoint, partition, options).ConfigureAwait(false);
+    }
+
+    private Task<IResult> AttemptAsync(HttpContext context, RequestDelegate endpoint, string partition, IdempotencyOptions options)
+    {
+        _attempt = new RequestAttempt(context, root.Store, partition, _claim, logger);
+        return _attempt.RespondAsync(_durability is null ? endpoint : RunBetweenWaitsAsync);
+
+        async Task RunBetweenWaitsAsync(HttpContext _)
+        {
+            await WaitForLevelAsync().ConfigureAwait(false);
+            await endpoint(context).ConfigureAwait(false);
+            if (!_attempt.HasFinalResponse)
+            {
+                await WaitForLevelAsync().ConfigureAwait(false);
+            }
+        }
+
+        // A transaction that reads any key waits until the earlier writes of its partition have the level.
+        Task WaitForLevelAsync()
+        {
+            var key = StoredRequest.PrefixOf(options.ApplicationName ?? host.ApplicationName, partition);
+            return root.Store.RunSystemAsync(tx => StoredRequest.ReadAsync(tx, key), new() { Durability = _durability }, default);
+        }
     }
 }

@@ -7,7 +7,7 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <summary>Claims an idempotency key for one attempt of a request, and stores the response in the final commit.</summary>
 /// <remarks>
 /// An attempt commits only while the key belongs to its request and has no response. The claim merely makes duplicates
-/// wait. By default, claiming waits for no replica: if a failover loses the key, the client has to repeat its request.
+/// wait. Claiming waits for no replica: if a failover loses the key, the client has to repeat its request.
 /// </remarks>
 /// <param name="store">The store.</param>
 /// <param name="key">The Redis key of the <see cref="StoredRequest"/>.</param>
@@ -87,7 +87,6 @@ internal sealed class KeyClaim(
         CancellationToken cancellationToken)
     {
         StoredRequest? stored = null;
-        transaction ??= new() { Durability = requested };
         var own = await store.RunFinalAsync(work, RunAsync, transaction, cancellationToken).ConfigureAwait(false);
         if (own is not null)
         {
@@ -139,9 +138,7 @@ internal sealed class KeyClaim(
     {
         try
         {
-            // This transaction also reads a stored response, so a replay waits for the requested level.
-            var level = new RedisTransactionOptions { Durability = requested ?? Durability.Memory };
-            return await store.RunSystemAsync(RunAsync, level, default).ConfigureAwait(false);
+            return await store.RunSystemAsync(RunAsync, s_withoutReplicas, default).ConfigureAwait(false);
         }
         catch (TransactionRejectedException) when (expectsNewKey)
         {
@@ -217,6 +214,11 @@ internal sealed class KeyClaim(
         // The first commit may not be durable yet. This transaction only reads, but waits for the same servers.
         var transaction = new RedisTransactionOptions { Durability = seen.Durability };
         var durable = await store.RunSystemAsync(ReadAsync, transaction, cancellationToken).ConfigureAwait(false);
+        if (requested is not null)
+        {
+            durable = await store.RunSystemAsync(ReadAsync, new() { Durability = requested }, cancellationToken).ConfigureAwait(false);
+        }
+
         if (IsOtherRequest(durable) || durable?.Response is not { } response)
         {
             return null;
@@ -228,7 +230,7 @@ internal sealed class KeyClaim(
     /// <summary>Stores a response for as long as docs/guides/requests.md promises.</summary>
     private void Store(Transaction tx, StoredResponse response, bool isHeld)
     {
-        tx.Commit.IsOnlyBookkeeping = !tx.HasChanges;
+        tx.Commit.IsMainChange = tx.HasChanges;
         var isRefusal = response.Status >= 400 && !tx.HasChanges;
         var isInvalid = response.Status is 400 or 401 or 403 or 413 or 415;
         var mayRunAgain = IsTransient(response.Status) || (isInvalid && isHeld && MayFreeKey);

@@ -39,6 +39,8 @@ internal sealed class RequestAttempt(
 
     private volatile IResult? _final;
 
+    public bool HasFinalResponse => _final is not null;
+
     /// <summary>Runs the endpoint, and returns the response that has yet to be sent.</summary>
     public async Task<IResult> RespondAsync(RequestDelegate endpoint)
     {

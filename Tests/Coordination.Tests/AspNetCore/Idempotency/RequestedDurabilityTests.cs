@@ -12,7 +12,7 @@ namespace AspireRedis.Coordination.Tests.AspNetCore.Idempotency;
 /// <summary>Tests requests that ask for a replica, in an application whose default level is Memory.</summary>
 public sealed class RequestedDurabilityTests : IAsyncLifetime
 {
-    private const string NothingChanged = "503 Too few servers have the data for this response. Try again.";
+    private const string TooFewServers = "503 Too few servers have the data for this response. The outcome is unknown. Try again.";
 
     private OwnServers _servers = null!;
     private WebApplication _app = null!;
@@ -40,6 +40,9 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
         });
         endpoints.MapPost("/credit", CreditAsync);
         endpoints.MapPost("/refuse", RefuseAsync);
+        endpoints.MapPost("/without-commit", FreezeReplicaAsync);
+        endpoints.MapPost("/lease", LeaseAsync);
+        endpoints.MapPost("/repeatable", WriteRepeatablyAsync);
         await _app.StartAsync();
     }
 
@@ -56,7 +59,7 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
     {
         await FreezeReplicaAsync();
 
-        Assert.Equal(NothingChanged, await PostAsync("/credit", key, asksForReplica: true));
+        Assert.Equal(TooFewServers, await PostAsync("/credit", key, asksForReplica: true));
 
         Assert.Equal(0, _runs);
         Assert.Equal("200 1", await PostAsync("/credit", key, asksForReplica: false));
@@ -80,7 +83,7 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
         await FreezeReplicaAsync();
         Assert.Equal("200 1", await PostAsync("/credit", "1", asksForReplica: false));
 
-        Assert.Equal(NothingChanged, await PostAsync("/credit", "1", asksForReplica: true));
+        Assert.Equal(TooFewServers, await PostAsync("/credit", "1", asksForReplica: true));
 
         _servers.Redis[_servers.Redis.Topology.Replicas[0]].Thaw();
         await Eventually.TrueAsync(async () => await PostAsync("/credit", "1", asksForReplica: true) == "200 1", "it is replayed");
@@ -101,7 +104,7 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
             Assert.DoesNotContain("503", await PostAsync(url, "1", asksForReplica: false), StringComparison.Ordinal);
         };
 
-        Assert.Equal(NothingChanged, await PostAsync(url, "1", asksForReplica: true));
+        Assert.Equal(TooFewServers, await PostAsync(url, "1", asksForReplica: true));
 
         Assert.Equal(2, _runs);
     }
@@ -111,8 +114,41 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
     {
         _beforeCommit = FreezeReplicaAsync;
 
-        Assert.Equal(NothingChanged, await PostAsync("/refuse", "1", asksForReplica: true));
+        Assert.Equal(TooFewServers, await PostAsync("/refuse", "1", asksForReplica: true));
     }
+
+    [Theory]
+    [InlineData("1")]
+    [InlineData(null)]
+    public async Task Success_without_a_final_commit_waits_for_the_requested_level(string? key)
+        => Assert.Equal(TooFewServers, await PostAsync("/without-commit", key, asksForReplica: true));
+
+    [Theory]
+    [InlineData("/lease")]
+    [InlineData("/repeatable")]
+    public async Task Write_before_the_final_commit_is_not_reported_as_the_change(string url)
+    {
+        await FreezeReplicaAsync();
+
+        Assert.Equal(TooFewServers, await PostAsync(url, "1", asksForReplica: false));
+    }
+
+    [Fact]
+    public async Task Key_stays_free_if_the_requested_level_cannot_be_reached()
+    {
+        await FreezeReplicaAsync();
+        Assert.Equal(TooFewServers, await PostAsync("/refuse", "1", asksForReplica: true));
+
+        Assert.Equal("200 1", await PostAsync("/credit", "1", asksForReplica: false));
+    }
+
+    private static async Task LeaseAsync(ILeaseProvider leases)
+    {
+        await using var lease = await leases.AcquireAsync("a", new LeaseOptions { Durability = Durability.Replica });
+    }
+
+    private Task<long> WriteRepeatablyAsync()
+        => Store.TransactAsync(tx => tx.CreditAsync("a"), new() { Durability = Durability.Replica, IsRepeatable = true });
 
     private async Task<IResult> CreditAsync(IIdempotentRequest request)
     {

@@ -51,8 +51,10 @@ internal sealed class Commit
 
     public bool HasChanges => Writes.Count + Changes.Count > 0;
 
-    /// <summary>Gets or sets a value indicating whether all changes are the library's own, such as a stored response.</summary>
-    public bool IsOnlyBookkeeping { get; set; }
+    /// <summary>
+    /// Gets or sets a value indicating whether the changes are the caller's actual work, and not a stored refusal or a repeatable write.
+    /// </summary>
+    public bool IsMainChange { get; set; }
 
     /// <summary>Gets a value indicating whether a full Redis accepts the commit: it may exceed the limit, or adds no data.</summary>
     public bool EvenIfFull => MayExceedMemory || (Writes.Values.All(AddsNoData) && Changes.TrueForAll(AddsNoData));

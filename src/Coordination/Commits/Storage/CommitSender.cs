@@ -56,8 +56,7 @@ internal sealed class CommitSender
             var commit = calls[i].Commit;
             if (line.Length == 0 && notDurable is not null)
             {
-                var isChange = commit.HasChanges && !commit.IsOnlyBookkeeping;
-                result.SetException(isChange ? notDurable : notDurable.WithoutChange());
+                result.SetException(commit.HasChanges && commit.IsMainChange ? notDurable.ForMainChange() : notDurable);
             }
             else if (notDurable is { FollowsLostReply: true } && commit.HasChanges)
             {

@@ -130,7 +130,7 @@ internal sealed class TransactionCall<T>(
         var commit = new Commit
         {
             Kind = kind,
-            IsOnlyBookkeeping = kind == CommitKind.System,
+            IsMainChange = kind is CommitKind.Plain or CommitKind.Final,
             Durability = options.Durability,
             MayExceedMemory = options.EvenIfFull || work is { MayExceedMemory: true },
             EarlierRuns = _lastCommit is null ? 0 : _lastCommit.EarlierRuns + 1,

@@ -99,13 +99,14 @@ public sealed class NotDurableException : CoordinationException
     /// </summary>
     internal bool FollowsLostReply { get; set; }
 
-    /// <summary>Gets a value indicating whether the caller's own data has changed, unlike in a read.</summary>
-    internal bool IsChange { get; private set; } = true;
+    /// <summary>Gets a value indicating whether the write is known to be the caller's actual work, unlike a lease or a read.</summary>
+    internal bool IsMainChange { get; private set; }
 
-    internal NotDurableException WithoutChange()
+    // The commits of one batch share an exception.
+    internal NotDurableException ForMainChange()
     {
         var copy = (NotDurableException)MemberwiseClone();
-        copy.IsChange = false;
+        copy.IsMainChange = true;
         return copy;
     }
 }
