@@ -90,6 +90,8 @@ public sealed class StoredRetentionTests(RedisFixture redis) : IClassFixture<Red
     public async Task Forgotten_group_is_named_until_it_is_deleted()
     {
         await _client.Groups.CreateAsync(_stream, "former", StartPosition.Beginning);
+        var createdAt = DateTimeOffset.UtcNow.AddHours(-4).ToUnixTimeMilliseconds();
+        await _client.Database.HashSetAsync(StreamKeys.StateOf(_stream, "former"), "seen", createdAt);
         await PublishOnceAsync("shop", minutes: 30);
         await using var consumer = await StartConsumerAsync();
 
@@ -103,6 +105,18 @@ public sealed class StoredRetentionTests(RedisFixture redis) : IClassFixture<Red
         await UntilHandledAndTrimmedAsync();
         await consumer.UntilHealthAsync("consumers", HealthStatus.Healthy);
         Assert.InRange(await LengthAsync(), 1, 101);
+    }
+
+    [Fact]
+    public async Task New_group_is_not_forgotten_although_its_events_are_old()
+    {
+        await _client.Groups.CreateAsync(_stream, "new", StartPosition.Beginning);
+        await PublishOnceAsync("shop", minutes: 30);
+        await using var consumer = await StartConsumerAsync();
+
+        await UntilHandledAndTrimmedAsync();
+
+        Assert.DoesNotContain(consumer.Log.Lines, line => line.Text.StartsWith("Group new keeps", StringComparison.Ordinal));
     }
 
     private Task<long> LengthAsync() => _client.Database.StreamLengthAsync(_stream);

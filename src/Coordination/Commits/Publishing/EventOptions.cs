@@ -62,7 +62,7 @@ public class EventOptions
     /// </summary>
     /// <remarks>
     /// This service creates each missing group at its start and once a minute, so remove a name here before you delete its group.
-    /// A new group starts at the oldest event, whatever its <c>StartAt</c> is. An existing group keeps its position.
+    /// A new group starts at the oldest event. Its handler may create it first, so leave that handler's <c>StartAt</c> at the default.
     /// </remarks>
     public IList<string> RequiredGroups { get; } = [];
 

@@ -50,6 +50,13 @@ internal sealed class EventTypes
     /// <summary>Returns the name of a type's events. Unlike <see cref="Of"/>, it adds no stream to this instance.</summary>
     public string NameOf(Type type) => TypeName.Of(type, _configured.GetValueOrDefault(type)?.Name);
 
+    /// <summary>Returns the name of a type that a group skips. A derived type has no name of its own.</summary>
+    public string SkippedNameOf(Type type)
+    {
+        TypeName.ThrowIfNotRoot(type, StoredJson.RootOf(type, _json));
+        return NameOf(type);
+    }
+
     /// <summary>Returns the descriptions of some types by the names that a history stores.</summary>
     /// <exception cref="InvalidOperationException">Two of the types have the same name.</exception>
     public Dictionary<string, EventType> ByName(IEnumerable<Type> types)
@@ -217,6 +224,11 @@ internal sealed class EventTypes
         {
             throw new InvalidOperationException(
                 $"All event types in the stream '{name}' need the same Partitions and UseNameAsKey, but {type} differs.");
+        }
+
+        if (options.RequiredGroups.Any(string.IsNullOrWhiteSpace))
+        {
+            throw new InvalidOperationException($"The RequiredGroups of {type} contain an empty name.");
         }
 
         stream.RequiredGroups.AddRange(options.RequiredGroups);

@@ -165,6 +165,9 @@ public class ConsumerGroupOptions
     internal HashSet<string> SkippedNames { get; } = [];
 
     /// <summary>Makes the group acknowledge the events of a type for which it has no handler.</summary>
+    /// <remarks>
+    /// If a release replaces this call with a handler, the old instances still skip events until the last of them has stopped.
+    /// </remarks>
     /// <typeparam name="TEvent">An event type that shares its <see cref="EventOptions.Stream"/> with a handled type.</typeparam>
     public void Skip<TEvent>()
         where TEvent : class
@@ -172,7 +175,11 @@ public class ConsumerGroupOptions
 
     /// <summary>Makes the group acknowledge events for which this service has no class.</summary>
     /// <param name="eventName">The <see cref="EventOptions.Name"/> of the events, such as <c>order-paid</c>.</param>
-    public void Skip(string eventName) => SkippedNames.Add(eventName);
+    public void Skip(string eventName)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(eventName);
+        SkippedNames.Add(eventName);
+    }
 
     /// <summary>Declares that the final commit for an event type is in other partitions than the event.</summary>
     /// <remarks>

@@ -49,7 +49,7 @@ internal sealed class ConsumerGroupService : ConsumerService
         {
             var options = optionsOf(group.Key);
             options.Group = group.Key;
-            options.SkippedNames.UnionWith(options.SkippedTypes.Select(events.NameOf));
+            options.SkippedNames.UnionWith(options.SkippedTypes.Select(events.SkippedNameOf));
             options.Validate();
 
             var types = group.Select(handler => events.Of(handler.Event));

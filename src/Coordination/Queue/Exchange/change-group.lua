@@ -9,7 +9,8 @@ local operation, argument = ARGV[2], ARGV[3]
 if operation == 'create' then
   if info then return 0 end
   redis.call('XGROUP', 'CREATE', stream, group, argument, 'MKSTREAM')
-  redis.call('HSET', state, 'managed', 1)
+  -- Without the time, a new group would seem to have ignored the old entries since they were added.
+  redis.call('HSET', state, 'managed', 1, 'seen', now)
   read_count.start(argument)
   clear_queue()
   wake_consumers(ARGV[4])
