@@ -61,7 +61,7 @@ internal static class Extensions
         // This event is rare. With this option, its stream is set up at the start, and not during the outage of a shard.
         redis.ConfigureEvent<OrderEnded>(options => options.RetentionPeriod = TimeSpan.FromHours(1));
 
-        // Without the group, the stream would delete requests for emails after an hour if Notifications.Worker has never started.
+        // The group keeps requests for emails until Notifications.Worker first starts. Otherwise, they would expire after an hour.
         redis.ConfigureEvent<EmailRequested>(options => options.RequiredGroups.Add("mailers"));
 
         // Both groups read the stream events:payments, and each skips the other's events.

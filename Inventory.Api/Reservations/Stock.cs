@@ -19,7 +19,7 @@ internal sealed class Stock(
     /// <summary>Reserves all items, or none if a line is refused. Repeating the call has no further effect.</summary>
     public Task<LineCheck[]> ReserveAsync(Buyer buyer, IReadOnlyList<ReservationLine> lines, CancellationToken cancellationToken)
     {
-        // 1. Name the locks of the products. Only buyers who compete acquire them, in the order of their arrival.
+        // 1. Name the locks of the products. Buyers acquire these locks, in FIFO order, only under contention.
         var locked = new RedisTransactionOptions { Locks = LocksOf(lines), Timeout = LockTimeout };
         return store.TransactAsync(async tx =>
         {

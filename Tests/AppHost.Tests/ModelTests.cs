@@ -143,7 +143,7 @@ public sealed class ModelTests
 
         var secret = app.Resources.OfType<ParameterResource>().Single(resource => resource.Name == parameter);
 
-        // The settings of a service in a region are available only after the start.
+        // The settings of a service in a region are available only after the application has started.
         var services = app.Resources.Where(
             resource => resource.Annotations.OfType<ResourceRelationshipAnnotation>().Any(link => link.Resource == secret));
         Assert.Equal([service, $"{service}-eu"], services.Select(resource => resource.Name));

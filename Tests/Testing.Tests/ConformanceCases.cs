@@ -63,7 +63,7 @@ public abstract class ConformanceCases : TestHosts
         }));
         await publisher.WriteAsync(tx => tx.Publish(new Credited("new")));
 
-        // The groups are created in order, so the first one has been checked when the second one exists.
+        // The groups are created in order, so the first has already been checked once the second exists.
         await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "audit") is { Lag: 3 }));
         Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Lag: 2 });
     }

@@ -9,7 +9,7 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Tests.AspNetCore.Idempotency;
 
-/// <summary>Tests requests that ask for a replica, in an application whose default level is Memory.</summary>
+/// <summary>Tests requests that ask for replicated writes when the default durability is Memory.</summary>
 public sealed class RequestedDurabilityTests : IAsyncLifetime
 {
     private const string TooFewServers = "503 Too few servers have the data for this response. The outcome is unknown. Try again.";
@@ -170,7 +170,7 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
         return Task.CompletedTask;
     }
 
-    /// <summary>Returns the status, a space, and the body or the detail of the problem.</summary>
+    /// <summary>Returns the status and the body. For an error, the text is only <see cref="ProblemDetails.Detail"/>.</summary>
     private async Task<string> PostAsync(string url, string? key, bool asksForReplica)
     {
         using var http = new HttpClient { BaseAddress = new Uri(_app.Urls.Single()) };

@@ -3,7 +3,7 @@ using AspireRedis.Harness;
 
 namespace AspireRedis.Coordination.Tests.Queue.Consuming;
 
-/// <summary>Tests that a mistake in a required group or in a skipped event stops the start.</summary>
+/// <summary>Tests that startup fails if a required group or a skipped event is misconfigured.</summary>
 [Trait("Speed", "Fast")]
 public sealed class GroupDeclarationTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {

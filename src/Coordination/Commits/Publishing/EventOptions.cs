@@ -62,7 +62,7 @@ public class EventOptions
     /// </summary>
     /// <remarks>
     /// This service creates each missing group at its start and once a minute, so remove a name here before you delete its group.
-    /// A new group starts at the oldest event. Its handler may create it first, so leave that handler's <c>StartAt</c> at the default.
+    /// A new group starts at the oldest event. The consuming service may create the group first, so keep its default <c>StartAt</c>.
     /// </remarks>
     public IList<string> RequiredGroups { get; } = [];
 

@@ -45,7 +45,7 @@ internal sealed class EventStream
     public bool IsHandled { get; set; }
 
     /// <summary>
-    /// Gets or sets a value indicating whether this instance publishes to the stream, or sets its retention or required groups.
+    /// Gets or sets a value indicating whether this instance publishes to the stream, or configures its retention or groups.
     /// Only then does it store its <see cref="RetentionPeriod"/> in Redis.
     /// </summary>
     public bool IsOwned

@@ -47,7 +47,7 @@ internal sealed class EventTypes
     /// <summary>Returns the description of a type or, in a class hierarchy, that of its root class.</summary>
     public EventType Of(Type type) => _types.TryGetValue(type, out var known) ? known : Add(type);
 
-    /// <summary>Returns the name of a type's events. Unlike <see cref="Of"/>, it adds no stream to this instance.</summary>
+    /// <summary>Returns the event name of a type. Unlike <see cref="Of"/>, it adds no stream to this instance.</summary>
     public string NameOf(Type type) => TypeName.Of(type, _configured.GetValueOrDefault(type)?.Name);
 
     /// <summary>Returns the name of a type that a group skips. A derived type has no name of its own.</summary>

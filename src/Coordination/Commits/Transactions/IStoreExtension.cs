@@ -1,6 +1,6 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>Creates an extension together with its store, so that an invalid declaration stops the start of the host.</summary>
+/// <summary>Creates an extension together with its store, so that an invalid declaration makes startup fail.</summary>
 internal delegate IStoreExtension StoreExtensionFactory(RedisStore store);
 
 /// <summary>A part of a store that another of our packages adds. Its extension methods find it through the transaction.</summary>

@@ -9,7 +9,7 @@ local operation, argument = ARGV[2], ARGV[3]
 if operation == 'create' then
   if info then return 0 end
   redis.call('XGROUP', 'CREATE', stream, group, argument, 'MKSTREAM')
-  -- Without the time, a new group would seem to have ignored the old entries since they were added.
+  -- A group's silence counts from 'seen'. Without it, old entries would make a new group look forgotten.
   redis.call('HSET', state, 'managed', 1, 'seen', now)
   read_count.start(argument)
   clear_queue()
