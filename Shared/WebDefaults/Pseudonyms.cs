@@ -20,7 +20,7 @@ public sealed class Pseudonyms(IOptions<PseudonymOptions> options)
 {
     private readonly byte[] _key = Encoding.UTF8.GetBytes(options.Value.Secret);
 
-    /// <summary>Returns a keyed hash with 24 hexadecimal digits, which is the same in all instances of this service.</summary>
+    /// <summary>Returns a keyed hash with 24 hexadecimal digits. All instances of this service return the same hash.</summary>
     public string Of(string text)
     {
         var hash = HMACSHA256.HashData(_key, Encoding.UTF8.GetBytes(text));

@@ -214,7 +214,7 @@ internal sealed class KeyClaim(
         // The first commit may not be durable yet. This transaction only reads, but waits for the same servers.
         var transaction = new RedisTransactionOptions { Durability = seen.Durability };
         var durable = await store.RunSystemAsync(ReadAsync, transaction, cancellationToken).ConfigureAwait(false);
-        if (requested is not null)
+        if (requested is not null && requested != seen.Durability)
         {
             durable = await store.RunSystemAsync(ReadAsync, new() { Durability = requested }, cancellationToken).ConfigureAwait(false);
         }

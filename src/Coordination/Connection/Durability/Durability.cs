@@ -99,7 +99,7 @@ public sealed class NotDurableException : CoordinationException
     /// </summary>
     internal bool FollowsLostReply { get; set; }
 
-    /// <summary>Gets a value indicating whether the write is known to be the caller's actual work, unlike a lease or a read.</summary>
+    /// <summary>Gets a value indicating whether the caller's transaction has changed data. It is false for a lease or a read.</summary>
     internal bool IsMainChange { get; private set; }
 
     // The commits of one batch share an exception.
