@@ -1,3 +1,4 @@
+using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
@@ -34,6 +35,33 @@ public sealed class AgentHealthTests : OwnRegionsTests
 
         await UntilAsync(ready, HealthStatus.Healthy, "is waiting");
         await UntilAsync(locked, HealthStatus.Degraded, "no server in the region responds");
+    }
+
+    [Fact]
+    public async Task Agent_reports_no_problem_if_the_primary_is_demoted_while_its_permit_is_renewed()
+    {
+        var primary = First(A);
+        await Regions.StartAgentAsync(A, options =>
+        {
+            // The paused renewal must not time out.
+            options.NodeTimeout = TimeSpan.FromSeconds(10);
+            options.LeaseTtl = TimeSpan.FromSeconds(20);
+        });
+        await UntilAsync(async () => Assert.NotNull(await ReadAsync("GET", WritePermit.Key)), "the primary has a permit");
+
+        // A planned switch also pauses the primary, and then makes it a replica.
+        await primary.ExecuteAsync(default, "CLIENT", "PAUSE", "60000", "WRITE");
+        await UntilAsync(async () => Assert.Matches("flags=b .*cmd=eval ", await ReadAsync("CLIENT", "LIST")), "a renewal waits");
+        await primary.ExecuteAsync(default, "REPLICAOF", "127.0.0.1", "0");
+        await primary.ExecuteAsync(default, "CLIENT", "UNPAUSE");
+        await UntilAsync(async () => Assert.Matches("READONLY", await ReadAsync("INFO", "errorstats")), "the renewal is rejected");
+        var stamp = await ReadAsync("GET", WritePermit.LastKey);
+        await primary.ExecuteAsync(default, "REPLICAOF", "NO", "ONE");
+        await UntilAsync(async () => Assert.NotEqual(stamp, await ReadAsync("GET", WritePermit.LastKey)), "a later check has run");
+
+        Assert.DoesNotContain(Regions.Log, line => line.Contains("READONLY", StringComparison.Ordinal));
+
+        async Task<string?> ReadAsync(params string[] command) => (string?)await primary.ExecuteAsync(default, command);
     }
 
     internal static Task UntilAsync(RegionAgent agent, HealthStatus status, string text)
