@@ -1,4 +1,3 @@
-using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
