@@ -87,6 +87,7 @@ internal sealed class KeyClaim(
         CancellationToken cancellationToken)
     {
         StoredRequest? stored = null;
+        transaction ??= new() { Durability = requested };
         var own = await store.RunFinalAsync(work, RunAsync, transaction, cancellationToken).ConfigureAwait(false);
         if (own is not null)
         {

@@ -40,6 +40,7 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
         });
         endpoints.MapPost("/credit", CreditAsync);
         endpoints.MapPost("/refuse", RefuseAsync);
+        endpoints.MapPost("/refuse-then-freeze", RefuseThenFreeze);
         endpoints.MapPost("/without-commit", FreezeReplicaAsync);
         endpoints.MapPost("/lease", LeaseAsync);
         endpoints.MapPost("/repeatable", WriteRepeatablyAsync);
@@ -117,6 +118,10 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
         Assert.Equal(TooFewServers, await PostAsync("/refuse", "1", asksForReplica: true));
     }
 
+    [Fact]
+    public async Task Refusal_is_stored_with_the_requested_level()
+        => Assert.Equal(TooFewServers, await PostAsync("/refuse-then-freeze", "1", asksForReplica: true));
+
     [Theory]
     [InlineData("1")]
     [InlineData(null)]
@@ -161,6 +166,13 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
     {
         _runs++;
         await _beforeCommit();
+        return Results.Problem("Sold out.", statusCode: StatusCodes.Status409Conflict);
+    }
+
+    private IResult RefuseThenFreeze(HttpResponse response)
+    {
+        // This callback runs just before the response is stored.
+        response.OnStarting(FreezeReplicaAsync);
         return Results.Problem("Sold out.", statusCode: StatusCodes.Status409Conflict);
     }
 
