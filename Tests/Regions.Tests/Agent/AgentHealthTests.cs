@@ -39,28 +39,33 @@ public sealed class AgentHealthTests : OwnRegionsTests
     [Fact]
     public async Task Agent_reports_no_problem_if_the_primary_is_demoted_while_its_permit_is_renewed()
     {
-        var primary = First(A);
-        await Regions.StartAgentAsync(A, options =>
-        {
-            // The paused renewal must not time out.
-            options.NodeTimeout = TimeSpan.FromSeconds(10);
-            options.LeaseTtl = TimeSpan.FromSeconds(20);
-        });
-        await UntilAsync(async () => Assert.NotNull(await ReadAsync("GET", WritePermit.Key)), "the primary has a permit");
+        await StartPatientAgentAsync();
 
-        // A planned switch also pauses the primary, and then makes it a replica.
-        await primary.ExecuteAsync(default, "CLIENT", "PAUSE", "60000", "WRITE");
-        await UntilAsync(async () => Assert.Matches("flags=b .*cmd=eval ", await ReadAsync("CLIENT", "LIST")), "a renewal waits");
-        await primary.ExecuteAsync(default, "REPLICAOF", "127.0.0.1", "0");
-        await primary.ExecuteAsync(default, "CLIENT", "UNPAUSE");
-        await UntilAsync(async () => Assert.Matches("READONLY", await ReadAsync("INFO", "errorstats")), "the renewal is rejected");
-        var stamp = await ReadAsync("GET", WritePermit.LastKey);
-        await primary.ExecuteAsync(default, "REPLICAOF", "NO", "ONE");
-        await UntilAsync(async () => Assert.NotEqual(stamp, await ReadAsync("GET", WritePermit.LastKey)), "a later check has run");
+        await RunOnPrimaryAsync("CLIENT", "PAUSE", "60000", "WRITE");
+        await DemoteDuringRenewalAsync();
+        var stamp = await RunOnPrimaryAsync("GET", WritePermit.LastKey);
+        await RunOnPrimaryAsync("REPLICAOF", "NO", "ONE");
+        await UntilAsync(async () => Assert.NotEqual(stamp, await RunOnPrimaryAsync("GET", WritePermit.LastKey)), "a later check has run");
 
-        Assert.DoesNotContain(Regions.Log, line => line.Contains("READONLY", StringComparison.Ordinal));
+        Assert.False(HasLoggedRejection());
+    }
 
-        async Task<string?> ReadAsync(params string[] command) => (string?)await primary.ExecuteAsync(default, command);
+    [Fact]
+    public async Task Agent_reports_a_problem_if_the_primary_is_demoted_in_each_check()
+    {
+        await StartPatientAgentAsync();
+        await RunOnPrimaryAsync("CLIENT", "PAUSE", "60000", "WRITE");
+
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                await DemoteDuringRenewalAsync();
+                await RunOnPrimaryAsync("CLIENT", "PAUSE", "60000", "WRITE");
+                await RunOnPrimaryAsync("REPLICAOF", "NO", "ONE");
+                return HasLoggedRejection();
+            },
+            "the agent reports the rejection",
+            TwoRegions.Bound);
     }
 
     internal static Task UntilAsync(RegionAgent agent, HealthStatus status, string text)
@@ -72,4 +77,29 @@ public sealed class AgentHealthTests : OwnRegionsTests
                 Assert.Equal(status, result.Status);
             },
             $"the agent is {status}", TwoRegions.Bound);
+
+    private async Task StartPatientAgentAsync()
+    {
+        await Regions.StartAgentAsync(A, options =>
+        {
+            // The tests pause the primary, and the agent's commands must not time out meanwhile.
+            options.NodeTimeout = TimeSpan.FromSeconds(10);
+            options.LeaseTtl = TimeSpan.FromSeconds(20);
+        });
+        await UntilAsync(async () => Assert.NotNull(await RunOnPrimaryAsync("GET", WritePermit.Key)), "the primary has a permit");
+    }
+
+    /// <summary>Makes the paused primary a replica while the agent waits for it, as a planned switch does.</summary>
+    private async Task DemoteDuringRenewalAsync()
+    {
+        await UntilAsync(async () => Assert.Matches("flags=b .*cmd=eval ", await RunOnPrimaryAsync("CLIENT", "LIST")), "a renewal waits");
+        await RunOnPrimaryAsync("CONFIG", "RESETSTAT");
+        await RunOnPrimaryAsync("REPLICAOF", "127.0.0.1", "0");
+        await RunOnPrimaryAsync("CLIENT", "UNPAUSE");
+        await UntilAsync(async () => Assert.Matches("READONLY", await RunOnPrimaryAsync("INFO", "errorstats")), "the renewal is rejected");
+    }
+
+    private async Task<string?> RunOnPrimaryAsync(params string[] command) => (string?)await First(A).ExecuteAsync(default, command);
+
+    private bool HasLoggedRejection() => Regions.Log.Any(line => line.Contains("READONLY", StringComparison.Ordinal));
 }

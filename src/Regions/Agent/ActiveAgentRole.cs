@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using StackExchange.Redis;
 
 namespace AspireRedis.Regions;
 
@@ -111,16 +110,7 @@ internal sealed class ActiveAgentRole(AgentContext agent, AgentRole? previous) :
         // A promotion that was abandoned may have ended the epoch.
         var lease = await RenewAsync(record, primary.Stamp, cancellationToken).ConfigureAwait(false)
             ?? await AcquireAsync(record, primary.Stamp, cancellationToken).ConfigureAwait(false);
-        try
-        {
-            await Agent.Operator.Permits.GrantAsync(primary, lease, cancellationToken).ConfigureAwait(false);
-        }
-        catch (RedisServerException e) when (e.Kind == RedisErrorKind.ReadOnly)
-        {
-            // A switch has made the server a replica during this check. The next check finds the new primary.
-            return;
-        }
-
+        await Agent.Operator.Permits.GrantAsync(primary, lease, cancellationToken).ConfigureAwait(false);
         if (primary.HandOver?.Epoch == lease.Epoch)
         {
             // During a planned switch, the Sentinels must not monitor the primary.

@@ -194,6 +194,11 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
                     _wasRejected = false;
                     Report(null);
                 }
+                catch (RedisServerException e) when (e.Kind == RedisErrorKind.ReadOnly && !_wasRejected)
+                {
+                    // A planned switch or a failover can demote the primary during one check, but not during the next one too.
+                    _wasRejected = true;
+                }
                 catch (Exception e) when (!stopping.IsCancellationRequested)
                 {
                     // The next attempt may succeed, so the agent continues as long as it reaches the servers.
