@@ -1,4 +1,7 @@
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
+using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
@@ -91,11 +94,7 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
     public async Task Lost_group_is_created_again_at_the_oldest_event()
     {
         await using var servers = await OwnServers.StartAsync();
-        await using var publisher = await TestHost.StartAsync(servers.ConnectionString, redis =>
-        {
-            Require(redis);
-            redis.Services.AddSingleton<TimeProvider>(_clock);
-        });
+        await using var publisher = await StartWithStoppedClockAsync(servers.ConnectionString);
         await UntilGroupExistsAsync(publisher);
         await publisher.Events.PublishAsync(new Credited("ann"));
 
@@ -103,6 +102,43 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
 
         await AdvanceUntilGroupExistsAsync(publisher);
         Assert.True(await DescribeAsync(publisher) is { Lag: 1, LostEntries: 0 });
+    }
+
+    [Fact]
+    public async Task Group_that_a_failover_has_lost_is_created_before_the_next_round_of_trimming()
+    {
+        await using var servers = await OwnServers.StartAsync(new());
+        var replicas = servers.Redis.Topology.Replicas.Select(replica => servers.Redis[replica]).ToList();
+        replicas.ForEach(replica => replica.Freeze());
+        await servers.Server.ExecuteAsync(default, "CLIENT", "KILL", "TYPE", "replica");
+        await using var publisher = await StartWithStoppedClockAsync(servers.ConnectionString);
+        await UntilGroupExistsAsync(publisher);
+
+        servers.Server.Kill();
+        replicas.ForEach(replica => replica.Thaw());
+        await servers.Redis.WaitForPrimaryOtherThanAsync(servers.Redis.Topology.Primary);
+
+        await UntilGroupExistsAsync(publisher);
+    }
+
+    [Fact]
+    public async Task Group_that_the_failover_of_a_shard_has_lost_is_created_before_the_next_round_of_trimming()
+    {
+        await using var own = await LocalCluster.StartAsync(RedisClusterTopology.Create(ClusterFixture.QuickOptions));
+        var slot = KeySlot.Of(Key);
+        var primary = await own.PrimaryOfAsync(slot);
+        var shard = own.Topology.Nodes.Where(node => RedisClusterTopology.ShardOf(node) == RedisClusterTopology.ShardOf(primary));
+        var replicas = shard.Where(node => node != primary).Select(node => own[node]).ToList();
+        replicas.ForEach(replica => replica.Freeze());
+        await own[primary].ExecuteAsync(default, "CLIENT", "KILL", "TYPE", "replica");
+        await using var publisher = await StartWithStoppedClockAsync(own.ConnectionString);
+        await UntilGroupExistsAsync(publisher);
+
+        own[primary].Kill();
+        replicas.ForEach(replica => replica.Thaw());
+        await own.WaitForPrimaryOtherThanAsync(slot, primary);
+
+        await UntilGroupExistsAsync(publisher);
     }
 
     private static void Require(RedisCoordinationBuilder redis)
@@ -118,6 +154,12 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
         var warnings = host.Log.Lines.Where(line => line.Level >= LogLevel.Warning && line.Category == typeof(StreamMaintenance).FullName);
         return [.. warnings.Select(line => line.Text)];
     }
+
+    private Task<TestHost> StartWithStoppedClockAsync(string connectionString) => TestHost.StartAsync(connectionString, redis =>
+    {
+        Require(redis);
+        redis.Services.AddSingleton<TimeProvider>(_clock);
+    });
 
     private Task AdvanceUntilGroupExistsAsync(TestHost host) => Eventually.HoldsAsync(
         async () =>

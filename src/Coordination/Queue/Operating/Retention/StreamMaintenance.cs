@@ -47,7 +47,7 @@ internal sealed class StreamMaintenance(
             Forget(part, statuses);
         }
 
-        Task StoreAsync() => StoreAtFirstPublishAsync(stoppingToken);
+        Task StoreAsync() => KeepSettingsStoredAsync(stoppingToken);
 
         Task SampleAllAsync() => ForEachStreamAsync(SampleAsync, stoppingToken);
 
@@ -64,19 +64,25 @@ internal sealed class StreamMaintenance(
         }
     }
 
-    private async Task StoreAtFirstPublishAsync(CancellationToken stopping)
+    private async Task KeepSettingsStoredAsync(CancellationToken stopping)
     {
         while (true)
         {
             var published = events.FirstPublish.Next;
             await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+            var failovers = deployment.Primaries.Select(primary => primary.Route?.Changed).OfType<Task>().ToList();
             foreach (var stream in events.Streams.Where(stream => stream.IsOwned).Where(_stored.Add))
             {
                 // If this fails, the next round of trimming repeats it.
                 await TryAsync(() => StoreSettingsAsync(stream, stopping), stream.Name, stopping).ConfigureAwait(false);
             }
 
-            await published.WaitAsync(stopping).ConfigureAwait(false);
+            var first = await Task.WhenAny([.. failovers, published]).WaitAsync(stopping).ConfigureAwait(false);
+            if (first != published)
+            {
+                // The new primary may lack the settings, and another service could then trim too much.
+                _stored.Clear();
+            }
         }
     }
 
@@ -160,7 +166,7 @@ internal sealed class StreamMaintenance(
     {
         if (stream.IsOwned)
         {
-            // A failover or a restore may have lost the period or a required group.
+            // A restart or a restore may have lost the period or a required group.
             await StoreSettingsAsync(stream, stopping).ConfigureAwait(false);
         }
 
