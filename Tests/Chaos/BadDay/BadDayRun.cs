@@ -19,7 +19,11 @@ namespace AspireRedis.Chaos.BadDay;
 /// <remarks>The shop has its own settings, except for the limits of one stranger, because all customers have the same address.</remarks>
 internal sealed class BadDayRun(LocalRedis redis, LocalShop shop, MailServer mail, SoakOptions options, CancellationToken stopping)
 {
-    private const int MaxMegabytes = 160;
+    // The sizes that the docs give for the replication backlog, a paid order in its first hour, and an email that waits for a retry.
+    private const long BacklogBytes = 64 << 20;
+    private const long OrderBytes = 3_300;
+    private const long WaitingEmailBytes = 800;
+
     private const int MaxRefusalsPerCustomer = 3;
 
     private static readonly TimeSpan s_sample = TimeSpan.FromSeconds(10);
@@ -40,7 +44,7 @@ internal sealed class BadDayRun(LocalRedis redis, LocalShop shop, MailServer mai
     /// <returns>true if the day has done no harm.</returns>
     public static async Task<bool> RunAsync(string directory, SoakOptions options, CancellationToken stopping)
     {
-        var topology = new RedisTopologyOptions { ServerSettings = [$"maxmemory {MaxMegabytes}mb"] }.ForShop();
+        var topology = new RedisTopologyOptions().ForShop();
         await using var redis = await LocalRedis.StartAsync(RedisTopology.Create(topology), Path.Combine(directory, "redis"), stopping);
         await using var shop = new LocalShop(redis.ConnectionString, new()
         {
@@ -234,9 +238,14 @@ internal sealed class BadDayRun(LocalRedis redis, LocalShop shop, MailServer mai
 
         var info = NodeFields.OfInfo((string)(await AskAsync("INFO", "everything"))!);
         Require(info.Find("errorstat_OOM") is null, "Redis was full.");
+
+        // A faster machine takes more orders, so the limit depends on their number.
+        var limit = BacklogBytes + (seen.Orders.Count * (OrderBytes + WaitingEmailBytes));
+        var peak = info.Number("used_memory_peak");
+        Require(peak <= limit, "Redis has used more memory than the docs specify.");
         Console.WriteLine(
             $"After {watch.Elapsed.TotalSeconds:0} s, {seen.Orders.Count} orders have ended, and {seen.Mails.Count} emails have arrived. "
-            + $"Redis has used at most {info.Number("used_memory_peak") >> 20} of {MaxMegabytes} MB.");
+            + $"Redis has used at most {peak >> 20} of {limit >> 20} MB.");
     }
 
     /// <summary>Returns the median time of the requests in the coming period, in milliseconds. A failed one counts as endless.</summary>
