@@ -38,6 +38,7 @@ public sealed class DivergedPrimaryTests
         await using var client = new TestClient(
             new RedisDeployment(() => current.Client.Connection, () => current.Options), TimeProvider.System);
         var (lost, ended) = (NewGate(), NewGate());
+        var lostToken = CancellationToken.None;
         var options = new ConsumerGroupOptions
         {
             Group = "g",
@@ -45,8 +46,13 @@ public sealed class DivergedPrimaryTests
             MaxDeliveries = ending == Ending.DeadLetter ? 1 : 10,
             RetryDelay = TimeSpan.FromMilliseconds(50),
         };
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic(stream), options, async (message, _) =>
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic(stream), options, async (message, token) =>
         {
+            if (message.Value.Number == 2)
+            {
+                lostToken = token;
+            }
+
             await (message.Value.Number switch { 2 => lost.Task, 3 => ended.Task, _ => Task.CompletedTask });
             if (message.Value.Number == 2 && ending != Ending.Handled)
             {
@@ -70,6 +76,9 @@ public sealed class DivergedPrimaryTests
             await after.AppendNumbersAsync(stream, 4, 1);
             await Eventually.TrueAsync(() => group.Received.Numbers().Contains(4), "the consumer reads from the new primary");
             await Eventually.TrueAsync(() => group.Received.Numbers().Contains(3), "the new primary's event is delivered");
+
+            // Only a heartbeat tells the consumer about the loss, and another call can deliver the new events before it.
+            await Eventually.TrueAsync(() => lostToken.IsCancellationRequested, "the lost event's handler is cancelled");
             lost.SetResult();
             await Eventually.TrueAsync(() => measured.Sum("redis.stream.handled", "cancelled") == 1, "the lost event's handler has returned");
             await Eventually.TrueAsync(async () => await after.Database.PendingAsync(stream, "g") == 1,

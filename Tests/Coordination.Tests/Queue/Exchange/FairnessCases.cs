@@ -129,7 +129,12 @@ public abstract class FairnessCases : TestHosts
     [Fact]
     public async Task RetryLaterException_can_pause_one_tenant_until_it_is_resumed()
     {
-        OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(s_long, RetryScope.FairnessKey) : Task.CompletedTask;
+        OnEvent = (credited, _, _) =>
+        {
+            // Bob's handlers may run before this check, so it counts only Ann's deliveries.
+            var isFirstOfAnn = credited.AccountId == "ann" && CountOf("ann") == 1;
+            return isFirstOfAnn ? throw new RetryLaterException(s_long, RetryScope.FairnessKey) : Task.CompletedTask;
+        };
         await StartFairAsync(group => group.MaxKeyConcurrency = 1);
         await PublishAsync("ann", 20);
         await SoonAsync(() => Assert.NotEmpty(Deliveries));
