@@ -28,7 +28,6 @@ internal sealed class StreamMaintenance(
 
     private readonly Dictionary<StreamPart, IReadOnlyList<ConsumerGroupStatus>> _sampled = [];
     private readonly ConcurrentDictionary<StreamPart, List<string>> _problems = [];
-    private readonly HashSet<EventStream> _stored = [];
 
     /// <summary>Gets a message for each group that keeps a stream from being trimmed, because nobody reads it.</summary>
     public IEnumerable<string> Problems => _problems.Values.SelectMany(problems => problems).Distinct();
@@ -70,24 +69,23 @@ internal sealed class StreamMaintenance(
         {
             var published = events.FirstPublish.Next;
             await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-            var failovers = deployment.Primaries.Select(primary => primary.Route?.Changed).OfType<Task>().ToList();
-            foreach (var stream in events.Streams.Where(stream => stream.IsOwned).Where(_stored.Add))
-            {
-                // If this fails, the next round of trimming repeats it.
-                await TryAsync(() => StoreSettingsAsync(stream, stopping), stream.Name, stopping).ConfigureAwait(false);
-            }
 
-            var first = await Task.WhenAny([.. failovers, published]).WaitAsync(stopping).ConfigureAwait(false);
-            if (first != published)
-            {
-                // The new primary may lack the settings, and another service could then trim too much.
-                _stored.Clear();
-            }
+            // A new primary may lack the settings, and another service could then trim too much.
+            var failovers = deployment.Primaries.Select(primary => primary.Route?.Changed).OfType<Task>().ToList();
+
+            // If this fails, the next round of trimming repeats it.
+            await ForEachStreamAsync(StoreSettingsAsync, stopping).ConfigureAwait(false);
+            await Task.WhenAny([.. failovers, published]).WaitAsync(stopping).ConfigureAwait(false);
         }
     }
 
     private async Task StoreSettingsAsync(EventStream stream, CancellationToken stopping)
     {
+        if (!stream.IsOwned)
+        {
+            return;
+        }
+
         // The groups come first, because any service may trim the stream once it has a retention period.
         foreach (var group in stream.RequiredGroups)
         {
@@ -164,11 +162,8 @@ internal sealed class StreamMaintenance(
 
     private async Task TrimAsync(EventStream stream, CancellationToken stopping)
     {
-        if (stream.IsOwned)
-        {
-            // A restart or a restore may have lost the period or a required group.
-            await StoreSettingsAsync(stream, stopping).ConfigureAwait(false);
-        }
+        // A restart or a restore may have lost the period or a required group.
+        await StoreSettingsAsync(stream, stopping).ConfigureAwait(false);
 
         var isUsed = stream.IsOwned || stream.IsHandled;
         if (isUsed && await retention.ReadAsync(stream, stopping).ConfigureAwait(false) is { } period)
