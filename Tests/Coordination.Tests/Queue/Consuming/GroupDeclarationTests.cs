@@ -10,6 +10,7 @@ public sealed class GroupDeclarationTests(RedisFixture redis) : IClassFixture<Re
     [Theory]
     [InlineData("")]
     [InlineData(null)]
+    [InlineData("two\nlines")]
     public async Task Required_group_needs_a_name(string? name)
     {
         var error = await Assert.ThrowsAsync<InvalidOperationException>(

@@ -1,9 +1,12 @@
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Hosting.Internal;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Time.Testing;
 
@@ -15,6 +18,7 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
     private const string Stream = "events:credited";
     private const string Key = $"{Stream}:{{default}}";
     private const string Group = "mailers";
+    private const int OldEntries = 300;
 
     private readonly FakeTimeProvider _clock = new(DateTimeOffset.UtcNow);
 
@@ -43,11 +47,52 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
         await using var servers = await OwnServers.StartAsync();
         var rules = new RedisAccessRules("shop").Publishes(Stream);
         var user = await servers.Redis.AddUserAsync(rules, word => word == "+xgroup|create" ? "+ping" : word);
+        var connectionString = $"{servers.ConnectionString},{user}";
 
-        await using var publisher = await TestHost.StartAsync($"{servers.ConnectionString},{user}", Require);
-
+        await using var publisher = await TestHost.StartAsync(connectionString, Require);
         await Eventually.TrueAsync(() => FailuresOf(publisher).Count >= 2, "both the setup and the first trimming have failed");
-        Assert.False(await publisher.Database.KeyExistsAsync(StreamKeys.RetentionOf(Stream)));
+        await AddOldEntriesAsync(servers);
+        await RunOtherPublisherAsync(servers, connectionString);
+
+        Assert.Equal(OldEntries, (long?)await servers.Server.ExecuteAsync(default, "XLEN", Key));
+    }
+
+    [Fact]
+    public async Task Other_service_creates_a_lost_group_instead_of_removing_its_events()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        await using (var publisher = await TestHost.StartAsync(servers.ConnectionString, Require))
+        {
+            await UntilGroupExistsAsync(publisher);
+        }
+
+        await servers.Server.ExecuteAsync(default, "XGROUP", "DESTROY", Key, Group);
+        await AddOldEntriesAsync(servers);
+        await RunOtherPublisherAsync(servers, servers.ConnectionString);
+
+        await using var observer = await TestHost.StartAsync(servers.ConnectionString);
+        Assert.Equal(OldEntries, await observer.Database.StreamLengthAsync(Key));
+        var group = Assert.Single(await observer.Database.StreamGroupInfoAsync(Key));
+        Assert.Equal((Group, "0-0"), (group.Name, group.LastDeliveredId));
+    }
+
+    [Fact]
+    public async Task Deleted_group_stays_deleted_after_the_publisher_has_removed_its_name()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        await using (var publisher = await TestHost.StartAsync(servers.ConnectionString, Require))
+        {
+            await UntilGroupExistsAsync(publisher);
+        }
+
+        await servers.Server.ExecuteAsync(default, "XGROUP", "DESTROY", Key, Group);
+        await AddOldEntriesAsync(servers);
+        await using var nextVersion = await TestHost.StartAsync(
+            servers.ConnectionString,
+            redis => redis.ConfigureEvent<Credited>(events => events.RetentionPeriod = TimeSpan.FromHours(1)));
+
+        await Eventually.TrueAsync(async () => await nextVersion.Database.StreamLengthAsync(Key) == 0, "the stream is trimmed");
+        Assert.Empty(await nextVersion.Database.StreamGroupInfoAsync(Key));
     }
 
     [Fact]
@@ -105,6 +150,19 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
     }
 
     [Fact]
+    public async Task Group_that_a_restart_has_lost_is_created_before_the_next_round_of_trimming()
+    {
+        await using var servers = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
+        await using var publisher = await StartWithStoppedClockAsync(servers.ConnectionString);
+        await UntilGroupExistsAsync(publisher);
+
+        await servers.Server.StopAsync();
+        await servers.Server.StartAsync();
+
+        await UntilGroupExistsAsync(publisher);
+    }
+
+    [Fact]
     public async Task Group_that_a_failover_has_lost_is_created_before_the_next_round_of_trimming()
     {
         await using var servers = await OwnServers.StartAsync(new());
@@ -143,6 +201,32 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
 
     private static void Require(RedisCoordinationBuilder redis)
         => redis.ConfigureEvent<Credited>(events => events.RequiredGroups.Add(Group));
+
+    private static async Task AddOldEntriesAsync(OwnServers servers)
+    {
+        const string Script = "for id = 1, ARGV[1] do redis.call('XADD', KEYS[1], id, 'data', '{}') end";
+        await servers.Server.ExecuteAsync(default, "EVAL", Script, "1", Key, $"{OldEntries}");
+    }
+
+    /// <summary>Runs a service that requires no group, until it has tried to trim the stream.</summary>
+    private static async Task RunOtherPublisherAsync(OwnServers servers, string connectionString)
+    {
+        await servers.Server.ExecuteAsync(default, "CONFIG", "RESETSTAT");
+        await using var other = await TestHost.StartAsync(connectionString, redis =>
+        {
+            redis.Services.AddSingleton<IHostEnvironment>(new HostingEnvironment { ApplicationName = "refunds" });
+            redis.Services.AddSingleton<TimeProvider>(new FakeTimeProvider(DateTimeOffset.UtcNow));
+            redis.ConfigureEvent<Credited>(events => events.RetentionPeriod = TimeSpan.FromHours(1));
+        });
+
+        // With a stopped clock, only the trimming reads the groups.
+        await Eventually.HoldsAsync(
+            async () => Assert.Contains(
+                "cmdstat_xinfo|groups",
+                (string?)await servers.Server.ExecuteAsync(default, "INFO", "commandstats"),
+                StringComparison.Ordinal),
+            "the service has tried to trim the stream");
+    }
 
     private static Task<ConsumerGroupStatus?> DescribeAsync(TestHost host) => host.Get<IConsumerGroups>().DescribeAsync(Stream, Group);
 

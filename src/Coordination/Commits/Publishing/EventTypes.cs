@@ -226,9 +226,9 @@ internal sealed class EventTypes
                 $"All event types in the stream '{name}' need the same Partitions and UseNameAsKey, but {type} differs.");
         }
 
-        if (options.RequiredGroups.Any(string.IsNullOrWhiteSpace))
+        if (options.RequiredGroups.Any(group => string.IsNullOrWhiteSpace(group) || group.Contains('\n')))
         {
-            throw new InvalidOperationException($"The RequiredGroups of {type} contain an empty name.");
+            throw new InvalidOperationException($"The RequiredGroups of {type} contain an empty name or a line break.");
         }
 
         stream.RequiredGroups.AddRange(options.RequiredGroups);

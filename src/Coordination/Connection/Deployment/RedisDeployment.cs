@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -106,6 +107,8 @@ public sealed class RedisDeployment : IAsyncDisposable
 
     /// <summary>Gets the topology that the options have selected. It owns the connections.</summary>
     internal DeploymentTopology Topology { get; }
+
+    internal ChangeSignal Reconnected { get; } = new();
 
     /// <summary>
     /// Gets a task that completes after the first connection attempt or, for a cluster, when all shards are connected

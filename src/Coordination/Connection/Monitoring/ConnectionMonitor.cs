@@ -93,6 +93,7 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
             _node = deployment.Topology.Any.Address;
             logger.LogInformation("The {ConnectionType} connection to {Node} is restored.", e.ConnectionType, NodeOf(e));
             connected.TrySetResult();
+            deployment.Reconnected.Raise();
         };
         if (connection.IsConnected)
         {

@@ -68,14 +68,15 @@ internal sealed class StreamMaintenance(
         while (true)
         {
             var published = events.FirstPublish.Next;
+            var reconnected = deployment.Reconnected.Next;
             await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
 
-            // A new primary may lack the settings, and another service could then trim too much.
+            // A new or restarted primary may lack the settings, and another service could then trim too much.
             var failovers = deployment.Primaries.Select(primary => primary.Route?.Changed).OfType<Task>().ToList();
 
             // If this fails, the next round of trimming repeats it.
             await ForEachStreamAsync(StoreSettingsAsync, stopping).ConfigureAwait(false);
-            await Task.WhenAny([.. failovers, published]).WaitAsync(stopping).ConfigureAwait(false);
+            await Task.WhenAny([.. failovers, reconnected, published]).WaitAsync(stopping).ConfigureAwait(false);
         }
     }
 
@@ -86,17 +87,21 @@ internal sealed class StreamMaintenance(
             return;
         }
 
-        // The groups come first, because any service may trim the stream once it has a retention period.
-        foreach (var group in stream.RequiredGroups)
-        {
-            await groups.CreateAsync(stream.Name, group, StartPosition.Beginning, stopping).ConfigureAwait(false);
-        }
-
         await retention.StoreAsync(stream, stopping).ConfigureAwait(false);
+        await CreateGroupsAsync(stream, stream.RequiredGroups, stopping).ConfigureAwait(false);
         if (!stream.IsHandled)
         {
             // Otherwise, the first event would need the shard of this key, which may be down by then.
             await stream.Layout.EnsureAsync(deployment, store: true, stopping).ConfigureAwait(false);
+        }
+    }
+
+    private async Task CreateGroupsAsync(EventStream stream, IEnumerable<string> names, CancellationToken stopping)
+    {
+        foreach (var name in names)
+        {
+            await TryAsync(() => groups.CreateAsync(stream.Name, name, StartPosition.Beginning, stopping), stream.Name, stopping)
+                .ConfigureAwait(false);
         }
     }
 
@@ -122,8 +127,8 @@ internal sealed class StreamMaintenance(
         // The health should recover soon after an operator has deleted the group.
         if (_problems.GetValueOrDefault(part) is { Count: > 0 })
         {
-            var period = await retention.ReadAsync(stream, stopping).ConfigureAwait(false);
-            await FindForgottenGroupsAsync(stream, part, period ?? TimeSpan.MaxValue, stopping).ConfigureAwait(false);
+            var rules = await retention.ReadAsync(stream, stopping).ConfigureAwait(false);
+            await FindForgottenGroupsAsync(stream, part, rules?.Period ?? TimeSpan.MaxValue, stopping).ConfigureAwait(false);
         }
 
         if (!stream.IsOwned && !stream.IsHandled)
@@ -166,11 +171,13 @@ internal sealed class StreamMaintenance(
         await StoreSettingsAsync(stream, stopping).ConfigureAwait(false);
 
         var isUsed = stream.IsOwned || stream.IsHandled;
-        if (isUsed && await retention.ReadAsync(stream, stopping).ConfigureAwait(false) is { } period)
+        if (isUsed && await retention.ReadAsync(stream, stopping).ConfigureAwait(false) is { } rules)
         {
+            // A group that stays missing would prevent trimming, and no health check would report it.
+            await CreateGroupsAsync(stream, rules.RequiredGroups.Except(stream.RequiredGroups), stopping).ConfigureAwait(false);
             foreach (var part in stream.Parts)
             {
-                await TryAsync(() => TrimAsync(stream, part, period, stopping), part.Key, stopping).ConfigureAwait(false);
+                await TryAsync(() => TrimAsync(stream, part, rules, stopping), part.Key, stopping).ConfigureAwait(false);
             }
         }
 
@@ -180,7 +187,7 @@ internal sealed class StreamMaintenance(
         }
     }
 
-    private async Task TrimAsync(EventStream stream, StreamPart part, TimeSpan period, CancellationToken stopping)
+    private async Task TrimAsync(EventStream stream, StreamPart part, StoredRetention.Rules rules, CancellationToken stopping)
     {
         if (await IsErasingAsync(part, stopping).ConfigureAwait(false))
         {
@@ -189,16 +196,16 @@ internal sealed class StreamMaintenance(
 
         // At the first start of a service, this can run before its groups exist.
         var required = ownGroups.Where(own => own.Stream == stream.Name).Select(own => own.Group);
-        var trimmer = new StreamTrimmer(deployment) { RequiredGroups = required };
-        var removed = await trimmer.TrimAsync(part.Key, period, stopping).ConfigureAwait(false);
+        var trimmer = new StreamTrimmer(deployment) { RequiredGroups = [.. required, .. stream.RequiredGroups, .. rules.RequiredGroups] };
+        var removed = await trimmer.TrimAsync(part.Key, rules.Period, stopping).ConfigureAwait(false);
         if (removed > 0)
         {
             logger.LogInformation(
                 "Removed {Removed} entries of {Stream} that were handled and older than {RetentionPeriod}.",
-                removed, part.Key, period);
+                removed, part.Key, rules.Period);
         }
 
-        await FindForgottenGroupsAsync(stream, part, period, stopping).ConfigureAwait(false);
+        await FindForgottenGroupsAsync(stream, part, rules.Period, stopping).ConfigureAwait(false);
     }
 
     // Trimming would make a running erasure start its copy of the stream again.
