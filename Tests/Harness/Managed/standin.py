@@ -184,12 +184,18 @@ class StandIn:
                     return arguments[:i] + [b"inner"] + arguments[i + 1:]
         return arguments
 
-    def public_ports(self, data):
-        """The servers announce their own ports. Clients must see the ports of the proxy."""
-        for port in self.nodes:
-            if b"%d" % port in data:
-                data = re.sub(rb"\b%d\b" % port, b"%d" % self.public[port], data)
-        return data
+    def public_ports(self, data, previous):
+        """The servers announce their own ports. Clients must see the ports of the proxy.
+        A port follows its host, in the same element of a reply or in the next one. Any other number is the client's data.
+        """
+        host = HOST.encode()
+        prefix = rb"^:?" if previous == host else re.escape(host) + rb"(?::|,port=|\r\nmaster_port:)"
+
+        def replace(match):
+            port = int(match[2])
+            return b"%s%d" % (match[1], self.public[port]) if port in self.public else match[0]
+
+        return re.sub(rb"(%s)(\d+)" % prefix, replace, data)
 
     async def requests(self, reader, server, client):
         while line := await reader.readline():
@@ -201,15 +207,18 @@ class StandIn:
                 server.write(encode(self.rewrite_request(arguments, client)))
 
     async def replies(self, reader, writer, client):
+        previous = None
         while line := await reader.readline():
             if line[:1] in b"$=" and int(line[1:]) >= 0:
-                body = self.public_ports((await reader.readexactly(int(line[1:]) + 2))[:-2])
+                body = self.public_ports((await reader.readexactly(int(line[1:]) + 2))[:-2], previous)
+                previous = body
                 prefix = b"txt:" if line[:1] == b"=" else b""
                 if self.profile.info and body.startswith(prefix + b"# "):
                     body = prefix + reduce_info(body[len(prefix):].decode(), self.profile.info).encode()
                 line = b"%s%d\r\n%s\r\n" % (line[:1], len(body), body)
             else:
-                line = self.public_ports(line)
+                line = self.public_ports(line, previous)
+                previous = None
             if not client.get("silent"):
                 writer.write(line)
             if self.close_on_write and line.startswith(b"-READONLY"):

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Tool.Doctor;
@@ -52,6 +53,23 @@ public sealed class ManagedServiceTests
     [InlineData("no-streams", "start: This library needs streams, .*unknown command.*")]
     public Task Each_feature_works_on_other_managed_services_or_reports_what_is_missing(string profile, string missing)
         => TryAsync(profile, missing);
+
+    [ProgramFact(RequiredProgram.Python)]
+    public async Task Imitation_does_not_change_data_that_contains_the_port_of_a_server()
+    {
+        await using var redis = await ManagedRedis.StartAsync("plain");
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
+        var ports = Enumerable.Range(PortAllocator.MinPort, PortAllocator.MaxPort - PortAllocator.MinPort + 1).ToArray();
+
+        // The name of a consumer contains a process id, which can equal a port.
+        var names = string.Join(' ', ports.Select(port => $"machine-{port}-consumer"));
+        var database = connection.GetDatabase();
+        var echoedNames = await database.ExecuteAsync("ECHO", names);
+        var echoedNumbers = await database.ScriptEvaluateAsync("return cjson.decode(ARGV[1])", values: [JsonSerializer.Serialize(ports)]);
+
+        Assert.Equal(names, (string?)echoedNames);
+        Assert.Equal(ports, (int[]?)echoedNumbers);
+    }
 
     private static async Task TryAsync(string profile, string missing)
     {
