@@ -51,6 +51,15 @@ public sealed class TestScriptTests
     }
 
     [BashFact]
+    public async Task Project_with_only_long_tests_runs_them()
+    {
+        var (exitCode, lines) = await RunScriptAsync("--project Models.Tests");
+
+        Assert.Equal(0, exitCode);
+        Assert.Contains(lines, line => IsCall(line) && line.Contains("Speed=Long", StringComparison.Ordinal));
+    }
+
+    [BashFact]
     public async Task Unknown_project_is_rejected_with_the_list_of_projects()
     {
         var (exitCode, lines) = await RunScriptAsync("--project Shop");
