@@ -39,15 +39,19 @@ public sealed class UnsuitableServerTests
         // So it loads for at least 30 s, and the host has time to connect again. Then the test ends the delay.
         await admin.Database.ExecuteAsync("CONFIG", "SET", "key-load-delay", 200);
         await admin.Database.ExecuteAsync("CONFIG", "REWRITE");
+        await admin.DisposeAsync();
         await own.Server.StopAsync();
         var starting = own.Server.StartAsync();
         ServerReading? loading = null;
         await Eventually.TrueAsync(async () =>
         {
-            var (node, info) = await host.Get<RedisDeployment>().Primaries[0].InfoAsync("default", CancellationToken.None);
-            loading = new ServerReading(node, NodeFields.OfInfo(info), before: null, DateTimeOffset.UtcNow);
-            return loading.Info.Find("loading") == "1";
-        }, "the server is loading");
+            // The host's connection is of no use here, because the client closes it whenever another command gets the error LOADING.
+            var info = (string)(await own.Server.ExecuteAsync(default, "INFO", "all"))!;
+            loading = new ServerReading(node: null, NodeFields.OfInfo(info), before: null, DateTimeOffset.UtcNow);
+
+            // Of the remaining clients, only the host sends ECHO. It does so when it connects.
+            return loading.Info.Find("loading") == "1" && loading.Info.Find("cmdstat_echo") is not null;
+        }, "the host has connected to the loading server");
         await own.Server.ExecuteAsync(default, "CONFIG", "SET", "key-load-delay", "0");
         await starting;
 
