@@ -61,12 +61,7 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
     public async Task Other_service_creates_a_lost_group_instead_of_removing_its_events()
     {
         await using var servers = await OwnServers.StartAsync();
-        await using (var publisher = await TestHost.StartAsync(servers.ConnectionString, Require))
-        {
-            await UntilGroupExistsAsync(publisher);
-        }
-
-        await servers.Server.ExecuteAsync(default, "XGROUP", "DESTROY", Key, Group);
+        await RequireAndDeleteGroupAsync(servers);
         await AddOldEntriesAsync(servers);
         await RunOtherPublisherAsync(servers, servers.ConnectionString);
 
@@ -80,12 +75,7 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
     public async Task Deleted_group_stays_deleted_after_the_publisher_has_removed_its_name()
     {
         await using var servers = await OwnServers.StartAsync();
-        await using (var publisher = await TestHost.StartAsync(servers.ConnectionString, Require))
-        {
-            await UntilGroupExistsAsync(publisher);
-        }
-
-        await servers.Server.ExecuteAsync(default, "XGROUP", "DESTROY", Key, Group);
+        await RequireAndDeleteGroupAsync(servers);
         await AddOldEntriesAsync(servers);
         await using var nextVersion = await TestHost.StartAsync(
             servers.ConnectionString,
@@ -201,6 +191,17 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
 
     private static void Require(RedisCoordinationBuilder redis)
         => redis.ConfigureEvent<Credited>(events => events.RequiredGroups.Add(Group));
+
+    /// <summary>Runs a publisher that requires the group, stops it, and deletes the group. The group's name stays stored.</summary>
+    private static async Task RequireAndDeleteGroupAsync(OwnServers servers)
+    {
+        await using (var publisher = await TestHost.StartAsync(servers.ConnectionString, Require))
+        {
+            await UntilGroupExistsAsync(publisher);
+        }
+
+        await servers.Server.ExecuteAsync(default, "XGROUP", "DESTROY", Key, Group);
+    }
 
     private static async Task AddOldEntriesAsync(OwnServers servers)
     {
