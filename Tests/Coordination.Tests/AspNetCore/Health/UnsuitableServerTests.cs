@@ -45,11 +45,11 @@ public sealed class UnsuitableServerTests
         ServerReading? loading = null;
         await Eventually.TrueAsync(async () =>
         {
-            // The host's connection is of no use here, because the client closes it whenever another command gets the error LOADING.
+            // INFO needs its own connection, because StackExchange.Redis closes the test host's connection after each LOADING error.
             var info = (string)(await own.Server.ExecuteAsync(default, "INFO", "all"))!;
             loading = new ServerReading(node: null, NodeFields.OfInfo(info), before: null, DateTimeOffset.UtcNow);
 
-            // Of the remaining clients, only the host sends ECHO. It does so when it connects.
+            // The test host sends ECHO when it connects, and no other running client sends that command.
             return loading.Info.Find("loading") == "1" && loading.Info.Find("cmdstat_echo") is not null;
         }, "the host has connected to the loading server");
         await own.Server.ExecuteAsync(default, "CONFIG", "SET", "key-load-delay", "0");

@@ -192,7 +192,7 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
     private static void Require(RedisCoordinationBuilder redis)
         => redis.ConfigureEvent<Credited>(events => events.RequiredGroups.Add(Group));
 
-    /// <summary>Runs a publisher that requires the group, stops it, and deletes the group. The group's name stays stored.</summary>
+    /// <summary>Deletes the group after a publisher has stored it in Redis as a required group.</summary>
     private static async Task RequireAndDeleteGroupAsync(OwnServers servers)
     {
         await using (var publisher = await TestHost.StartAsync(servers.ConnectionString, Require))
@@ -209,7 +209,7 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
         await servers.Server.ExecuteAsync(default, "EVAL", Script, "1", Key, $"{OldEntries}");
     }
 
-    /// <summary>Runs a service that requires no group, until it has tried to trim the stream.</summary>
+    /// <summary>Starts a publisher without RequiredGroups, and stops it after it has tried to trim the stream.</summary>
     private static async Task RunOtherPublisherAsync(OwnServers servers, string connectionString)
     {
         await servers.Server.ExecuteAsync(default, "CONFIG", "RESETSTAT");
@@ -220,7 +220,7 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
             redis.ConfigureEvent<Credited>(events => events.RetentionPeriod = TimeSpan.FromHours(1));
         });
 
-        // With a stopped clock, only the trimming reads the groups.
+        // The stopped clock prevents all periodic work, so only the trimming at startup sends XINFO GROUPS.
         await Eventually.HoldsAsync(
             async () => Assert.Contains(
                 "cmdstat_xinfo|groups",

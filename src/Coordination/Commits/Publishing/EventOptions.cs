@@ -61,8 +61,8 @@ public class EventOptions
     /// none. Add them in the service that publishes.
     /// </summary>
     /// <remarks>
-    /// This service creates each missing group at its start, after a failover or a reconnect, and once a minute.
-    /// Other services do not trim the stream while one is missing. Remove a name before you delete its group.
+    /// This service creates each missing group at startup, after a failover or a reconnect, and once a minute.
+    /// No service trims the stream while a required group is missing. Remove a group from this list before you delete it in Redis.
     /// A new group starts at the oldest event. The consuming service may create the group first, so keep its default <c>StartAt</c>.
     /// </remarks>
     public IList<string> RequiredGroups { get; } = [];

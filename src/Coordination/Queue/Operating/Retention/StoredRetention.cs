@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 /// <summary>The retention periods and required groups that the publishers of a stream have stored. Safe for concurrent use.</summary>
 /// <remarks>A consumer must not use its own default, because it would delete events that a publisher wants to keep.</remarks>
 /// <param name="deployment">The Redis deployment.</param>
-/// <param name="service">The name of this service. Each service has one value, which its later versions replace.</param>
+/// <param name="service">The name of this service. A new version of the service overwrites what the old one has stored.</param>
 internal sealed class StoredRetention(RedisDeployment deployment, string service)
 {
     private static readonly RedisScript s_store = RedisScript.Load<StoredRetention>("store-retention", repeatable: true);
