@@ -21,7 +21,7 @@ internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage
     {
         var layout = new PartitionLayout(name, partitions: null);
         var storedLayout = await layout.ReadAsync(deployment, store: false, cancellationToken).ConfigureAwait(false) ?? "";
-        var partitions = PartitionLayout.Parse(storedLayout.Split('\t')[0]);
+        var partitions = LayoutFormat.PartitionsIn(LayoutFormat.PlacementIn(storedLayout));
         var tag = partitions?.TagOf(id) ?? HashTag.Default;
         var key = $"{name}:{tag}:{id}";
         var stored = await storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);

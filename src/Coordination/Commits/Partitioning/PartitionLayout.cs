@@ -1,4 +1,3 @@
-using System.Globalization;
 using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
@@ -20,9 +19,6 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     private static readonly RedisScript s_storeScript
         = RedisScript.Load<PartitionLayout>("store-partitions", repeatable: true);
 
-    // Two services can have classes with the same full name, for example if neither has a namespace.
-    private readonly string? _owner = type is null ? null : $"{type} in the assembly {type.Assembly.GetName().Name}";
-
     private long _nextCheck;
     private volatile bool _isStored;
     private volatile string? _refusal;
@@ -33,15 +29,15 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
 
     public string Name => name;
 
-    public string Description { get; init; }
-        = partitions is null ? "the default partition" : $"{partitions.Count} partitions '{partitions.Name}'";
+    /// <summary>Gets the text, in <see cref="LayoutFormat"/>, that must be the same in all instances.</summary>
+    public string Placement { get; init; } = LayoutFormat.PlacementOf(partitions);
 
     /// <summary>Gets the advice in the error about other partitions.</summary>
     public string Remedy { get; init; }
         = "Configure the same partitions in every service. To change them, use a new name.";
 
-    /// <summary>Gets the text that Redis stores: the description, and the class if there is one.</summary>
-    public string Text => _owner is null ? Description : $"{Description}\t{_owner}";
+    /// <summary>Gets the text that Redis stores: the placement, and the class if there is one.</summary>
+    public string Text => LayoutFormat.Join(Placement, type);
 
     /// <summary>Gets the error if the last comparison found that the name belongs to another class; otherwise, null.</summary>
     public string? Refusal => _refusal;
@@ -56,19 +52,6 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
 
     private string Key => $"{name}:partitions";
 
-    /// <summary>
-    /// Returns the partitions that a stored <see cref="Text"/> describes; null for the default partition.
-    /// </summary>
-    public static Partitions? Parse(string text)
-    {
-        if (text.Split(" partitions '", 2) is not [var count, var quotedName])
-        {
-            return null;
-        }
-
-        return new Partitions(quotedName[..^1], int.Parse(count, CultureInfo.InvariantCulture));
-    }
-
     public static PartitionLayout OfStream(string name, Partitions? partitions, bool usesNameAsKey)
     {
         if (!usesNameAsKey)
@@ -76,7 +59,7 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
             return new PartitionLayout(name, partitions);
         }
 
-        return new PartitionLayout(name, partitions: null) { UsesNameAsKey = true, Description = "the option UseNameAsKey" };
+        return new PartitionLayout(name, partitions: null) { UsesNameAsKey = true, Placement = LayoutFormat.NameAsKey };
     }
 
     public int NumberOf(string key) => partitions?.NumberOf(key) ?? 0;
@@ -132,18 +115,19 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
             return;
         }
 
-        var parts = stored.Split('\t');
-        var refusal = FindRefusal(parts.ElementAtOrDefault(1));
+        var refusal = FindRefusal(LayoutFormat.OwnerIn(stored));
         _refusal = refusal;
         if (refusal is not null)
         {
             throw new InvalidOperationException(refusal);
         }
 
-        if (parts[0] != Description)
+        var placement = LayoutFormat.PlacementIn(stored);
+        if (placement != Placement)
         {
             throw new PartitionException(
-                $"'{name}' has {parts[0]} in Redis, but this process uses {Description}. {Remedy}");
+                $"'{name}' has {LayoutWording.OfPlacement(placement)} in Redis, "
+                + $"but this process uses {LayoutWording.OfPlacement(Placement)}. {Remedy}");
         }
     }
 
@@ -165,12 +149,13 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
 
     private string? FindRefusal(string? storedOwner)
     {
-        if (isNamed || _owner is null || storedOwner is null || storedOwner == _owner)
+        if (isNamed || type is null || storedOwner is null || LayoutFormat.IsOwner(type, storedOwner))
         {
             return null;
         }
 
-        return $"'{name}' belongs to the class {storedOwner}, but this process uses it for {_owner}. "
+        return $"'{name}' belongs to the class {LayoutWording.OfOwner(storedOwner)}, "
+            + $"but this process uses it for {LayoutWording.OfOwner(LayoutFormat.OwnerOf(type))}. "
             + "Configure a Name with Record<T>: another one for separate data, "
             + $"or '{name}' if the class has moved or shares the data.";
     }

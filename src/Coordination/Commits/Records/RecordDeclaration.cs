@@ -1,9 +1,14 @@
+using System.Reflection;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>The settings of a record type. A <see cref="RecordBuilder{T}"/> fills them in.</summary>
 internal sealed class RecordDeclaration
 {
     public string? Name { get; set; }
+
+    /// <summary>Gets a value indicating whether the type has a <see cref="LibraryRecordAttribute"/>.</summary>
+    public bool IsOfLibrary { get; private init; }
 
     public Partitions? Partitions { get; set; }
 
@@ -20,6 +25,13 @@ internal sealed class RecordDeclaration
 
     /// <summary>Gets the record types from whose histories the records are computed; none unless the type is a projection.</summary>
     public List<ProjectedType> Projected { get; } = [];
+
+    /// <summary>Returns the settings of a type that the application has not declared.</summary>
+    public static RecordDeclaration DefaultOf(Type type)
+    {
+        var own = type.GetCustomAttribute<LibraryRecordAttribute>();
+        return new RecordDeclaration { Name = own?.Name, IsOfLibrary = own is not null };
+    }
 
     /// <exception cref="InvalidOperationException">The settings contradict each other.</exception>
     public void Validate(Type type)

@@ -32,7 +32,7 @@ internal sealed class RecordType
         // Each version of a projection has its own keys, so that two can run side by side.
         Name = IsProjection ? $"{NameWithoutVersion}{VersionMark}{options.Version}" : NameWithoutVersion;
         options.Validate(type);
-        if (BelongsToJobs && type.Assembly != typeof(RecordType).Assembly)
+        if (BelongsToJobs && !options.IsOfLibrary)
         {
             throw new InvalidOperationException(
                 $"The record {type} has the name '{Name}', but names that begin with '{JobPrefix}' are reserved. "
@@ -42,7 +42,7 @@ internal sealed class RecordType
         Changes = TypeChange.AllOf(options);
         IsWriter = Changes.Count > 0;
 
-        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed: options.Name is not null);
+        Layout = new PartitionLayout(Name, options.Partitions, options.IsOfLibrary ? null : type, isNamed: options.Name is not null);
         Schema = new Schema(type, json);
         _earlier = options.Upcasts.ToDictionary(
             earlier => earlier.Key,

@@ -62,7 +62,7 @@ internal sealed class RecordTypes
             return Of(root);
         }
 
-        var declaration = _configured.GetValueOrDefault(type) ?? new RecordDeclaration();
+        var declaration = _configured.GetValueOrDefault(type) ?? RecordDeclaration.DefaultOf(type);
         var created = new RecordType(type, declaration, Json);
         if (IsNameTaken(created))
         {

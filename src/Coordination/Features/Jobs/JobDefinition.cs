@@ -1,17 +1,21 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>The arguments of one call to <c>AddRecurringJob</c>.</summary>
-/// <remarks>The library's own jobs are keyed services, because each deployment has its own.</remarks>
+/// <remarks>
+/// The library's own jobs are keyed services, because each deployment has its own. They also have a fixed <c>Owner</c>, which Redis
+/// stores instead of the name of their class.
+/// </remarks>
 internal sealed record JobDefinition(
     string Name,
     Type Class,
     string? Cron,
     RedisJobOptions Options,
-    string? ServiceKey = null)
+    string? ServiceKey = null,
+    string? Owner = null)
 {
     /// <summary>Gets the definition as other instances see it.</summary>
     public RecurringJobDeclaration Declaration { get; }
-        = new($"{Class}, {Class.Assembly.GetName().Name}", Cron, Options.TimeZone.Id);
+        = new(Owner ?? $"{Class}, {Class.Assembly.GetName().Name}", Cron, Options.TimeZone.Id);
 
     /// <summary>Gets the stream that has the <see cref="JobEvent"/> of each job with this name.</summary>
     public EventStream Stream { get; } = new(StreamOf(Name), partitions: null) { Layout = { IsFixed = true } };

@@ -11,11 +11,14 @@ internal sealed class JobHandler : EventRoute
 
     private static readonly TimeSpan s_retryDelay = TimeSpan.FromMilliseconds(500);
 
+    // A stored format: the key of the job's CommitIn contains it.
+    private const string EventName = "job-event";
+
     private readonly JobDefinition _job;
     private readonly JobEnvironment _environment;
 
     public JobHandler(JobDefinition job, JobEnvironment environment)
-        : base(new EventType(typeof(JobEvent), new EventOptions(), job.Stream, JobJson.Default.Options))
+        : base(new EventType(typeof(JobEvent), new EventOptions { Name = EventName }, job.Stream, JobJson.Default.Options))
     {
         _job = job;
         _environment = environment;

@@ -5,6 +5,7 @@ namespace AspireRedis.Coordination;
 /// An instance that starts replaces the record, and the instances with this definition keep renewing it. If they have
 /// all stopped, for example after a rollback, one of the remaining instances replaces it.
 /// </remarks>
+[LibraryRecord($"{RecordType.JobPrefix}declaration")]
 internal sealed record RecurringJobDeclaration(
     string Class,
     string? Cron,

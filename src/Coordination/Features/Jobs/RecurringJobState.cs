@@ -10,6 +10,7 @@ namespace AspireRedis.Coordination;
 /// The record contains the schedule, so old and new instances follow the same one during a deployment. The stored
 /// names are short, because each tenant can have a job.
 /// </remarks>
+[LibraryRecord($"{RecordType.JobPrefix}state")]
 internal sealed class RecurringJobState
 {
     public const int MaxHistory = 10;

@@ -78,7 +78,7 @@ public sealed class RedisJobOptions
     public void CommitIn(Partitions partitions, string? partitionKey = null)
     {
         ArgumentNullException.ThrowIfNull(partitions);
-        var byArgument = $"{partitions.Count} partitions '{partitions.Name}' by the argument";
+        var byArgument = LayoutFormat.PlacementOf(partitions, LayoutFormat.JobArgument);
         CommitPartition = new CommitPartition(partitionKey is null ? byArgument : partitions.TagOf(partitionKey), TagOf);
 
         string TagOf(Delivery delivery)

@@ -22,6 +22,9 @@ internal sealed class RecordMigrations(
     public const string JobArgument = "all";
 
     // Runs are short, so that an operator's pause, a shutdown or a rollback takes effect soon.
+    // A stored format, which must not follow the name of this class. Instances with another text would not share the job.
+    private const string JobOwner = "AspireRedis.Coordination.RecordMigrations, AspireRedis.Coordination";
+
     private const string EveryFiveSeconds = "*/5 * * * * *";
     private static readonly TimeSpan s_runPeriod = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan s_checkInterval = TimeSpan.FromSeconds(10);
@@ -37,7 +40,7 @@ internal sealed class RecordMigrations(
     /// <summary>Returns a job without a schedule for each type that can need a migration.</summary>
     public static IEnumerable<JobDefinition> DefineJobs(RecordTypes records, string serviceKey) => TypesIn(records)
         .Where(type => type.Changes.Count > 0)
-        .Select(type => new JobDefinition(JobNameOf(type.Name), typeof(RecordMigrations), Cron: null, new(), serviceKey));
+        .Select(type => new JobDefinition(JobNameOf(type.Name), typeof(RecordMigrations), Cron: null, new(), serviceKey, JobOwner));
 
     public static string JobNameOf(string record) => $"migrate-{record.Replace(':', '.')}";
 
@@ -118,7 +121,7 @@ internal sealed class RecordMigrations(
     private static IEnumerable<RecordType> TypesIn(RecordTypes records) => records.All
         .Where(type => type.IsUsed || type.IsWriter)
         .Where(type => !type.IsProjection)
-        .Where(type => type.Schema.Json.Type.Assembly != typeof(RecordMigrations).Assembly);
+        .Where(type => !type.Options.IsOfLibrary);
 
     private static bool MayRun(MigrationStatus? status) => status?.State is MigrationState.Running or MigrationState.Blocked;
 

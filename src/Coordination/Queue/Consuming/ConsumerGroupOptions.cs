@@ -204,7 +204,7 @@ public class ConsumerGroupOptions
 
         var keyOf = partitionKey.Compile();
         CommitPartitions[typeof(TEvent)] = new CommitPartition(
-            $"{partitions.Count} partitions '{partitions.Name}' by {property.Member.Name}",
+            LayoutFormat.PlacementOf(partitions, property.Member.Name),
             delivery => partitions.TagOf(keyOf((TEvent)delivery.Event!) ?? ""));
     }
 
@@ -214,7 +214,7 @@ public class ConsumerGroupOptions
     public void CommitInDefaultPartition<TEvent>()
         where TEvent : class
     {
-        CommitPartitions[typeof(TEvent)] = new CommitPartition("the default partition", _ => HashTag.Default);
+        CommitPartitions[typeof(TEvent)] = new CommitPartition(LayoutFormat.DefaultPartition, _ => HashTag.Default);
     }
 
     internal void Validate()
