@@ -272,7 +272,7 @@ public abstract class ProjectionCases : TestHosts
         await Store.OpenAsync(10);
 
         var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => changed.Store().GetAsync<TeamFigures>("sales"));
-        Assert.Contains("Increase its Version", refusal.Message, StringComparison.Ordinal);
+        Assert.Contains("Add .Version(2) to Record<TeamFigures>", refusal.Message, StringComparison.Ordinal);
         await AssertExactAsync(old, 10);
 
         await ProjectionsOf(changed).RebuildAsync<TeamFigures>();

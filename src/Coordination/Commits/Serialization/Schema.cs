@@ -30,8 +30,13 @@ internal sealed class Schema
     /// </summary>
     public string Description { get; }
 
+    public bool HasCustomConverter { get; private set; }
+
     /// <summary>Gets the sorted JSON names of the stored properties, including those of nested objects.</summary>
     public IEnumerable<string> PropertyNames => _propertyNames.Order(StringComparer.Ordinal);
+
+    /// <summary>Returns true for a JSON converter of the application.</summary>
+    public static bool IsCustom(Type converter) => !Reflected.IsOfFramework(converter) && converter != typeof(ValidStringConverter);
 
     /// <summary>Returns a value as it would be read after it was stored.</summary>
     /// <exception cref="InvalidOperationException">JSON cannot restore the value.</exception>
@@ -155,10 +160,11 @@ internal sealed class Schema
 
     private void CheckConverter(Type converter, Type type, string path)
     {
-        if (!Reflected.IsOfFramework(converter) && converter != typeof(ValidStringConverter))
+        if (IsCustom(converter))
         {
             // Each build of a custom converter may write other properties.
             _description.Append(converter.Module.ModuleVersionId);
+            HasCustomConverter = true;
         }
         else if (type == typeof(object))
         {

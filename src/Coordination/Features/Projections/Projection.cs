@@ -1,5 +1,3 @@
-using System.Security.Cryptography;
-using System.Text;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
@@ -22,9 +20,7 @@ internal sealed class Projection
         // Instances continue each other's scans, so all need the same order.
         var sources = rows.Options.Projected.Select(declared => new ProjectionSource(store, rows, declared));
         Sources = [.. sources.OrderBy(source => source.Type.Name, StringComparer.Ordinal)];
-
-        var declaration = string.Join('\n', Sources.Select(source => source.Description).Prepend(rows.Shape));
-        Checksum = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(declaration)), 0, 8);
+        Identity = new ProjectionIdentity(this);
     }
 
     public RedisStore Store { get; }
@@ -44,21 +40,10 @@ internal sealed class Projection
 
     public IReadOnlyList<ProjectionSource> Sources { get; }
 
-    /// <summary>Gets a text that changes with the properties and indexes of the rows, and with the projected events.</summary>
-    public string Checksum { get; }
+    public ProjectionIdentity Identity { get; }
 
-    public string OutdatedMessage
-        => $"The projection '{Rows.Name}' has other events, properties or indexes than the code that has built its rows. "
-            + "Increase its Version.";
+    /// <inheritdoc cref="ProjectionIdentity.IsOutdated"/>
+    public bool IsOutdated(BuildState? build) => Identity.IsOutdated(build);
 
-    /// <summary>Returns true if the rows belong to code that has the same version, but another declaration.</summary>
-    public bool IsOutdated(BuildState? build) => build is { Phase: not BuildPhase.Removing } && build.Checksum != Checksum;
-
-    public void ThrowIfOutdated(BuildState? build)
-    {
-        if (IsOutdated(build))
-        {
-            throw new InvalidOperationException(OutdatedMessage);
-        }
-    }
+    public void ThrowIfOutdated(BuildState? build) => Identity.ThrowIfOutdated(build);
 }

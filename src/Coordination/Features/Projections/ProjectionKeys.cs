@@ -9,6 +9,9 @@ internal sealed class ProjectionKeys(RecordType rows)
     /// <summary>Gets the key of the <see cref="ScanProgress"/>.</summary>
     public string Progress => NoteOf(rows.Layout.Tags[0], "progress");
 
+    /// <summary>Gets the key of the outline; see <see cref="ProjectionIdentity"/>.</summary>
+    public string Outline => NoteOf(rows.Layout.Tags[0], "outline");
+
     /// <summary>Returns the key of a partition's <see cref="BuildState"/>.</summary>
     public string StateOf(string tag) => $"{rows.Name}:state:{tag}";
 

@@ -40,7 +40,8 @@ internal sealed class ProjectionSource
         Changes.Stream.IsHandled = true;
 
         var rules = _rules.Select(rule => Describe(rule, store.Events.Of(rule.Event))).Order(StringComparer.Ordinal);
-        Description = string.Join(' ', rules.Prepend(Type.Name));
+        ChecksumText = string.Join(' ', rules.Prepend(Type.Name));
+        Outline = [.. _rules.Select(rule => OutlineOf(rule, store))];
     }
 
     public RecordType Type { get; }
@@ -51,8 +52,11 @@ internal sealed class ProjectionSource
     /// <summary>Gets the type of the entries in the <see cref="ChangeStream"/>.</summary>
     public EventType Changes { get; }
 
-    /// <summary>Gets a text that changes when a rule is added or removed.</summary>
-    public string Description { get; }
+    /// <summary>Gets this source's part of the <see cref="BuildState.Checksum"/>. It is a stored format.</summary>
+    public string ChecksumText { get; }
+
+    /// <summary>Gets a line for each rule, without the name of any class. It is a stored format.</summary>
+    public string[] Outline { get; }
 
     public bool HasOwnRows => _rules.Exists(rule => rule.SharedRowId is null);
 
@@ -84,6 +88,15 @@ internal sealed class ProjectionSource
         var subtype = rule.Event == type.Type ? "" : rule.Event.Name;
         var row = rule.SharedRowId is null ? "own" : "shared";
         return $"{type.Name}/{subtype}/{row}";
+    }
+
+    private string OutlineOf(ProjectionRule rule, RedisStore store)
+    {
+        var type = store.Events.Of(rule.Event);
+        var root = store.Records.Json.GetTypeInfo(type.Type);
+        var subtype = rule.Event == type.Type ? "" : $"<{JsonOutline.DiscriminatorsOf(rule.Event, root)}>";
+        var row = rule.SharedRowId is null ? "own" : "shared";
+        return $"the event {type.Name}{subtype} of {Type.Name} ({row} row)";
     }
 
     private T Call<T>(ProjectionRule rule, string id, Func<T> function)

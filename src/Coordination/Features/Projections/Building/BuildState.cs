@@ -6,16 +6,24 @@ namespace AspireRedis.Coordination;
 /// <summary>The build to which the rows of a partition belong.</summary>
 /// <param name="Id">A random text. Each commit and each read of rows checks it.</param>
 /// <param name="Phase">The phase.</param>
-/// <param name="Checksum">The <see cref="Projection.Checksum"/> of the code that may write the rows.</param>
+/// <param name="Checksum">The text by which version 0.2 of the library recognizes its rows. It depends on names of classes.</param>
 /// <param name="Generations">
 /// The sum of the generations of the consumer groups. It rises when somebody deletes or restarts a group, which may then miss changes.
 /// </param>
 internal sealed record BuildState(string Id, BuildPhase Phase, string Checksum, long Generations = 0)
 {
+    /// <summary>Gets the hash of the <see cref="ProjectionIdentity"/>; null until a build of version 0.2 has been adopted.</summary>
+    public string? Identity { get; init; }
+
     [JsonIgnore]
     public bool AcceptsChanges => Phase >= BuildPhase.Scanning;
 
     public static BuildState New(BuildPhase phase, string checksum) => new(RandomNumberGenerator.GetHexString(16), phase, checksum);
+
+    // The identity does not count, because the partitions of one build are adopted one after another.
+    public bool Equals(BuildState? other) => other is not null && Id == other.Id && Phase == other.Phase;
+
+    public override int GetHashCode() => HashCode.Combine(Id, Phase);
 }
 
 /// <summary>Specifies how far a build has come. It never returns to an earlier phase.</summary>

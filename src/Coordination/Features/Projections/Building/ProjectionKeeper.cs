@@ -96,7 +96,8 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
         var build = await projection.Builds.ReadAsync(cancellationToken).ConfigureAwait(false);
         if (projection.IsOutdated(build))
         {
-            return new MigrationStatus(Name, MigrationState.Outdated, projection.OutdatedMessage);
+            var difference = await projection.Identity.DescribeDifferenceAsync(build!, cancellationToken).ConfigureAwait(false);
+            return new MigrationStatus(Name, MigrationState.Outdated, difference);
         }
 
         if (build is not { AcceptsChanges: true })
@@ -162,6 +163,7 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
         await _versions.RegisterAsync(projection, cancellationToken).ConfigureAwait(false);
         if (build is { AcceptsChanges: true })
         {
+            await projection.Identity.AdoptAsync(build, cancellationToken).ConfigureAwait(false);
             await _blocked.RetryAsync(cancellationToken).ConfigureAwait(false);
         }
 
@@ -217,6 +219,7 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
     {
         var clearing = await ReplaceAsync(current, cancellationToken).ConfigureAwait(false);
         await projection.Builds.ClearAsync(clearing, cancellationToken).ConfigureAwait(false);
+        await projection.Identity.StoreOutlineAsync(clearing, cancellationToken).ConfigureAwait(false);
 
         // The generations are read first, so that a later deletion of a group always changes them.
         var generations = await SumGenerationsAsync(cancellationToken).ConfigureAwait(false);
@@ -232,7 +235,7 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
 
     private async Task<BuildState> ReplaceAsync(BuildState? current, CancellationToken cancellationToken)
     {
-        var clearing = BuildState.New(BuildPhase.Clearing, projection.Checksum);
+        var clearing = projection.Identity.CreateSuccessorOf(current);
         await projection.Builds.ReplaceAsync(current, clearing, cancellationToken).ConfigureAwait(false);
         return clearing;
     }
