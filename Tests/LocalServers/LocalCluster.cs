@@ -89,12 +89,19 @@ public sealed class LocalCluster : LocalDeployment
     internal Task MoveSlotAsync(int slot, RedisNode from, RedisNode to, CancellationToken cancellationToken = default)
         => _mover.MoveSlotAsync(slot, from, to, cancellationToken);
 
-    /// <summary>Begins to move a slot, and stops after one key, as if the move had been interrupted.</summary>
-    internal async Task MoveSlotPartlyAsync(int slot, RedisNode from, RedisNode to, CancellationToken cancellationToken = default)
+    /// <summary>Marks a slot as moving, but leaves all its keys on the source.</summary>
+    internal async Task BeginMoveAsync(int slot, RedisNode from, RedisNode to, CancellationToken cancellationToken = default)
     {
         await using var source = Control.LinkTo(from, TimeSpan.FromSeconds(60));
         await using var target = Control.LinkTo(to);
         await SlotMover.BeginMoveAsync(slot, source, target, cancellationToken);
+    }
+
+    /// <summary>Begins to move a slot, and stops after one key, as if the move had been interrupted.</summary>
+    internal async Task MoveSlotPartlyAsync(int slot, RedisNode from, RedisNode to, CancellationToken cancellationToken = default)
+    {
+        await BeginMoveAsync(slot, from, to, cancellationToken);
+        await using var source = Control.LinkTo(from, TimeSpan.FromSeconds(60));
         await _mover.TryMoveKeysAsync(slot, source, to, maxCount: 1, cancellationToken);
     }
 }

@@ -34,6 +34,45 @@ public sealed class MovingSlotTests(ClusterFixture redis) : IClassFixture<Cluste
     }
 
     [Fact]
+    public async Task Commit_that_empties_a_key_of_a_moving_slot_applies_nothing_until_the_move_ends()
+    {
+        const string Stream = "events:audited:{default}";
+        await using var host = await TestHost.StartAsync(redis.ConnectionString);
+        await host.Store.WriteAsync(tx =>
+        {
+            tx.Publish(new Audited("first"));
+            tx.Schedule(new Audited("old"), TimeSpan.FromHours(1), key: "old");
+        });
+        var slot = KeySlot.Of("{default}");
+        var from = await redis.Cluster.PrimaryOfAsync(slot);
+        var to = redis.Cluster.Topology.Primaries.First(primary => primary != from);
+
+        await redis.Cluster.BeginMoveAsync(slot, from, to);
+        var failure = await Record.ExceptionAsync(() => host.Store.WriteAsync(ReplaceTimer));
+        await redis.Cluster.MoveSlotAsync(slot, from, to);
+
+        await AssertStoredAsync(events: 1, "audited:old");
+        Assert.IsType<RedisUnavailableException>(failure);
+        await host.Store.WriteAsync(ReplaceTimer);
+        await AssertStoredAsync(events: 2, "audited:new");
+
+        static void ReplaceTimer(IRedisTransaction tx)
+        {
+            tx.Publish(new Audited("second"));
+            tx.CancelScheduled<Audited>("old");
+            tx.Schedule(new Audited("new"), TimeSpan.FromHours(1), key: "new");
+        }
+
+        async Task AssertStoredAsync(long events, string timer)
+        {
+            var deployment = host.Get<RedisDeployment>();
+            var length = await deployment.RunAsync(Stream, db => db.StreamLengthAsync(Stream), repeatable: true, default);
+            var timers = await deployment.RunAsync(Stream, db => db.SortedSetRangeByRankAsync($"{Stream}:schedule"), repeatable: true, default);
+            Assert.Equal((events, timer), (length, string.Join(' ', timers)));
+        }
+    }
+
+    [Fact]
     public async Task Migration_of_records_repeats_a_scan_during_which_their_slot_has_moved()
     {
         // The job waits for this instance, so only the test advances the migration.

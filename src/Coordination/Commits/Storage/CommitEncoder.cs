@@ -32,6 +32,13 @@ internal sealed class CommitEncoder
             Write(call.Changes);
             Arguments.Add(_buffer.WrittenMemory[start..]);
         }
+
+        // While a slot moves, Redis refuses a missing key, even one that the script has just emptied. This key never exists, so Redis
+        // refuses the whole call instead of a command in the middle of a commit.
+        if (calls.Exists(static call => call.Commit.HasChanges))
+        {
+            AddKey($"{receipt}:missing");
+        }
     }
 
     public List<RedisKey> Keys { get; } = [];
