@@ -89,7 +89,7 @@ internal sealed class MailHandler(
         // An unpaid order may need another email, about a refund.
         TimeSpan? timeToLive = email.IsAboutUnpaidOrder ? null : s_addressRetentionPeriod;
         var mailedAt = isSent ? clock.GetUtcNow() : recipient.MailedAt;
-        tx.Set(email.OrderId, recipient with { MailedAt = mailedAt }, timeToLive);
+        tx.Set(email.OrderId, recipient with { MailedAt = mailedAt }, timeToLive, keepTimeToLive: timeToLive is null);
         tx.Broadcast(new OrderChanged(email.OrderId));
     }
 

@@ -37,7 +37,7 @@ internal sealed class Reminders(IRedisStore store, ShopPartitions partitions, Ti
         do
         {
             var page = await store.ListAsync<ReservedItems>(
-                Open, cursor: cursor, partition: partition, cancellationToken: cancellationToken);
+                Open, cursor: cursor, partition: partition, skipUnreadable: true, cancellationToken: cancellationToken);
             var overdue = page.Items.Where(item => item.Value.OverdueAt <= now).ToList();
             await Task.WhenAll(overdue.Select(item => RemindAsync(item.Key, cancellationToken)));
             cursor = overdue.Count < page.Items.Count ? null : page.Next;

@@ -17,7 +17,7 @@ internal sealed class DeleteOldSales(IRedisStore store) : IRecurringJob
         do
         {
             var page = await store.ListAsync<MonthlySales>(
-                MonthlySales.ByMonth, cursor: cursor, cancellationToken: cancellationToken);
+                MonthlySales.ByMonth, cursor: cursor, skipUnreadable: true, cancellationToken: cancellationToken);
             var old = page.Items.Where(item => item.Value.Month < oldestKept).ToList();
             await Task.WhenAll(old.Select(item => DeleteAsync(item.Key, cancellationToken)));
             cursor = old.Count < page.Items.Count ? null : page.Next;

@@ -19,7 +19,7 @@ internal sealed class DeleteOldOrders(IRedisStore store, OrderStore orders, IOpt
         string? cursor = null;
         do
         {
-            var page = await store.ListAsync<Order>(index, cursor: cursor, cancellationToken: cancellationToken);
+            var page = await store.ListAsync<Order>(index, cursor: cursor, skipUnreadable: true, cancellationToken: cancellationToken);
             var oldOrders = page.Items
                 .Select(item => item.Value)
                 .Where(order => order.ChangedAt <= endedBefore)

@@ -69,14 +69,13 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
-    public async Task Update_keeps_the_time_to_live_unless_it_sets_another()
+    public async Task Update_keeps_removes_or_replaces_the_time_to_live()
     {
         await StartAsync();
         await Store.WriteAsync(tx => tx.Set("kept", new Account(1), s_brief));
         await Store.WriteAsync(tx => tx.Set("kept", new Account(2), Timeout.InfiniteTimeSpan));
         await Store.WriteAsync(tx => tx.Set("code", new Account(1), TimeSpan.FromHours(1)));
-        await Store.TransactAsync(tx => CreditAsync(tx, "code"));
-        await Store.WriteAsync(tx => tx.Set("code", new Account(3)));
+        await Store.WriteAsync(tx => tx.Set("code", new Account(3), keepTimeToLive: true));
         await Store.WriteAsync(tx => tx.Set("brief", new Account(3), TimeSpan.FromHours(1)));
         await Store.WriteAsync(tx => tx.Set("brief", new Account(3), s_brief));
 

@@ -187,7 +187,14 @@ internal sealed class MemoryStorage(
             return new CommitOutcome([nameof(state.Settings.RunTransactionsTwice)]);
         }
 
-        return new CommitOutcome([.. FindConflicts(commit)]);
+        List<string> conflicts = [.. FindConflicts(commit)];
+        if (conflicts.Count > 0)
+        {
+            return new CommitOutcome(conflicts);
+        }
+
+        var expiring = commit.KeysWithoutExpiry.Find(key => state.Records.GetValueOrDefault(key).ExpiresAt is not null);
+        return new CommitOutcome([]) { ExpiringKey = expiring };
     }
 
     private IEnumerable<string> FindConflicts(Commit commit)

@@ -9,7 +9,7 @@ namespace AspireRedis.Coordination;
 public sealed record Page<T>(IReadOnlyList<T> Items, string? Next)
 {
     /// <summary>
-    /// Gets the ids of the records that belong on this page, but that this code cannot read. The log has the reasons.
+    /// Gets the ids of the records that the option <c>skipUnreadable</c> has left out of this page. The log has the reasons.
     /// </summary>
     [JsonIgnore]
     public IReadOnlyList<string> UnreadableIds { get; init; } = [];

@@ -111,7 +111,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
             var next = commit.Decode();
             if (next.State is T state)
             {
-                tx.Set(turn.Id, state);
+                turn.SetState(tx, state);
                 turn.Change(tx, saga, rules => rules.AssumeSuccess(next));
             }
 
@@ -326,7 +326,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         var next = signal is null ? wait.OnTimeout(state) : wait.OnSignal(state, type.Read(type.Name, signal.Payload.ToRecord()));
         if (next.State is T changed)
         {
-            tx.Set(turn.Id, changed);
+            turn.SetState(tx, changed);
         }
 
         var cancellation = await turn.ReadCancellationAsync(tx).ConfigureAwait(false);

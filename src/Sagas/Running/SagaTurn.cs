@@ -190,9 +190,12 @@ internal sealed class SagaTurn(SagaWriter writer, Delivery delivery, InboxSet in
         return _state.Value;
     }
 
+    /// <summary>Returns the state. Code may change the object and then fail, so the commit does not require that it is stored.</summary>
     public async Task<T> GetStateAsync<T>(Transaction tx)
         where T : class
-        => await tx.GetAsync<T>(Id).ConfigureAwait(false) ?? throw SagaObstacle.StateWasDeleted(Id);
+        => await tx.Records.GetAsync<T>(Id, isWatched: false).ConfigureAwait(false) ?? throw SagaObstacle.StateWasDeleted(Id);
+
+    public void SetState(Transaction tx, object state) => tx.Records.Write(new RecordWrite(writer.State, Id, writer.State.Serialize(state)));
 
     /// <summary>Runs code of the application and its commit inside the middleware, with the headers of the saga's start.</summary>
     public Task RunPipelineAsync(WorkKind kind, IServiceProvider scope, Func<Task> workAsync)

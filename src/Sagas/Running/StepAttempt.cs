@@ -359,7 +359,7 @@ internal sealed class StepAttempt<T>
 
         if (next.State is T state)
         {
-            tx.Set(_turn.Id, state);
+            _turn.SetState(tx, state);
         }
 
         foreach (var changeAsync in _context.Changes)
@@ -424,7 +424,7 @@ internal sealed class StepAttempt<T>
 
         if (next.State is T changed)
         {
-            tx.Set(_turn.Id, changed);
+            _turn.SetState(tx, changed);
         }
 
         var cancellation = await _turn.ReadCancellationAsync(tx).ConfigureAwait(false);

@@ -49,7 +49,7 @@ internal sealed class SagaWriter : IStoreExtension
 
     public void Start(Transaction tx, string id, object state)
     {
-        var start = CreateStart(id, state);
+        var start = CreateStart(tx, id, state);
 
         // Most ids are new, so the reads are left to the checks of the commit.
         tx.Assume(Store.KeyOf(id), StoredValue.Missing);
@@ -57,7 +57,7 @@ internal sealed class SagaWriter : IStoreExtension
         tx.Defer(Store.KeyOf(id), () => TryStartAsync(tx, start));
     }
 
-    public Task<bool> TryStartAsync(Transaction tx, string id, object state) => TryStartAsync(tx, CreateStart(id, state));
+    public Task<bool> TryStartAsync(Transaction tx, string id, object state) => TryStartAsync(tx, CreateStart(tx, id, state));
 
     public async Task<SagaInfo?> GetAsync(Transaction tx, string id)
     {
@@ -68,7 +68,7 @@ internal sealed class SagaWriter : IStoreExtension
     }
 
     /// <summary>Starts a saga through an event, without reading from Redis.</summary>
-    public void SendStart(Transaction tx, string id, object state) => Store.Send(tx, CreateStart(id, state));
+    public void SendStart(Transaction tx, string id, object state) => Store.Send(tx, CreateStart(tx, id, state));
 
     public void Signal(Transaction tx, string id, object signal, string? signalId)
     {
@@ -174,10 +174,11 @@ internal sealed class SagaWriter : IStoreExtension
         return SagaMessage.Create(id, command) with { Headers = Records.Headers.Collect() };
     }
 
-    private SagaMessage CreateStart(string id, object state)
+    private SagaMessage CreateStart(Transaction tx, string id, object state)
     {
         ArgumentNullException.ThrowIfNull(state);
         var payload = SagaPayload.Of(State, state);
+        tx.Watched.Remove(state);
         return CreateMessage(id, SagaCommand.Start) with { Payload = payload };
     }
 }

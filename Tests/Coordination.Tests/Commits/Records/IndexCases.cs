@@ -112,7 +112,7 @@ public abstract class IndexCases : TestHosts
         var old = await StoreAsync();
         await old.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1), s_hour));
         var current = await StoreAsync(redis => redis.Record<Hold>(Declare));
-        await current.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 2)));
+        await current.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 2), keepTimeToLive: true));
         await current.WriteAsync(tx => tx.Set("b", new Hold("bob", null, 3)));
         await old.WriteAsync(tx => tx.Set("b", new Hold("ann", null, 3)));
         await old.WriteAsync(tx => tx.Set("c", new Hold("ann", "y", 4)));
@@ -290,7 +290,7 @@ public abstract class IndexCases : TestHosts
                     tx.Delete<Hold>(id);
                     continue;
                 }
-                tx.Set(id, hold, time);
+                tx.Set(id, hold, time, keepTimeToLive: time is null);
             }
             return (await tx.FindAsync<Hold>("code", "x"))?.Key;
         });

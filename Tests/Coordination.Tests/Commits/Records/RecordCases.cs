@@ -272,15 +272,17 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Unreadable_record_does_not_break_a_listing_and_can_be_replaced()
+    public async Task Unreadable_record_fails_a_list_unless_it_is_skipped_or_replaced()
     {
         var old = await StoreAsync<Account>(record => record.OrderedIndex("all"));
         var current = await StoreAsync<Renamed>(record => DeclareUpcast(record.OrderedIndex("all")));
         await old.WriteAsync(tx => tx.Set("ann", new Account(1)));
         await current.WriteAsync(tx => tx.Set("bob", new Renamed(2)));
 
-        var page = await old.ListAsync<Account>("all");
+        var failure = await Assert.ThrowsAsync<InvalidDataException>(() => old.ListAsync<Account>("all"));
+        var page = await old.ListAsync<Account>("all", skipUnreadable: true);
 
+        Assert.Matches("bob.*Upgrade this instance.*skipUnreadable", failure.Message);
         Assert.Equal([new("ann", new Account(1))], page.Items);
         Assert.Equal(["bob"], page.UnreadableIds);
         await old.WriteAsync(tx =>

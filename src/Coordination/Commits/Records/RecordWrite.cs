@@ -1,3 +1,5 @@
+using AspireRedis.Coordination.Common;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>The last <c>Set</c> or <c>Delete</c> of a record in a transaction.</summary>
@@ -20,11 +22,19 @@ internal sealed record RecordWrite(
     /// <summary>Gets the number of events in the record's history; 0 if it has none.</summary>
     public long HistoryVersion { get; init; }
 
+    /// <summary>Gets a value indicating whether the record must not expire, because the caller has not chosen its expiry.</summary>
+    public bool RequiresNoExpiry { get; init; }
+
     /// <summary>Gets the new value, without unknown properties and memberships; null if the record is deleted.</summary>
     public StoredRecord? Record => Json is null ? null : new(Type.Shape, Type.Options.Version, "", Json);
 
     /// <summary>Gets the index entries of the new value.</summary>
     public List<Placement> Places => field ??= FindPlaces();
+
+    /// <summary>Creates the exception for a record that expires despite <see cref="RequiresNoExpiry"/>.</summary>
+    public static InvalidOperationException CreateExpiryException(string key) => Misuse.Create(
+        $"Nothing was written. The record '{key}' expires, but Set has no time to live. "
+        + "Pass 'keepTimeToLive: true' to keep its deadline, Timeout.InfiniteTimeSpan to remove it, or a new time.");
 
     public bool IsIn(string list) => Places.Exists(place => place.List == list);
 

@@ -49,6 +49,9 @@ internal sealed class Commit
     /// <summary>Gets the names of the locks that must have no holder and no waiter.</summary>
     public List<string> FreeLocks { get; } = [];
 
+    /// <summary>Gets the keys that must have no time to live.</summary>
+    public List<string> KeysWithoutExpiry { get; } = [];
+
     public bool HasChanges => Writes.Count + Changes.Count > 0;
 
     /// <summary>

@@ -38,6 +38,11 @@ internal sealed class CommitCall
             Locks.AddRange(lockKeys);
         }
 
+        foreach (var key in commit.KeysWithoutExpiry)
+        {
+            AddCondition("persistent", [key]);
+        }
+
         foreach (var change in commit.Writes.Values.Concat(commit.Changes))
         {
             Add(change);

@@ -67,5 +67,8 @@ internal sealed record CommitOutcome(IReadOnlyList<string> Conflicts, ILease? Lo
 {
     public static CommitOutcome Applied { get; } = new([]);
 
-    public bool IsApplied => Conflicts.Count == 0 && LostLease is null;
+    /// <summary>Gets one of the <see cref="Commit.KeysWithoutExpiry"/> that expires; null if none does, or another check has failed.</summary>
+    public string? ExpiringKey { get; init; }
+
+    public bool IsApplied => Conflicts.Count == 0 && LostLease is null && ExpiringKey is null;
 }

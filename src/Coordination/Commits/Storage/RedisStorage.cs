@@ -94,7 +94,15 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         }
 
         string[] checkedNames = [.. commit.Reads.Keys, .. commit.FreeLocks];
-        return new CommitOutcome(Array.ConvertAll(failed, check => checkedNames[check - leases.Count]));
+        var firstExpiryCheck = leases.Count + checkedNames.Length;
+        if (failed[0] >= firstExpiryCheck)
+        {
+            return new CommitOutcome([]) { ExpiringKey = commit.KeysWithoutExpiry[failed[0] - firstExpiryCheck] };
+        }
+
+        // After a conflict, an expiry does not count, because the next run may not set that record.
+        var conflicts = failed.Where(check => check < firstExpiryCheck);
+        return new CommitOutcome([.. conflicts.Select(check => checkedNames[check - leases.Count])]);
     }
 
     public async Task<IndexEntry[]> ListAsync(

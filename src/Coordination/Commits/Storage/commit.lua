@@ -58,6 +58,10 @@ function conditions.unchanged(key, version)
   return versions[key] == version
 end
 
+function conditions.persistent(key)
+  return redis.call('PTTL', key) < 0
+end
+
 conditions['unchanged-field'] = function(key, field, version)
   return version_of(redis.call('HGET', key, field)) == version
 end

@@ -24,7 +24,10 @@ public interface IRedisStore
     /// The token to monitor for cancellation requests. If the function has already returned, its changes may still be committed.
     /// </param>
     /// <returns>The result of the run that was committed.</returns>
-    /// <exception cref="InvalidOperationException">The changes should have been declared repeatable. Nothing was committed.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The changes should have been declared repeatable, a changed object was not stored, or a record that expires was set without a time.
+    /// Nothing was committed.
+    /// </exception>
     /// <exception cref="InvalidDataException">This code is too old to change a record. Nothing was committed.</exception>
     /// <exception cref="PartitionException">The function used two partitions. Nothing was committed.</exception>
     /// <exception cref="CoordinationException">
@@ -103,18 +106,18 @@ public interface IRedisStore
     /// Returns a page of the records in an index. They are sorted by the index's sort key, and
     /// then by id.
     /// </summary>
-    /// <remarks>
-    /// A page is not a snapshot. The ids of unreadable records are in <see cref="Page{T}.UnreadableIds"/>.
-    /// </remarks>
+    /// <remarks>A page is not a snapshot.</remarks>
     /// <param name="index">The name of the index; see <see cref="RecordBuilder{T}.Index"/>.</param>
     /// <param name="value">The value that the records must have; null for an <see cref="RecordBuilder{T}.OrderedIndex"/>.</param>
     /// <param name="cursor"><see cref="Page{T}.Next"/> of the previous page; null for the first page.</param>
     /// <param name="count">The maximum number of records, from 1 to 1,000.</param>
     /// <param name="descending">true to reverse the order.</param>
     /// <param name="partition">The number of one partition to read; null to read all, which needs all shards.</param>
+    /// <param name="skipUnreadable">true to leave out unreadable records, and return their ids in <see cref="Page{T}.UnreadableIds"/>.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The ids and the records.</returns>
     /// <exception cref="ArgumentException">The index is not declared, or another argument is invalid.</exception>
+    /// <exception cref="InvalidDataException">A record of the page is unreadable, and <paramref name="skipUnreadable"/> is false.</exception>
     /// <exception cref="InvalidOperationException">The index is not built yet, or the caller is the function of a transaction.</exception>
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
     Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
@@ -124,6 +127,7 @@ public interface IRedisStore
         int count = 100,
         bool descending = false,
         int? partition = null,
+        bool skipUnreadable = false,
         CancellationToken cancellationToken = default)
         where T : class;
 

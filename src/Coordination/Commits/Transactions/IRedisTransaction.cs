@@ -4,10 +4,10 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Reads records and collects changes during one run of a transaction's function.</summary>
 /// <remarks>
-/// A record is identified by its type and an id of 1 to 512 bytes, and stored as JSON. Values are copied at the call, so later changes to
-/// an object need another <see cref="Set"/>. A transaction can make up to 10,000 changes. Each member throws a
-/// <see cref="PartitionException"/> if it would use a second partition. Safe for concurrent use, so you can await
-/// several reads together.
+/// A record is identified by its type and an id of 1 to 512 bytes, and stored as JSON. Values are copied at the call, so call
+/// <see cref="Set"/> after the last change of an object. Otherwise, the transaction fails, unless it only reads and returns a result.
+/// A transaction can make up to 10,000 changes. Each member throws a <see cref="PartitionException"/> if it would use a second
+/// partition. Safe for concurrent use, so you can await several reads together.
 /// </remarks>
 public interface IRedisTransaction
 {
@@ -25,12 +25,15 @@ public interface IRedisTransaction
     /// <param name="id">The id of the record.</param>
     /// <param name="value">The record.</param>
     /// <param name="timeToLive">
-    /// The time after which Redis deletes the record. Null keeps the current expiry, and
-    /// <see cref="Timeout.InfiniteTimeSpan"/> removes the expiry.
+    /// The time after which Redis deletes the record; <see cref="Timeout.InfiniteTimeSpan"/> to remove its expiry. If the record already
+    /// expires, pass this or <paramref name="keepTimeToLive"/>. Otherwise, the transaction fails with an
+    /// <see cref="InvalidOperationException"/>.
     /// </param>
+    /// <param name="keepTimeToLive">true to keep the record's deadline, if it has one.</param>
+    /// <exception cref="ArgumentException">The time is not positive, or both it and <paramref name="keepTimeToLive"/> are set.</exception>
     /// <exception cref="InvalidOperationException">JSON cannot restore the type, or its name belongs to another class.</exception>
     [SuppressMessage("Naming", "CA1716", Justification = "The usual term. It is a keyword only in Visual Basic, which can escape it.")]
-    void Set<T>(string id, T value, TimeSpan? timeToLive = null)
+    void Set<T>(string id, T value, TimeSpan? timeToLive = null, bool keepTimeToLive = false)
         where T : class;
 
     /// <summary>Deletes a record if it exists.</summary>

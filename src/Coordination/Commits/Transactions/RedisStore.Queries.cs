@@ -22,6 +22,7 @@ internal sealed partial class RedisStore
         int count = 100,
         bool descending = false,
         int? partition = null,
+        bool skipUnreadable = false,
         CancellationToken cancellationToken = default)
         where T : class
     {
@@ -46,14 +47,15 @@ internal sealed partial class RedisStore
             var current = await ReadCatalogsAsync(type, tags, cancellationToken).ConfigureAwait(false);
             if (current.Zip(catalogs).Any(pair => pair.First.Version != pair.Second.Version))
             {
-                return await ListAsync<T>(index, value, cursor, count, descending, partition, cancellationToken).ConfigureAwait(false);
+                return await ListAsync<T>(index, value, cursor, count, descending, partition, skipUnreadable, cancellationToken)
+                    .ConfigureAwait(false);
             }
         }
 
         return page;
 
         Task<Page<KeyValuePair<string, T>>> ReadPageAsync()
-            => ReadIndexAsync<T>(type, index, list, tags, after, count, descending, cancellationToken);
+            => ReadIndexAsync<T>(type, index, list, tags, after, count, descending, skipUnreadable, cancellationToken);
     }
 
     private async Task<Page<KeyValuePair<string, T>>> ReadIndexAsync<T>(
@@ -64,6 +66,7 @@ internal sealed partial class RedisStore
         IndexEntry? after,
         int count,
         bool descending,
+        bool skipUnreadable,
         CancellationToken cancellationToken)
     {
         var keys = tags.Select(tag => type.IndexKeyOf(list, tag)).ToList();
@@ -105,6 +108,10 @@ internal sealed partial class RedisStore
                 {
                     items.Add(KeyValuePair.Create(id, item));
                 }
+            }
+            catch (InvalidDataException e) when (!skipUnreadable)
+            {
+                throw new InvalidDataException($"{e.Message} To list only the other records, pass 'skipUnreadable: true'.", e);
             }
             catch (InvalidDataException e)
             {

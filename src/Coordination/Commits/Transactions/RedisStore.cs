@@ -128,6 +128,7 @@ internal sealed partial class RedisStore(
 
     private static Func<Transaction, Task<bool>> WithResult(Func<Transaction, Task> function) => async tx =>
     {
+        tx.HasResult = false;
         await function(tx).ConfigureAwait(false);
         return true;
     };

@@ -20,6 +20,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         Store = store;
         Records = new TransactionRecords(this);
         Indexes = new TransactionIndexes(this);
+        Watched = new WatchedObjects(this);
     }
 
     public RedisStore Store { get; }
@@ -28,6 +29,11 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
 
     public TransactionIndexes Indexes { get; }
 
+    public WatchedObjects Watched { get; }
+
+    /// <summary>Gets or sets a value indicating whether the function returns a value.</summary>
+    public bool HasResult { get; set; } = true;
+
     /// <summary>Gets the replays that the call has finished before this run, by the key of their record.</summary>
     public IReadOnlyDictionary<string, Replay>? Replays { get; init; }
 
@@ -35,16 +41,21 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
 
     public Task<T?> GetAsync<T>(string id)
         where T : class
-        => Records.GetAsync<T>(id);
+        => Records.GetAsync<T>(id, isWatched: true);
 
     public Task<KeyValuePair<string, T>?> FindAsync<T>(string index, object value, string? partitionKey)
         where T : class
         => Indexes.FindAsync<T>(index, value, partitionKey);
 
-    public void Set<T>(string id, T value, TimeSpan? timeToLive = null)
+    public void Set<T>(string id, T value, TimeSpan? timeToLive = null, bool keepTimeToLive = false)
         where T : class
     {
         ArgumentNullException.ThrowIfNull(value);
+        if (keepTimeToLive && timeToLive is not null)
+        {
+            throw new ArgumentException("Pass either a time to live or keepTimeToLive, but not both.", nameof(keepTimeToLive));
+        }
+
         if (timeToLive is { } time && time != Timeout.InfiniteTimeSpan)
         {
             ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(time, TimeSpan.Zero, nameof(timeToLive));
@@ -57,7 +68,10 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
                 $"A '{type.Name}' is the fold of its events, so only AppendAsync may change it.");
         }
 
-        Records.Write(new RecordWrite(type, id, type.Serialize(value), timeToLive));
+        var json = type.Serialize(value);
+        var requiresNoExpiry = timeToLive is null && !keepTimeToLive;
+        var write = Records.Write(new RecordWrite(type, id, json, timeToLive) { RequiresNoExpiry = requiresNoExpiry });
+        Watched.Add(value, type, write.Key, write, json);
     }
 
     public void Delete<T>(string id)
@@ -207,6 +221,12 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             await changeAsync().ConfigureAwait(false);
         }
 
+        // A function that only reads may change an object to compute its result.
+        if (HasChanges || !HasResult)
+        {
+            Watched.ThrowIfChanged();
+        }
+
         await Records.CompleteAsync().ConfigureAwait(false);
         await Indexes.ClaimUniqueValuesAsync().ConfigureAwait(false);
     }
@@ -219,6 +239,8 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             _lastAppend = Task.FromResult(0L);
             _deferred.Clear();
             Records.Writes.Clear();
+            Watched.Clear();
+            Commit.KeysWithoutExpiry.Clear();
             Commit.Writes.Clear();
             Commit.Changes.Clear();
             Commit.Layouts.Clear();

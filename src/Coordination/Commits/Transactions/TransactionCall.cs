@@ -192,6 +192,11 @@ internal sealed class TransactionCall<T>(
         }
 
         work?.ThrowIfFenced(outcome);
+        if (outcome.ExpiringKey is { } expiring)
+        {
+            throw RecordWrite.CreateExpiryException(expiring);
+        }
+
         if (!outcome.IsApplied)
         {
             _plan = _plan.Next(commit, [.. outcome.Conflicts.Except(inherited)]);

@@ -17,29 +17,19 @@ internal sealed class TransactionRecords(Transaction tx)
     /// <summary>Gets the last change of each record, by key. Use it under the transaction's lock.</summary>
     public Dictionary<string, RecordWrite> Writes { get; } = [];
 
-    public async Task<T?> GetAsync<T>(string id)
+    /// <summary>Returns a record, including this transaction's own changes; null if it does not exist.</summary>
+    /// <param name="id">The id of the record.</param>
+    /// <param name="isWatched">true to add the object to the <see cref="WatchedObjects"/>.</param>
+    public async Task<T?> GetAsync<T>(string id, bool isWatched)
         where T : class
     {
         var type = tx.Store.Records.Of<T>();
         var key = type.KeyOf(id);
-        if (FindWrite(key) is { } own)
+        var own = FindWrite(key);
+        var record = own is null ? await GetStoredAsync<T>(type, id, key).ConfigureAwait(false) : type.Read<T>(key, own.Record);
+        if (isWatched && record is not null)
         {
-            return type.Read<T>(key, own.Record);
-        }
-
-        if (type.IsProjection)
-        {
-            await tx.Store.Projections.RequireReadyAsync(tx, type, type.TagOf(id)).ConfigureAwait(false);
-        }
-
-        var stored = await ReadStateAsync(type, id).ConfigureAwait(false);
-        var record = type.Read<T>(key, stored);
-        if (stored is not null && type.HasUnknownProperties(stored))
-        {
-            lock (tx.Lock)
-            {
-                _partlyRead.Add(key);
-            }
+            tx.Watched.Add(record, type, key, own);
         }
 
         return record;
@@ -111,7 +101,8 @@ internal sealed class TransactionRecords(Transaction tx)
         }
     }
 
-    public void Write(RecordWrite write)
+    /// <summary>Adds a write, and returns it as it is after combining it with an earlier one of the same record.</summary>
+    public RecordWrite Write(RecordWrite write)
     {
         if (write.Json is not null)
         {
@@ -122,6 +113,11 @@ internal sealed class TransactionRecords(Transaction tx)
         {
             if (FindWrite(write.Key) is { } before)
             {
+                if (write.RequiresNoExpiry && before.TimeToLive > TimeSpan.Zero)
+                {
+                    throw RecordWrite.CreateExpiryException(write.Key);
+                }
+
                 write = write with
                 {
                     TimeToLive = write.TimeToLive ?? before.TimeToLive,
@@ -131,6 +127,7 @@ internal sealed class TransactionRecords(Transaction tx)
 
             Writes[write.Key] = write;
             tx.Commit.Records.Add(write.Key);
+            return write;
         }
     }
 
@@ -221,6 +218,10 @@ internal sealed class TransactionRecords(Transaction tx)
             var value = write.Type.Encode(write, earlier, memberships.ToString());
             var timeToLive = write.TimeToLive == Timeout.InfiniteTimeSpan ? null : write.TimeToLive;
             tx.Write(write.Key, value, timeToLive, keepsTimeToLive: write.TimeToLive is null);
+            if (write is { RequiresNoExpiry: true, TimeToLive: null } && earlier is not null)
+            {
+                tx.Commit.KeysWithoutExpiry.Add(write.Key);
+            }
         }
     }
 
@@ -234,6 +235,27 @@ internal sealed class TransactionRecords(Transaction tx)
         }
 
         return count;
+    }
+
+    private async Task<T?> GetStoredAsync<T>(RecordType type, string id, string key)
+        where T : class
+    {
+        if (type.IsProjection)
+        {
+            await tx.Store.Projections.RequireReadyAsync(tx, type, type.TagOf(id)).ConfigureAwait(false);
+        }
+
+        var stored = await ReadStateAsync(type, id).ConfigureAwait(false);
+        var record = type.Read<T>(key, stored);
+        if (stored is not null && type.HasUnknownProperties(stored))
+        {
+            lock (tx.Lock)
+            {
+                _partlyRead.Add(key);
+            }
+        }
+
+        return record;
     }
 
     private async Task<object?> ReplayAsync(RecordType type, string id, StoredRecord stored)

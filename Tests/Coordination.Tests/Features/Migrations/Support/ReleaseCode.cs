@@ -55,7 +55,7 @@ internal sealed class ReleaseCode<T>(Release release) : IReleaseCode
 
     public async Task<string[]> ListAsync(IRedisStore store, string index, string? group)
     {
-        var page = await store.ListAsync<T>(index, group);
+        var page = await store.ListAsync<T>(index, group, skipUnreadable: true);
         return [.. page.Items.Select(item => item.Key), .. page.UnreadableIds];
     }
 
