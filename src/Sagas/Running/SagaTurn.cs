@@ -195,7 +195,8 @@ internal sealed class SagaTurn(SagaWriter writer, Delivery delivery, InboxSet in
         where T : class
         => await tx.Records.GetAsync<T>(Id, isWatched: false).ConfigureAwait(false) ?? throw SagaObstacle.StateWasDeleted(Id);
 
-    public void SetState(Transaction tx, object state) => tx.Records.Write(new RecordWrite(writer.State, Id, writer.State.Serialize(state)));
+    public void SetState(Transaction tx, object state)
+        => tx.Records.Write(new RecordWrite(writer.State, Id, writer.State.Serialize(state)));
 
     /// <summary>Runs code of the application and its commit inside the middleware, with the headers of the saga's start.</summary>
     public Task RunPipelineAsync(WorkKind kind, IServiceProvider scope, Func<Task> workAsync)
