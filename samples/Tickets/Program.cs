@@ -23,7 +23,7 @@ app.MapPost("/bookings", (string[] seats, IIdempotentRequest request) =>
     .RequireIdempotencyKey();
 
 app.MapPost("/bookings/{id:length(32)}/confirm", (string id, IRedisStore store) =>
-    store.WriteAsync(tx => tx.Signal<Booking>(id, new BookingConfirmed(), signalId: "confirmation")));
+    store.WriteAsync(tx => tx.Signal<Booking>(id, new BookingConfirmed())));
 
 app.MapPost("/bookings/{id:length(32)}/cancel", (string id, IRedisStore store) =>
     store.WriteAsync(tx => tx.Cancel<Booking>(id, "The buyer has cancelled.")));

@@ -5,6 +5,11 @@ namespace AspireRedis.Coordination;
 public static class SagaExtensions
 {
     /// <summary>Starts a saga when the transaction commits. If the id is in use, that saga only notes the call.</summary>
+    /// <remarks>
+    /// If that saga has failed or was cancelled, a transaction that also changes a record fails with an
+    /// <see cref="InvalidOperationException"/>, unless it is repeatable. If the state is already stored as a record, the saga replaces its
+    /// value, removes its expiry, and never deletes it.
+    /// </remarks>
     /// <param name="tx">The transaction.</param>
     /// <param name="id">The id of the saga, and of the record with its state.</param>
     /// <param name="state">The first state.</param>
@@ -15,7 +20,7 @@ public static class SagaExtensions
         writer.Start(transaction, id, state);
     }
 
-    /// <summary>Does the same as <see cref="Start"/>, and returns false if a saga with this id exists.</summary>
+    /// <summary>Does the same as <see cref="Start"/>, but returns false for any existing saga with this id.</summary>
     /// <inheritdoc cref="Start" path="/param"/>
     public static Task<bool> TryStartAsync<T>(this IRedisTransaction tx, string id, T state)
         where T : class
@@ -42,6 +47,7 @@ public static class SagaExtensions
     /// <param name="signal">The signal.</param>
     /// <param name="signalId">
     /// Signals with the same type and id count once within 7 days. If this is null, each committed call is a new signal.
+    /// If the saga is undone before it has consumed a signal with an id, the signal becomes a dead letter.
     /// </param>
     /// <exception cref="ArgumentException">
     /// The saga has no wait for this type of signal. Or the transaction is repeatable, and gives no id.

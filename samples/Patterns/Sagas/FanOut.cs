@@ -22,8 +22,7 @@ internal static class FanOut
             .Step<Typeset>("typeset")
             .OnEnd((tx, ended) => tx.Signal<Book>(
                 ended.State.BookId,
-                new ChapterEnded(ended.Status == SagaStatus.Completed, ended.State.Pages),
-                signalId: ended.Id)));
+                new ChapterEnded(ended.Status == SagaStatus.Completed, ended.State.Pages))));
 
         static Next<Book> Collect(Book book, ChapterEnded chapter)
         {

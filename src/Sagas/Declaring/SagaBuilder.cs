@@ -130,7 +130,8 @@ public sealed class SagaBuilder<T>
         return this;
     }
 
-    /// <summary>Sets how long a saga and its state are kept after its end. Default 7 days, at most ten years.</summary>
+    /// <summary>Sets how long a saga is kept after its end. Default 7 days, at most ten years.</summary>
+    /// <remarks>Its state is deleted with it, unless the application had stored that record before the start.</remarks>
     public SagaBuilder<T> RetentionPeriod(TimeSpan retentionPeriod)
     {
         OptionRange.CheckTime(retentionPeriod, TimeSpan.FromSeconds(1), SagaDefinition.MaxWait);

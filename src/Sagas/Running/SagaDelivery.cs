@@ -13,6 +13,8 @@ namespace AspireRedis.Coordination;
 internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes, ILogger logger)
     where T : class
 {
+    private bool _hasRejectedSignal;
+
     private SagaWriter Writer => turn.Writer;
 
     private SagaMessage Message => turn.Message;
@@ -34,6 +36,14 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         {
             await StoreResultFromInboxAsync().ConfigureAwait(false);
             await turn.CommitAnywayAsync(ObeyAsync, Token).ConfigureAwait(false);
+        }
+
+        if (_hasRejectedSignal)
+        {
+            throw new PermanentFailureException(
+                $"The saga '{turn.Id}' was undone, so it has not consumed the signal '{Message.Payload!.Type}'. "
+                + "Undo what the signal reports, such as a payment, and delete this dead letter. "
+                + "If a late signal needs no action, send it without a signalId.");
         }
 
         if (Message.Command == SagaCommand.Signal && turn.Saga.Status == SagaStatus.Completed)
@@ -138,7 +148,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         {
             case SagaCommand.Start:
                 var start = Message with { Headers = turn.Delivery.Context.Headers };
-                Writer.Start(tx, saga, start, change => turn.Change(tx, saga, change));
+                await Writer.StartAsync(tx, saga, start, change => turn.Change(tx, saga, change)).ConfigureAwait(false);
                 break;
             case SagaCommand.Signal:
                 await ReceiveAsync(tx, saga).ConfigureAwait(false);
@@ -163,12 +173,21 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
 
     private async Task ReceiveAsync(Transaction tx, SagaRecord saga)
     {
-        var signal = new KeptSignal(Message.Payload!, ArrivedAt);
+        _hasRejectedSignal = false;
+        var signal = new KeptSignal(Message.Payload!, ArrivedAt, Message.SignalId);
         var signalId = Message.SignalId ?? Message.Tag;
         var signals = new SignalQueue(Writer.Store, tx, turn.Id, saga);
-        if (await signals.HasReceivedAsync(signalId).ConfigureAwait(false))
+        if (await signals.HasReceivedAsync(signalId, Message.Tag).ConfigureAwait(false))
         {
             Writer.Note(tx, turn.Id, saga, $"Ignored a repeated signal '{signal.Payload.Type}'.");
+            return;
+        }
+
+        if (saga.IsUndoing && Message.SignalId is not null)
+        {
+            _hasRejectedSignal = true;
+            signals.Reject(signalId, Message.Tag);
+            Writer.Note(tx, turn.Id, saga, $"A signal '{signal.Payload.Type}' became a dead letter, because no wait follows.");
             return;
         }
 
@@ -380,7 +399,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
     private Task DeleteAsync(Transaction tx, SagaRecord saga)
     {
         Writer.Store.Delete(tx, turn.Id, saga);
-        if (saga.HasEnded)
+        if (saga is { HasEnded: true, KeepsState: false })
         {
             tx.Delete<T>(turn.Id);
         }

@@ -54,7 +54,18 @@ internal sealed class SagaWriter : IStoreExtension
         // Most ids are new, so the reads are left to the checks of the commit.
         tx.Assume(Store.KeyOf(id), StoredValue.Missing);
         tx.Assume(State.KeyOf(id), StoredValue.Missing);
-        tx.Defer(Store.KeyOf(id), () => TryStartAsync(tx, start));
+        tx.Defer(Store.KeyOf(id), StartOrThrowAsync);
+
+        async Task StartOrThrowAsync()
+        {
+            // A start by itself may be a repeated request. But a record that changes with it would wait for a saga that never runs.
+            if (tx.HasFunctionChangedRecords && tx.Commit.Kind != CommitKind.Repeatable)
+            {
+                await ThrowIfFailedOrCancelledAsync(tx, id).ConfigureAwait(false);
+            }
+
+            await TryStartAsync(tx, start).ConfigureAwait(false);
+        }
     }
 
     public Task<bool> TryStartAsync(Transaction tx, string id, object state) => TryStartAsync(tx, CreateStart(tx, id, state));
@@ -105,7 +116,7 @@ internal sealed class SagaWriter : IStoreExtension
     /// <param name="saga">The record, which the transaction has read.</param>
     /// <param name="start">The request. Its tag becomes the seed of the saga.</param>
     /// <param name="apply">The function that applies rules to the record.</param>
-    public void Start(Transaction tx, SagaRecord saga, SagaMessage start, Action<Action<SagaRules>> apply)
+    public async Task StartAsync(Transaction tx, SagaRecord saga, SagaMessage start, Action<Action<SagaRules>> apply)
     {
         var id = start.SagaId;
         if (saga.Seed == start.Tag)
@@ -120,6 +131,9 @@ internal sealed class SagaWriter : IStoreExtension
         }
 
         var state = ReadState(id, start.Payload!);
+        var stored = await tx.Records.ReadAsync(State, id).ConfigureAwait(false);
+        var own = tx.Records.FindWrite(State.KeyOf(id));
+        saga.KeepsState = own is null ? stored is not null : own.Json is not null;
         tx.Records.Write(new RecordWrite(State, id, State.Serialize(state), Timeout.InfiniteTimeSpan));
         saga.Headers = start.Headers is { Count: > 0 } ? start.Headers : null;
         apply(rules => rules.Start(start.Tag));
@@ -145,7 +159,13 @@ internal sealed class SagaWriter : IStoreExtension
         Store.Change(tx, id, saga, Apply, turn);
 
         void Apply(DateTimeOffset now)
-            => new SagaRules(Definition, saga, now).Apply(change, turn?.Message.Tag, turn is { WasInterrupted: true });
+        {
+            new SagaRules(Definition, saga, now).Apply(change, turn?.Message.Tag, turn is { WasInterrupted: true });
+            if (saga is { HasEnded: true, IsUndoing: true })
+            {
+                new SignalQueue(Store, tx, id, saga).ResendUnconsumed();
+            }
+        }
     }
 
     /// <summary>Adds an entry to the timeline, unless it repeats the last one.</summary>
@@ -163,8 +183,25 @@ internal sealed class SagaWriter : IStoreExtension
     {
         var saga = await Store.ReadAsync(tx, start.SagaId).ConfigureAwait(false);
         var isNew = saga.Status is null;
-        Start(tx, saga, start, change => Change(tx, start.SagaId, saga, change));
+        await StartAsync(tx, saga, start, change => Change(tx, start.SagaId, saga, change)).ConfigureAwait(false);
         return isNew;
+    }
+
+    private async Task ThrowIfFailedOrCancelledAsync(Transaction tx, string id)
+    {
+        var saga = await Store.ReadAsync(tx, id).ConfigureAwait(false);
+        if (saga.Status is null)
+        {
+            return;
+        }
+
+        saga.CancellationReason ??= await Store.ReadCancellationAsync(tx, id).ConfigureAwait(false);
+        if (saga.IsUndoing || saga.Cancellation == CancellationStatus.Waiting)
+        {
+            throw Misuse.Create(
+                $"Nothing was written. The saga '{id}' has failed or was cancelled, and cannot start again. "
+                + "Give each attempt a new id, or call TryStartAsync and check its result.");
+        }
     }
 
     /// <exception cref="ArgumentException">The id is not valid for a record.</exception>

@@ -9,12 +9,15 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
 {
     private const int MaxSignals = 100_000;
 
+    // The commit that ends a saga may make only so many changes.
+    private const int MaxResentSignals = 1000;
+
     private static readonly TimeSpan s_deduplicationPeriod = TimeSpan.FromDays(7);
 
     private string Key => store.KeyOf(id, "signals");
 
-    /// <summary>Returns true if the saga has already received a signal with this id.</summary>
-    public async Task<bool> HasReceivedAsync(string signalId)
+    /// <summary>Returns true if the saga has already received a signal with this id, unless it has rejected this very message.</summary>
+    public async Task<bool> HasReceivedAsync(string signalId, string tag)
     {
         var key = KeyOfId(signalId);
         tx.Assume(key, StoredValue.Missing);
@@ -23,9 +26,30 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
             return false;
         }
 
+        var parts = Encoding.UTF8.GetString(stored.Span).Split(' ');
+        if (parts is [_, var rejectedTag] && rejectedTag == tag)
+        {
+            return false;
+        }
+
         // The key can outlive its saga, and must not hide a signal from a later saga with the same id.
-        var seed = Encoding.UTF8.GetString(stored.Span);
+        var seed = parts[0];
         return seed.Length == 0 || seed == saga.Seed;
+    }
+
+    /// <summary>Notes the one message that becomes the dead letter of a signal. Other messages with its id count as repetitions.</summary>
+    public void Reject(string signalId, string tag)
+        => tx.Write(KeyOfId(signalId), Encoding.UTF8.GetBytes($"{saga.Seed} {tag}"), s_deduplicationPeriod);
+
+    /// <summary>Sends the unconsumed signals with an id to the saga again, so that it rejects them like late ones.</summary>
+    public void ResendUnconsumed()
+    {
+        var all = saga.Signals.SelectMany(
+            range => Enumerable.Range(range.Value.First, range.Value.Count).Select(number => AddressOf(range.Key, number)));
+        foreach (var address in all.Take(MaxResentSignals))
+        {
+            tx.Defer(address, () => ResendAsync(address));
+        }
     }
 
     /// <exception cref="PermanentFailureException">The saga already has too many signals of this type.</exception>
@@ -78,6 +102,24 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
             tx.Write(Key, value: null);
             saga.Signals.Clear();
         }
+    }
+
+    private async Task ResendAsync(string address)
+    {
+        if (await tx.ReadAsync(address).ConfigureAwait(false) is not { } json)
+        {
+            return;
+        }
+
+        var signal = JsonSerializer.Deserialize(json.Span, SagaJson.Default.KeptSignal)!;
+        if (signal.SignalId is null)
+        {
+            return;
+        }
+
+        var message = SagaMessage.Create(id, SagaCommand.Signal) with { SignalId = signal.SignalId, Payload = signal.Payload };
+        Reject(signal.SignalId, message.Tag);
+        store.Send(tx, message);
     }
 
     private string AddressOf(string type, int number) => new HashField(Key, $"{type}:{number}").Address;
