@@ -6,9 +6,9 @@ public static class BuiltProject
     private const string Framework = "net10.0";
 
 #if DEBUG
-    private const string Configuration = "Debug";
+    public const string Configuration = "Debug";
 #else
-    private const string Configuration = "Release";
+    public const string Configuration = "Release";
 #endif
 
     /// <summary>Returns the path of a project's DLL, built in the same configuration as this assembly.</summary>

@@ -26,11 +26,27 @@ public static class Requires
 
     public static void Linux() => Check(OperatingSystem.IsLinux(), "Needs Linux. Use the dev container or WSL.");
 
+    /// <summary>Checks that a clone has an earlier commit.</summary>
+    public static void Commit(string repository, string commit)
+        => Check(HasCommit(repository, commit), $"Needs the commit {commit} in the git history. Run 'git fetch --unshallow'.");
+
     private static void Check(bool isMet, string message)
     {
         if (!isMet)
         {
             throw new MissingRequirementException(message);
+        }
+    }
+
+    private static bool HasCommit(string repository, string commit)
+    {
+        try
+        {
+            return ExternalProgram.Run("git", "-C", repository, "cat-file", "-t", commit) == "commit";
+        }
+        catch (InvalidOperationException)
+        {
+            return false;
         }
     }
 
