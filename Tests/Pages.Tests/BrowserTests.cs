@@ -99,7 +99,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         Assert.EndsWith("#story?id=order-7", tab.Page.Url, StringComparison.Ordinal);
         await Expect(tab.Page.Locator(".record dd")).ToContainTextAsync(["confirmed", """{"holder":"Ada","number":"[hidden]"}"""]);
         await Expect(tab.Page.Locator(".outcome")).ToContainTextAsync(
-            ["payments Done", "sales Done", "mailers Given up", "mailers Dead after 1 attempt", "Timer Scheduled"]);
+            ["payments Acknowledged", "sales Acknowledged", "mailers Given up", "mailers Dead after 1 attempt", "Timer Scheduled"]);
         await Expect(tab.Page.Locator(".outcome")).ToHaveCountAsync(5);
         await tab.AssertAccessibleAsync();
         // The dead letter is large, so the page loads its error only now.
@@ -128,7 +128,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
 
         await tab.Button("Delete backlog north in payments").ClickAsync();
         await tab.Page.GetByRole(AriaRole.Dialog).GetByRole(AriaRole.Button, new() { Name = "Delete" }).ClickAsync();
-        await tab.ShowsAsync("The backlog of north is deleted.");
+        await tab.ShowsAsync("Deleted 1 event of north.");
         Assert.Equal([new("north", 0, true)], await groups.ListBacklogsAsync(Orders, "payments"));
 
         await tab.Button("Resume north in payments").ClickAsync();

@@ -195,6 +195,8 @@ public sealed class EventTests
         {
             ("events?stream=other&state=dead", null, 404), ("events?stream=mails&state=7", null, 400), ("jobs", null, 400),
             ("events?stream=mails&state=dead&cursor=0/x", null, 400), ("events?stream=mails&state=scheduled&cursor=0/x/y", null, 400),
+            ("keys?stream=mails&group=mailers", null, 400), ("keys?stream=mails&key=a", null, 400),
+            ("keys/delete", """{"stream":"mails","group":"mailers","key":"a","until":["1-1"]}""", 400),
             ("locks?cursor=-1/0", null, 400), ("jobs?name=other", null, 404), ("jobs?name=reports/leap-day&cursor=x", null, 400),
             ("../assets/..%2FAspNetCore.csproj", null, 404),
             ("dead-letters/delete-all", """{"stream":"mails","serach":"x"}""", 400),

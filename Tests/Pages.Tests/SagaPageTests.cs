@@ -3,6 +3,8 @@ using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Playwright;
+using static Microsoft.Playwright.Assertions;
 
 namespace AspireRedis.Pages.Tests;
 
@@ -119,6 +121,99 @@ public sealed class SagaPageTests(Chromium chromium) : IClassFixture<Chromium>
         await tab.ShowsAsync("Completed 1 skipped by an operator");
         await travel.StopAsync();
     }
+
+    [Theory]
+    [InlineData("99999999999999999999999")]
+    [InlineData("3")]
+    [InlineData("Stuck,Running")]
+    public async Task Status_that_is_not_a_name_is_a_bad_request(string status)
+    {
+        await using var host = await PageHost.StartAsync();
+        using var travel = await StartTravelAsync(host, trip => trip.Step<BookHotel>("hotel"));
+        await Eventually.HoldsAsync(() => host.QueryAsync("sagas?name=trip&status=running"), "the page knows the saga");
+        using var http = host.ClientOf("vic");
+
+        using var response = await http.GetAsync($"sagas?name=trip&status={status}");
+
+        Assert.Equal(HttpStatusCode.BadRequest, response.StatusCode);
+    }
+
+    [ProgramTheory(RequiredProgram.Chromium)]
+    [InlineData("Abort all", "Abort 1 stuck saga at ticket?", "Abort them", SagaStatus.Stuck)]
+    [InlineData("Skip ticket in all", "Skip ticket in 1 stuck saga?", "Skip it in all", SagaStatus.Stuck)]
+    [InlineData("Cancel all", "Cancel 1 waiting saga?", "Undo their steps", SagaStatus.Waiting)]
+    public async Task Bulk_repair_spares_sagas_that_arrive_during_the_confirmation(
+        string action, string question, string answer, SagaStatus status)
+    {
+        await using var host = await PageHost.StartAsync();
+        using var travel = await StartTravelAsync(host, status == SagaStatus.Stuck ? DeclareStuckPivot : DeclareWait);
+        var sagas = travel.Services.GetRequiredService<ISagas>();
+        await Eventually.TrueAsync(async () => (await ListAsync()).Count == 1, "the first saga has the status");
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+        await tab.Link("Sagas").ClickAsync();
+        await tab.Link("ticket").ClickAsync();
+        await Expect(tab.Link("ticket")).ToHaveAttributeAsync("aria-current", "true");
+        await tab.Button(action).ClickAsync();
+        await tab.ShowsAsync(question);
+
+        string[] later = ["trip-1", "trip-2", "trip-3"];
+        var store = travel.Services.GetRequiredService<IRedisStore>();
+        await store.WriteAsync(tx => Array.ForEach(later, id => tx.Start(id, new Trip("Rome", ""))));
+        await Eventually.TrueAsync(async () => (await ListAsync()).Count == 4, "the later sagas have the status");
+        await tab.AnswerAsync(answer);
+
+        await tab.ShowsAsync("is queued for 1 saga.");
+        await Eventually.TrueAsync(async () => (await sagas.GetAsync<Trip>("trip-7"))!.HasEnded, "the first saga has ended");
+        Assert.Equal(later, await ListAsync());
+        await travel.StopAsync();
+
+        async Task<List<string>> ListAsync() => [.. (await sagas.ListAsync<Trip>(status)).Items.Select(saga => saga.Id).Order()];
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Timer_of_a_saga_can_be_neither_run_nor_cancelled()
+    {
+        await using var host = await PageHost.StartAsync();
+        using var travel = await StartTravelAsync(host, DeclareWait);
+        const string Timers = "events?state=scheduled&stream=saga:trip";
+        await Eventually.TrueAsync(async () => (await host.ListAsync(Timers)).Count == 1, "the page lists the timeout");
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+
+        await tab.Link("Scheduled").ClickAsync();
+        await tab.Button("trip").ClickAsync();
+
+        await tab.ShowsAsync("This timer continues a saga of the type trip.");
+        await Expect(tab.Page.GetByRole(AriaRole.Dialog).GetByRole(AriaRole.Button)).ToHaveTextAsync(["Close"]);
+        var timer = Assert.Single(await host.ListAsync(Timers));
+        var request = new { stream = "saga:trip", id = timer.Text("id"), eventId = timer.Field("event_id") };
+        await host.ActAsync("timers/cancel", request, HttpStatusCode.Conflict);
+        await travel.StopAsync();
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Double_click_retries_a_saga_once()
+    {
+        await using var host = await PageHost.StartAsync();
+        using var travel = await StartTravelAsync(host, trip => trip.Step<BookHotel>("hotel", step => step.RetryDelay = TimeSpan.FromMinutes(5)));
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+        await tab.Link("Sagas").ClickAsync();
+        await tab.Link("trip-7").ClickAsync();
+        await tab.ShowsAsync("hotel, attempt 2 of");
+
+        await tab.Button("Retry now").DblClickAsync();
+
+        await tab.ShowsAsync("hotel, attempt 3 of");
+        Assert.Single(host.Actions);
+        await travel.StopAsync();
+    }
+
+    private static void DeclareWait(SagaBuilder<Trip> trip) => trip.WaitFor<Arrived>("ticket", TimeSpan.FromDays(1));
+
+    private static void DeclareStuckPivot(SagaBuilder<Trip> trip) => trip.Step<SendTicket>("ticket", step =>
+    {
+        step.IsPivot = true;
+        step.MaxAttempts = 1;
+    });
 
     private static async Task<IHost> StartTravelAsync(PageHost host, Action<SagaBuilder<Trip>> declare)
     {

@@ -46,7 +46,7 @@ public sealed class ScaleTests(ClusterFixture redis, Chromium chromium, ITestOut
             await using var tab = await OpenPage.SignInAsync(chromium, host);
             await tab.ShowsAsync("100,000 dead letters");
             await tab.Link("Events").ClickAsync();
-            foreach (var state in (string[])["Dead", "Pending", "Scheduled", "Waiting", "Done"])
+            foreach (var state in (string[])["Dead", "Pending", "Scheduled", "Waiting", "Acknowledged"])
             {
                 await tab.Link(state).ClickAsync();
                 await Expect(tab.Link(state)).ToHaveAttributeAsync("aria-current", "true");

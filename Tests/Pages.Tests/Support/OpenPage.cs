@@ -13,6 +13,9 @@ internal sealed class OpenPage(IBrowserContext context, IPage page) : IAsyncDisp
 
     public IPage Page => page;
 
+    /// <summary>Gets or sets an HTTP status that the test provokes, so that the browser may log it.</summary>
+    public int? ExpectedStatus { get; set; }
+
     public static async Task<OpenPage> SignInAsync(
         Chromium chromium, PageHost host, string user = "ann", ColorScheme colours = ColorScheme.Light, int width = 1280)
     {
@@ -45,6 +48,12 @@ internal sealed class OpenPage(IBrowserContext context, IPage page) : IAsyncDisp
     }
 
     public ILocator Button(string name) => page.GetByRole(AriaRole.Button, new() { Name = name });
+
+    /// <summary>Clicks a button of the topmost dialog.</summary>
+    public Task AnswerAsync(string name)
+        => page.GetByRole(AriaRole.Dialog).Last.GetByRole(AriaRole.Button, new() { Name = name }).ClickAsync();
+
+    public ILocator Row(string text) => page.Locator("tbody tr", new() { HasText = text });
 
     public ILocator Link(string name) => page.GetByRole(AriaRole.Link, new() { Name = name }).First;
 
@@ -109,6 +118,7 @@ internal sealed class OpenPage(IBrowserContext context, IPage page) : IAsyncDisp
     public async ValueTask DisposeAsync()
     {
         await context.DisposeAsync();
-        Assert.True(_errors.IsEmpty, string.Join('\n', _errors));
+        var errors = _errors.Where(error => !error.Contains($"status of {ExpectedStatus} ", StringComparison.Ordinal)).ToList();
+        Assert.True(errors.Count == 0, string.Join('\n', errors));
     }
 }

@@ -58,6 +58,36 @@ internal sealed class PageHost : IAsyncDisposable
         string? connectionString = null, string mails = Mails, string environment = "Production", Action<WebApplication>? map = null,
         Action<IServiceCollection>? configure = null)
     {
+        var host = await StartAsync(connectionString, environment, map, (redis, services) =>
+        {
+            DeclareWork(redis, mails);
+            configure?.Invoke(services);
+        });
+        try
+        {
+            await Eventually.TrueAsync(async () => await CountGroupsAsync() == 3, "the groups exist");
+            return host;
+        }
+        catch
+        {
+            await host.DisposeAsync();
+            throw;
+        }
+
+        async Task<int> CountGroupsAsync()
+            => (await host.Get<IConsumerGroups>().ListAsync()).Count(status => status.Group is "mailers" or "payments" or "sales");
+    }
+
+    /// <summary>Starts a service that has only the page.</summary>
+    public static Task<PageHost> StartWithoutWorkAsync(string connectionString)
+        => StartAsync(connectionString, "Production", map: null, declare: (_, _) => { });
+
+    private static async Task<PageHost> StartAsync(
+        string? connectionString,
+        string environment,
+        Action<WebApplication>? map,
+        Action<RedisCoordinationBuilder, IServiceCollection> declare)
+    {
         var servers = connectionString is null ? await OwnServers.StartAsync() : null;
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = environment });
         builder.Configuration["ConnectionStrings:redis"] = connectionString ?? servers!.ConnectionString;
@@ -71,24 +101,13 @@ internal sealed class PageHost : IAsyncDisposable
         builder.Services.AddAuthentication("name").AddScheme<AuthenticationSchemeOptions, NameAsToken>("name", null);
         builder.Services.AddAuthorizationBuilder().AddPolicy("operators", policy => policy.RequireUserName("ann"))
             .AddPolicy("viewers", policy => policy.RequireClaim(ClaimTypes.Name, "ann", "vic"));
-        var coordination = builder.AddRedisCoordination();
-        coordination.Partition("orders", 4).Event<MailRequested>(mail => mail.OrderId, options => options.Stream = mails)
-            .Record<Purchase>();
-        coordination.Record<Wallet>(record => record
-            .StartsWith<CardCharged>(charged => new Wallet(charged.Amount))
-            .Fold<CardCharged>((wallet, charged) => new Wallet(wallet.Balance + charged.Amount)));
-        coordination
-            .AddHandler<MailRequested, MailHandler>("mailers", group => group.RetryDelay = group.MaxRetryDelay = TimeSpan.FromHours(1))
-            .AddHandler<OrderPlaced, Idle>("payments").AddHandler<OrderPlaced, Idle>("sales")
-            .AddRecurringJob<Report>("reports/leap-day", "0 0 29 2 *");
-        configure?.Invoke(builder.Services);
+        declare(builder.AddRedisCoordination(), builder.Services);
         var host = new PageHost(builder.Build(), servers);
         host.Get<IHostEnvironment>().ApplicationName = "Orders.Api";
         try
         {
             (map ?? (app => app.MapOperatorPage(configure: Protect)))(host._app);
             await host._app.StartAsync();
-            await Eventually.TrueAsync(async () => (await host.Get<IConsumerGroups>().ListAsync()).Count == 3, "the groups exist");
             return host;
         }
         catch
@@ -98,11 +117,39 @@ internal sealed class PageHost : IAsyncDisposable
         }
     }
 
+    /// <summary>Starts the service with the order id of each email as its fairness key.</summary>
+    public static Task<PageHost> StartWithTenantsAsync(string? connectionString = null) => StartAsync(
+        connectionString,
+        configure: services => services.AddRedisCoordinationCore()
+            .ConfigureEvent<MailRequested>(mail => mail.FairnessKey = message => message.OrderId));
+
+    /// <summary>Publishes emails of a tenant that cannot start them, and waits until the group has sorted them.</summary>
+    public async Task QueueAsync(string tenant, int count)
+    {
+        var before = await CountAsync();
+        await Task.WhenAll(Enumerable.Range(before, count).Select(n => Publisher.PublishAsync(new MailRequested(tenant, $"{tenant}-{n}"))));
+        await Eventually.TrueAsync(async () => await CountAsync() == before + count, "the emails are sorted");
+
+        async Task<int> CountAsync() => (await QueryAsync($"keys?stream={Mails}&group=mailers&key={tenant}")).GetProperty("count").GetInt32();
+    }
+
     public static void Protect(OperatorPageOptions page)
     {
         (page.ViewPolicy, page.ActionPolicy, page.AsksForToken) = ("viewers", "operators", true);
         page.Records.UnionWith(["purchase", "wallet"]);
         page.HiddenFields.UnionWith(["password", "number"]);
+    }
+
+    /// <summary>Starts another service on the same Redis, and waits until it has reported.</summary>
+    public async Task<IHost> StartServiceAsync(string name, Action<RedisCoordinationBuilder> declare)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = name });
+        builder.Configuration["ConnectionStrings:redis"] = ConnectionString;
+        declare(builder.AddRedisCoordination());
+        var service = builder.Build();
+        await service.StartAsync();
+        await service.Services.GetRequiredService<InstanceReporter>().ReportAsync(default);
+        return service;
     }
 
     public T Get<T>()
@@ -170,6 +217,19 @@ internal sealed class PageHost : IAsyncDisposable
         await _app.StopAsync();
         await _app.DisposeAsync();
         await (_servers?.DisposeAsync() ?? default);
+    }
+
+    private static void DeclareWork(RedisCoordinationBuilder coordination, string mails)
+    {
+        coordination.Partition("orders", 4).Event<MailRequested>(mail => mail.OrderId, options => options.Stream = mails)
+            .Record<Purchase>();
+        coordination.Record<Wallet>(record => record
+            .StartsWith<CardCharged>(charged => new Wallet(charged.Amount))
+            .Fold<CardCharged>((wallet, charged) => new Wallet(wallet.Balance + charged.Amount)));
+        coordination
+            .AddHandler<MailRequested, MailHandler>("mailers", group => group.RetryDelay = group.MaxRetryDelay = TimeSpan.FromHours(1))
+            .AddHandler<OrderPlaced, Idle>("payments").AddHandler<OrderPlaced, Idle>("sales")
+            .AddRecurringJob<Report>("reports/leap-day", "0 0 29 2 *");
     }
 
     private sealed class MailHandler(Mailer mailer) : IEventHandler<MailRequested>

@@ -85,17 +85,19 @@ public static class OperatorPageExtensions
         routes.MapQuery("findings", OtherFindings.GetAsync);
         routes.MapQuery("events", PageQueries.GetEventsAsync);
         routes.MapQuery("dead-letters", PageQueries.GetDeadLettersAsync);
+        routes.MapQuery("keys", PageQueries.GetBacklogAsync);
         routes.MapQuery("records", PageQueries.GetRecordsAsync);
         routes.MapQuery("jobs", PageQueries.GetJobsAsync);
         routes.MapQuery("locks", PageQueries.GetLocksAsync);
         routes.MapQuery("servers", PageQueries.GetServersAsync);
         routes.MapQuery("sagas", SagaPage.GetAsync);
+        routes.MapQuery("sagas/ids", SagaPage.GetIdsAsync);
 
         routes.MapAction<GroupRequest>("groups/pause", PageActions.PauseGroupAsync);
         routes.MapAction<GroupRequest>("groups/resume", PageActions.ResumeGroupAsync);
         routes.MapAction<KeyRequest>("keys/pause", PageActions.PauseKeyAsync);
         routes.MapAction<KeyRequest>("keys/resume", PageActions.ResumeKeyAsync);
-        routes.MapAction<KeyRequest>("keys/delete", PageActions.DeleteBacklogAsync);
+        routes.MapAction<BacklogRequest>("keys/delete", PageActions.DeleteBacklogAsync);
         routes.MapAction<RequeueRequest>("dead-letters/requeue", PageActions.RequeueDeadLetterAsync);
         routes.MapAction<DeadLetterRequest>("dead-letters/delete", PageActions.DeleteDeadLetterAsync);
         routes.MapAction<DeadLetterBatchRequest>("dead-letters/requeue-all", PageActions.RequeueDeadLettersAsync);

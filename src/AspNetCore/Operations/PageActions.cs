@@ -3,7 +3,7 @@ using AspireRedis.Coordination;
 namespace AspireRedis.AspNetCore.Operations;
 
 /// <summary>
-/// Makes the changes that operators request. Repeating a request is safe, except that it can run a job again.
+/// Makes the changes that operators request. Repeating a request is safe, except that it runs a job again whose requested run has ended.
 /// </summary>
 internal static class PageActions
 {
@@ -39,11 +39,11 @@ internal static class PageActions
         return RequireGroupAsync(scope.Groups.ResumeKeyAsync(stream, request.Group, request.Key, scope.Aborted), stream, request.Group);
     }
 
-    public static async Task<object> DeleteBacklogAsync(PageScope scope, KeyRequest request)
+    public static async Task<object> DeleteBacklogAsync(PageScope scope, BacklogRequest request)
     {
         var stream = scope.RequireStream(request.Stream);
         var count = await scope.Groups
-            .DeleteBacklogAsync(stream, request.Group, request.Key, scope.Aborted)
+            .DeleteBacklogAsync(stream, request.Group, request.Key, request.Until, scope.Aborted)
             .ConfigureAwait(false);
         return new ChangeCount(count);
     }
@@ -71,8 +71,22 @@ internal static class PageActions
     public static Task<object> CancelTimerAsync(PageScope scope, TimerRequest request)
         => ChangeTimerAsync(scope, request, cancel: true);
 
-    public static Task<object> RunJobAsync(PageScope scope, JobRequest request)
-        => RequireJobAsync(scope.Jobs.RunNowAsync(request.Name, request.Argument, scope.Aborted), request);
+    public static async Task<object> RunJobAsync(PageScope scope, JobRequest request)
+    {
+        var isRepeated = false;
+        var change = scope.Jobs.ChangeAsync(request.Name, request.Argument, Request, scope.Aborted);
+        await RequireJobAsync(change, request).ConfigureAwait(false);
+        return new ChangeCount(isRepeated ? 0 : 1);
+
+        void Request(RecurringJobState state, DateTimeOffset now)
+        {
+            isRepeated = state.RequestedAt is not null || state.Open is { IsRequested: true };
+            if (!isRepeated)
+            {
+                state.RequestedAt = now;
+            }
+        }
+    }
 
     public static Task<object> PauseJobAsync(PageScope scope, JobRequest request)
         => RequireJobAsync(scope.Jobs.PauseAsync(request.Name, request.Argument, scope.Aborted), request);
@@ -86,7 +100,7 @@ internal static class PageActions
 
         void Cancel(RecurringJobState state, DateTimeOffset now)
         {
-            if (request.Occurrence is not null && request.Occurrence != state.Open?.Occurrence)
+            if (request.Occurrence is { } occurrence && occurrence != state.Open?.Occurrence && occurrence != state.RequestedAt)
             {
                 throw PageProblem.Conflict("That run has already ended, so nothing was cancelled.");
             }
@@ -171,6 +185,11 @@ internal static class PageActions
     private static async Task<object> ChangeTimerAsync(PageScope scope, TimerRequest request, bool cancel)
     {
         var stream = scope.RequireStream(request.Stream);
+        if (scope.SagaOf(stream) is { } saga)
+        {
+            throw PageProblem.Conflict($"This timer belongs to a saga of the type '{saga}'. Retry, skip or cancel that saga instead.");
+        }
+
         var exists = await scope.Groups
             .ChangeTimerAsync(stream, request.Id, request.EventId, cancel, scope.Aborted)
             .ConfigureAwait(false);

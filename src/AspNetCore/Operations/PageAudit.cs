@@ -62,7 +62,7 @@ internal sealed partial class PageAudit(ILogger logger, TimeProvider clock) : IA
     public void LogRead(HttpContext context)
     {
         // Logs only known parameters, so that padding cannot push them out of the entry.
-        string[] names = ["name", "id", "stream", "group", "state", "status", "step", "search"];
+        string[] names = ["name", "id", "stream", "group", "key", "state", "status", "step", "search"];
         var query = context.Request.Query;
         var selection = names.Where(query.ContainsKey).Select(name => $"{name}={Clean(query[name].ToString())}");
         logger.LogInformation(

@@ -76,7 +76,7 @@ internal static class PageQueries
     }
 
     /// <summary>
-    /// Returns the number of a stream's dead letters, and the <c>until</c> that limits an action to these dead letters.
+    /// Returns the number of the dead letters of a stream or of one of its groups, and the <c>until</c> that limits an action to these.
     /// </summary>
     public static async Task<object> GetDeadLettersAsync(PageScope scope)
     {
@@ -85,8 +85,24 @@ internal static class PageQueries
         // Reads 'until' before the count. In the reverse order, a dead letter that arrives in between would be requeued
         // or deleted, although it is not in the count that the operator confirms.
         var until = await scope.DeadLetters.NewestAsync(stream, scope.Aborted).ConfigureAwait(false);
-        var sizes = await scope.Browser.DescribeAsync(stream, scope.Aborted).ConfigureAwait(false);
-        return new { Count = sizes.Dead, until };
+        if (scope.Query["group"] is not [{ } group])
+        {
+            var sizes = await scope.Browser.DescribeAsync(stream, scope.Aborted).ConfigureAwait(false);
+            return new { Count = sizes.Dead, until };
+        }
+
+        var filter = new DeadLetterFilter { Groups = [group], Until = until };
+        var counted = await scope.DeadLetters.CountAsync(stream, filter, cursor: null, scope.Aborted).ConfigureAwait(false);
+        return new { counted.Count, HasMore = counted.Next is not null, until };
+    }
+
+    /// <summary>Returns the number of a fairness key's unfinished events, and the <c>until</c> that limits a deletion to these.</summary>
+    public static async Task<object> GetBacklogAsync(PageScope scope)
+    {
+        var query = scope.Query;
+        var stream = scope.RequireStream(query["stream"]);
+        var (count, until) = await scope.Groups.MeasureBacklogAsync(stream, query["group"]!, query["key"]!, scope.Aborted).ConfigureAwait(false);
+        return new { count, until };
     }
 
     /// <summary>Returns the records with an id, of the types that the application has allowed.</summary>
@@ -96,7 +112,7 @@ internal static class PageQueries
         ArgumentException.ThrowIfNullOrEmpty(id);
         scope.LogRead();
 
-        var queries = scope.Options.Records.Select(name => FindRecordAsync(scope, name, id));
+        var queries = scope.Options.Records.SelectMany(name => StoredNamesOf(scope, name)).Select(name => FindRecordAsync(scope, name, id));
         var records = await Task.WhenAll(queries).ConfigureAwait(false);
         return new { Items = records.OfType<object>() };
     }
@@ -105,12 +121,13 @@ internal static class PageQueries
     {
         string name = scope.Query["name"]!;
         string? cursor = scope.Query["cursor"];
+        var search = scope.Query["search"].ToString();
 
         try
         {
-            var jobs = await scope.Jobs.ListByNameAsync(name, cursor, scope.Aborted).ConfigureAwait(false)
+            var jobs = await scope.Jobs.SearchAsync(name, search, cursor, scope.Aborted).ConfigureAwait(false)
                 ?? throw PageProblem.NotFound($"No service has reported a recurring job '{name}'.");
-            return new { Items = jobs.Items.Select(scope.Errors.Apply).ToList(), jobs.Next };
+            return new { Items = jobs.Items.Select(scope.Errors.Apply).Select(CreateView).ToList(), jobs.Next };
         }
         catch (Exception e) when (PageProblem.IsAboutRedis(e) || e is InvalidDataException)
         {
@@ -144,7 +161,7 @@ internal static class PageQueries
     private static EventQuery ParseEventQuery(PageScope scope)
     {
         var parameters = scope.Query;
-        var state = ParseState(parameters["state"]);
+        var state = scope.Parse<EventState>("state");
         var stream = scope.RequireStream(parameters["stream"]);
         var isSingle = parameters["single"] == "true";
         string? search = parameters["search"];
@@ -154,22 +171,10 @@ internal static class PageQueries
             IsSingle = isSingle,
             IsWhole = isSingle || !string.IsNullOrEmpty(search),
             Id = parameters["id"],
+            FairnessKey = parameters["key"],
+            DueBy = parameters["overdue"] == "true" ? scope.Store.Clock.GetUtcNow() : null,
             PartitionKey = parameters["partitionKey"],
         };
-    }
-
-    // Enum.TryParse would also accept numbers and lists.
-    private static EventState ParseState(string? text)
-    {
-        foreach (var state in Enum.GetValues<EventState>())
-        {
-            if (state.ToString().Equals(text, StringComparison.OrdinalIgnoreCase))
-            {
-                return state;
-            }
-        }
-
-        throw new ArgumentException("The 'state' must be dead, pending, scheduled, waiting or done.");
     }
 
     private static string? Shorten(string? text)
@@ -180,6 +185,18 @@ internal static class PageQueries
         }
 
         return $"{text[..MaxValueLength]}… (shortened)";
+    }
+
+    /// <summary>Returns the name of a record type or, for a projection, the name of each version that a service has reported.</summary>
+    private static IEnumerable<string> StoredNamesOf(PageScope scope, string name)
+    {
+        return scope.Instances
+            .SelectMany(instance => instance.Groups)
+            .Select(own => own.Group)
+            .Where(group => group.StartsWith(name + RecordType.VersionMark, StringComparison.Ordinal))
+            .Distinct()
+            .Order(StringComparer.Ordinal)
+            .DefaultIfEmpty(name);
     }
 
     private static async Task<object?> FindRecordAsync(PageScope scope, string name, string id)
@@ -204,6 +221,9 @@ internal static class PageQueries
             return new { name, Error = scope.Explain(e, $"the records of the type {name}") };
         }
     }
+
+    private static object CreateView(RecurringJobStatus job)
+        => new { job.Name, job.Argument, job.Cron, job.TimeZone, job.IsPaused, job.NextRun, job.RequestedAt, job.History };
 
     private static object CreateView(FieldMask mask, StoredEvent stored, string? cursor = null)
     {

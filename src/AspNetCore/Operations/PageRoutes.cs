@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
@@ -77,7 +78,7 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
     }
 
     public void MapAction<TRequest>(string path, Func<PageScope, TRequest, Task<object>> actAsync)
-        where TRequest : class
+        where TRequest : class, IActionRequest
     {
         var endpoint = page.MapPost($"/api/{path}", context => RespondAsync(context, ActAsync));
         ApplyPolicy(endpoint, options.ActionPolicy ?? options.ViewPolicy);
@@ -100,7 +101,7 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
                 }
 
                 var scope = await ReadScopeAsync(context, mayAct: true).ConfigureAwait(false);
-                var result = await actAsync(scope, request).ConfigureAwait(false);
+                var result = await ChangeAsync(scope, request).ConfigureAwait(false);
                 outcome = JsonSerializer.Serialize(result, s_json);
                 return Results.Json(result, s_json);
             }
@@ -112,6 +113,19 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
             finally
             {
                 LogAction(context, request, outcome);
+            }
+        }
+
+        async Task<object> ChangeAsync(PageScope scope, TRequest request)
+        {
+            try
+            {
+                return await actAsync(scope, request).ConfigureAwait(false);
+            }
+            catch (Exception e) when (PermissionDenied.Is(e.GetBaseException()))
+            {
+                var user = scope.Redis.Deployment.UserKeys.User;
+                throw PageProblem.Forbidden($"The Redis user {user} may not make this change. Add the access rule {request.Rule}.");
             }
         }
     }
@@ -127,6 +141,12 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
             if (application.Exists || policy is not null)
             {
                 builder.Metadata.Add(audit);
+            }
+
+            // Otherwise, either policy can be the reason for a refusal.
+            if (!application.Exists && policy is not null)
+            {
+                builder.Metadata.Add(new PolicyHeader(policy));
             }
         });
         if (policy is not null)
@@ -162,6 +182,7 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
         headers.ContentSecurityPolicy = ContentSecurityPolicy;
         headers.XContentTypeOptions = "nosniff";
         headers.CacheControl = "no-store";
+        headers.Remove(PolicyHeader.Name);
 
         audit.Watch(context);
         IResult result;

@@ -119,6 +119,22 @@ internal sealed class PageScope(
         return name;
     }
 
+    /// <summary>Returns the name of the saga type whose messages are in a stream; null for any other stream.</summary>
+    public string? SagaOf(string stream)
+        => SagaLayout.ReportedBy(Instances).Select(saga => saga.Name).FirstOrDefault(name => SagaLayout.StreamOf(name) == stream);
+
+    /// <summary>Returns the value that a query parameter names.</summary>
+    /// <remarks><c>Enum.TryParse</c> would also accept numbers and lists.</remarks>
+    /// <exception cref="ArgumentException">The parameter is not the name of a value.</exception>
+    public T Parse<T>(string parameter)
+        where T : struct, Enum
+    {
+        var names = Enum.GetNames<T>();
+        var name = Array.Find(names, candidate => candidate.Equals(Query[parameter], StringComparison.OrdinalIgnoreCase))
+            ?? throw new ArgumentException($"The '{parameter}' must be one of these: {string.Join(", ", names)}.");
+        return Enum.Parse<T>(name);
+    }
+
     /// <summary>Returns the reason why a part of the page cannot be read. Logs it if it is a missing permission.</summary>
     /// <param name="failure">The exception.</param>
     /// <param name="part">The part, such as "the job reminders".</param>

@@ -3,10 +3,19 @@ using AspireRedis.Coordination;
 namespace AspireRedis.AspNetCore.Operations;
 
 /// <summary>Selects a saga. The numbers identify the step and the attempt that the operator has seen.</summary>
-internal sealed record SagaRequest(string Name, string Id, int Visit, int Calls = 0);
+internal sealed record SagaRequest(string Name, string Id, int Visit, int Calls = 0) : IActionRequest
+{
+    string IActionRequest.Rule => $"Sagas(\"{Name}\")";
+}
 
-/// <summary>Selects all sagas with a status, at one step or, if that is null, at any step.</summary>
-internal sealed record AllSagasRequest(string Name, SagaStatus Status, string? Step = null);
+/// <param name="Name">The name of the saga type.</param>
+/// <param name="Status">The status of the sagas.</param>
+/// <param name="Step">Their step; null for any step.</param>
+/// <param name="Ids">The sagas that the operator has counted. Others are not selected, unless this is null.</param>
+internal sealed record AllSagasRequest(string Name, SagaStatus Status, string? Step = null, string[]? Ids = null) : IActionRequest
+{
+    string IActionRequest.Rule => $"Sagas(\"{Name}\")";
+}
 
 /// <summary>Shows and repairs the sagas of all services.</summary>
 internal static class SagaPage
@@ -25,7 +34,7 @@ internal static class SagaPage
             return await DescribeAsync(scope, store, id).ConfigureAwait(false);
         }
 
-        var status = Enum.Parse<SagaStatus>(query["status"].ToString(), ignoreCase: true);
+        var status = scope.Parse<SagaStatus>("status");
         var byStatus = Enum.GetValues<SagaStatus>().Select(other => CountAsync(other, step: null));
         var page = await store.ListAsync(status, query["step"], query["cursor"], scope.Aborted).ConfigureAwait(false);
 
@@ -61,11 +70,24 @@ internal static class SagaPage
         return new ChangeCount(1);
     }
 
+    /// <summary>Returns the ids that limit a repair to the sagas that now have a status and a step.</summary>
+    public static async Task<object> GetIdsAsync(PageScope scope)
+    {
+        var store = Open(scope, scope.Query["name"]);
+        scope.LogRead();
+        var ids = await store.ListRepairableAsync(scope.Parse<SagaStatus>("status"), scope.Query["step"], scope.Aborted).ConfigureAwait(false);
+        return new { ids };
+    }
+
     public static async Task<object> RepairAllAsync(PageScope scope, AllSagasRequest request, SagaRepair repair)
     {
         var store = Open(scope, request.Name);
-        var count = await store.RepairAllAsync(repair, request.Status, request.Step, scope.Aborted).ConfigureAwait(false);
+        IEnumerable<string>? ids = request.Ids;
+        ids ??= await store.ListRepairableAsync(request.Status, request.Step, scope.Aborted).ConfigureAwait(false);
+        var count = await store.RepairEachAsync(repair, ids.OfType<string>(), IsSelected, scope.Aborted).ConfigureAwait(false);
         return new ChangeCount(count);
+
+        bool IsSelected(SagaInfo saga) => SagaStore.IsAt(saga, request.Status, request.Step) && HasEffect(repair, saga);
     }
 
     private static object Summarize(SagaInfo saga) => new
@@ -87,7 +109,20 @@ internal static class SagaPage
         saga.Record.AwaitsAnswer,
         saga.Record.HasDoneAllSteps,
         saga.Record.Pivot,
+        MayCancel = HasEffect(SagaRepair.Cancel, saga),
+        MayAbort = HasEffect(SagaRepair.Abort, saga),
     };
+
+    private static bool HasEffect(SagaRepair repair, SagaInfo saga)
+    {
+        var movesForward = saga.Record is { HasEnded: false, IsUndoing: false, HasDoneAllSteps: false };
+        return repair switch
+        {
+            SagaRepair.Cancel => movesForward && saga.Cancellation == CancellationStatus.None,
+            SagaRepair.Abort => movesForward,
+            _ => !saga.HasEnded,
+        };
+    }
 
     private static async Task<object> DescribeAsync(PageScope scope, SagaStore store, string id)
     {

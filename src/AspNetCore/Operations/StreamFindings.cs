@@ -114,7 +114,8 @@ internal static class StreamFindings
         try
         {
             var query = new EventQuery(group.Stream, group.Group, EventState.Pending, Cursor: null) { IsSingle = true, IsWhole = true };
-            var (stored, _) = await scope.Browser.ReadAsync(query, scope.Aborted).FirstOrDefaultAsync(scope.Aborted).ConfigureAwait(false);
+            var events = scope.Browser.ReadAsync(query, scope.Aborted).Select(row => row.Event);
+            var stored = await events.FirstOrDefaultAsync(found => found is not null, scope.Aborted).ConfigureAwait(false);
             var error = stored is null ? null : scope.Mask.Apply(stored).Error;
             return error?.Length > MaxErrorLength ? error[..MaxErrorLength] : error;
         }

@@ -9,6 +9,9 @@ internal sealed record StreamOverview(string Name)
 
     public string? Error { get; private init; }
 
+    /// <summary>Gets the name of the saga type whose messages the stream has; null for a stream of the application.</summary>
+    public string? Saga { get; private init; }
+
     /// <summary>Gets the Redis keys of the first and the last partition, or the only key.</summary>
     public IReadOnlyList<string> Keys { get; private init; } = [];
 
@@ -48,6 +51,7 @@ internal sealed record StreamOverview(string Name)
             var parts = scope.Events.StreamOf(name).Parts;
             return new StreamOverview(name)
             {
+                Saga = scope.SagaOf(name),
                 Keys = parts.Count == 1 ? [parts[0].Key] : [parts[0].Key, parts[^1].Key],
                 Length = length,
                 Dead = dead,

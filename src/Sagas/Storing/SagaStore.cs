@@ -93,18 +93,37 @@ internal sealed class SagaStore(RedisStore store, SagaLayout type)
     public async Task<int> RepairAllAsync(SagaRepair repair, SagaStatus status, string? step, CancellationToken cancellationToken)
     {
         OptionRange.CheckDefined<SagaRepair>(repair);
+
+        // All are listed first. A repaired saga moves in the list, and could be skipped at two steps.
+        var ids = await ListRepairableAsync(status, step, cancellationToken).ConfigureAwait(false);
+        return await RepairEachAsync(repair, ids, saga => IsAt(saga, status, step), cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns the ids of all sagas with a status, at one step or, if that is null, at any step.</summary>
+    /// <exception cref="ArgumentException">Sagas with this status have ended.</exception>
+    public async Task<List<string>> ListRepairableAsync(SagaStatus status, string? step, CancellationToken cancellationToken)
+    {
         if (status is SagaStatus.Completed or SagaStatus.Undone or SagaStatus.Stopped)
         {
             throw new ArgumentException("A saga that has ended cannot be repaired.", nameof(status));
         }
 
-        // All are listed first. A repaired saga moves in the list, and could be skipped at two steps.
         var lists = Layout.Tags.Select(tag => ReadIdsAsync(ListOf(tag, status, step), cancellationToken));
         var parts = await Task.WhenAll(lists).ConfigureAwait(false);
+        return [.. parts.SelectMany(part => part)];
+    }
+
+    /// <summary>Requests a repair of each of these sagas that meets a condition, and returns their number.</summary>
+    public async Task<int> RepairEachAsync(
+        SagaRepair repair,
+        IEnumerable<string> ids,
+        Func<SagaInfo, bool> condition,
+        CancellationToken cancellationToken)
+    {
         var count = 0;
-        foreach (var ids in parts.SelectMany(part => part).Chunk(PageSize))
+        foreach (var page in ids.Distinct().Chunk(PageSize))
         {
-            var sagas = await GetMatchingAsync(ids, status, step, cancellationToken).ConfigureAwait(false);
+            var sagas = await GetMatchingAsync(page, condition, cancellationToken).ConfigureAwait(false);
             var requests = sagas.Select(saga => RepairAsync(saga.Id, saga.Position, repair, cancellationToken));
             await Task.WhenAll(requests).ConfigureAwait(false);
             count += sagas.Count;
@@ -112,6 +131,9 @@ internal sealed class SagaStore(RedisStore store, SagaLayout type)
 
         return count;
     }
+
+    /// <summary>Returns true if a saga has a status, and is at a step unless that is null.</summary>
+    public static bool IsAt(SagaInfo saga, SagaStatus status, string? step) => saga.Status == status && (step is null || saga.Step == step);
 
     /// <summary>Returns a saga; null if it has not started, or was deleted.</summary>
     public async Task<SagaInfo?> GetAsync(string id, CancellationToken cancellationToken)
@@ -216,7 +238,7 @@ internal sealed class SagaStore(RedisStore store, SagaLayout type)
         var entries = parts.SelectMany(part => part).OrderDescending(IndexEntry.Order).ToList();
 
         var ids = entries.Take(PageSize).Select(entry => entry.Id);
-        var matching = await GetMatchingAsync(ids, status, step, cancellationToken).ConfigureAwait(false);
+        var matching = await GetMatchingAsync(ids, saga => IsAt(saga, status, step), cancellationToken).ConfigureAwait(false);
         var next = entries.Count > PageSize ? entries[PageSize - 1].ToCursor() : null;
         return new Page<SagaInfo>(matching, next);
     }
@@ -251,15 +273,14 @@ internal sealed class SagaStore(RedisStore store, SagaLayout type)
         return ids;
     }
 
-    /// <summary>Returns the listed sagas that still have the given status and step.</summary>
+    /// <summary>Returns the listed sagas that still meet a condition.</summary>
     private async Task<List<SagaInfo>> GetMatchingAsync(
         IEnumerable<string> ids,
-        SagaStatus status,
-        string? step,
+        Func<SagaInfo, bool> condition,
         CancellationToken cancellationToken)
     {
         var found = await Task.WhenAll(ids.Select(id => GetAsync(id, cancellationToken))).ConfigureAwait(false);
-        return [.. found.OfType<SagaInfo>().Where(saga => saga.Status == status && (step is null || saga.Step == step))];
+        return [.. found.OfType<SagaInfo>().Where(condition)];
     }
 
     private void RequestDelivery(Transaction tx, string id, SagaRecord saga, DateTimeOffset now)

@@ -21,16 +21,24 @@ export function get(name, parameters = {}, signal = undefined) {
 export const post = (action, body) => send(action, { method: "POST", body: JSON.stringify(body) });
 
 /** Sends an action, shows its outcome, and refreshes the page. Returns whether the action has succeeded. */
-export async function act(action, body, success) {
-  try {
+export function act(action, body, success) {
+  return perform(async () => {
     await post(action, body);
     notify(success);
+  });
+}
+
+/** Runs the steps of an action, shows any error, and refreshes the page. Returns whether all steps have succeeded. */
+export async function perform(steps) {
+  try {
+    await steps();
     return true;
   } catch (error) {
     notify(error.message, { isError: true });
     return false;
   } finally {
-    refreshNow();
+    // Until then, the page offers the same action again.
+    await refreshNow();
   }
 }
 
@@ -43,7 +51,7 @@ async function send(path, options) {
 
   if (response.status !== 401) {
     const problem = await response.json().catch(() => ({}));
-    throw new Error(problem.detail ?? `The service answers with status ${response.status}.`);
+    throw new Error(explain(response, problem));
   }
 
   const challenge = response.headers.get("WWW-Authenticate") ?? "";
@@ -56,6 +64,20 @@ async function send(path, options) {
     await signIn();
   }
   return send(path, options);
+}
+
+function explain({ status, headers }, { detail }) {
+  const lack = "You lack the role or claim that";
+  const remedy = "Ask for it, or sign in as another user.";
+  const policy = headers.get("Required-Policy");
+  if (status === 403 && policy) {
+    return `${lack} the policy “${decodeURIComponent(policy)}” requires. ${remedy}`;
+  }
+  if (status === 403) {
+    return detail ?? `${lack} this page requires. ${remedy}`;
+  }
+
+  return detail ?? `The service answers with status ${status}.`;
 }
 
 async function sendOnce(path, options, token) {

@@ -9,6 +9,13 @@ export function openDialog(kind, title, ...content) {
   return dialog;
 }
 
+/** Closes the dialogs of the current view. Signing in belongs to no view. */
+export function closeDialogs() {
+  for (const dialog of document.querySelectorAll("dialog:not(.sign-in)")) {
+    dialog.close();
+  }
+}
+
 /** Asks for confirmation. The safe answer has the focus. */
 export async function confirmed(question, consequence, verb, tone = "danger") {
   const no = button("Go back", () => dialog.close());
@@ -26,7 +33,7 @@ export function askForToken({ wasRejected }) {
     h("label", "Key or token", input),
     h("p.muted", "This browser tab keeps it until you sign out or close the tab."),
     h("div.actions", h("button.primary", "Sign in")));
-  const dialog = openDialog("question", "Sign in", form);
+  const dialog = openDialog("question.sign-in", "Sign in", form);
   return answerOf(dialog);
 
   function submit(event) {

@@ -76,6 +76,7 @@ function update(node, wanted) {
 
   node.onclick = wanted.onclick;
   node.onchange = wanted.onchange;
+  node.oninput = wanted.oninput;
   render(node, ...wanted.childNodes);
 }
 

@@ -4,7 +4,7 @@ import { h } from "./dom.js";
 import { badgeOf, fieldOf, readEvents, typeOf } from "./event.js";
 import { exactTime, number } from "./format.js";
 import { linkTo } from "./navigation.js";
-import { button, errorBanner, externalLink, facts, notify } from "./widgets.js";
+import { button, errorBanner, externalLink, facts, notify, submitButton } from "./widgets.js";
 
 const timeTitles = { dead: "Given up", scheduled: "Due" };
 const externalAdvice = "Another program reads in this group. It must acknowledge and retry its entries itself.";
@@ -32,15 +32,18 @@ async function readWhole(row) {
 
 function openDrawer(row, overview, onMoved) {
   const stream = overview.streams.find(({ name }) => name === row.stream);
-  const { isPaused, isExternal } = stream?.groups?.find(({ group }) => group === row.group) ?? {};
-  const actions = overview.mayAct && actionsOf(row, isPaused, finish);
+  const { isPaused, isExternal } = stream?.groups.find(({ group }) => group === row.group) ?? {};
+  const ownKey = fieldOf(row, "fairness_key");
+  const backlog = stream?.backlogs.find(({ group, key }) => group === row.group && key === ownKey);
+  const context = { isPaused, pausedKey: backlog?.isPaused && backlog.key, saga: stream?.saga };
+  const actions = overview.mayAct && actionsOf(row, context, finish);
   const errorTone = row.state === "dead" ? "bad" : "warn";
   const payload = row.fields.filter(field => !field.isMetadata);
   const metadata = row.fields.filter(field => field.isMetadata);
   const dialog = openDialog("drawer", typeOf(row),
     button("Close", () => dialog.close(), { tone: "close" }),
     row.error && h(`p.banner.${errorTone}`, row.error),
-    h("p.muted", isExternal ? externalAdvice : adviceFor(row, isPaused)),
+    h("p.muted", isExternal ? externalAdvice : adviceFor(row, context)),
     actions && h("div.actions", actions),
     summaryOf(row, overview.traceUrl),
     h("h3", "Payload"),
@@ -82,17 +85,23 @@ function summaryOf(row, traceUrl) {
   ]);
 }
 
-function adviceFor({ state, group, error, consumer }, isPaused) {
+function adviceFor({ state, group, consumer }, { isPaused, pausedKey, saga }) {
   if (state === "done") {
-    return "The handler has returned, or the group has skipped or given up the event. "
-      + "If an effect is missing, read its log.";
+    return "The event was handled, skipped or deleted, or it became a dead letter. Redis does not record which. "
+      + "If an effect is missing, read the log of the group's service.";
   }
   if (isPaused) {
     return `The group ${group} is paused. Resume it in the overview.`;
   }
+  if (pausedKey) {
+    return `The key ${pausedKey} is paused in the group ${group}. Resume it in the overview.`;
+  }
   if (state === "dead") {
     return `The group ${group} has given up. Fix the cause, and then requeue the event. `
       + "Only this group receives it again.";
+  }
+  if (state === "scheduled" && saga) {
+    return `This timer continues a saga of the type ${saga}. To change it, retry, skip or cancel that saga.`;
   }
   if (state === "scheduled") {
     return "A running consumer of the stream appends this event when it is due.";
@@ -101,26 +110,24 @@ function adviceFor({ state, group, error, consumer }, isPaused) {
     return "This stream has no consumer group.";
   }
   if (state === "waiting") {
-    return "The group has not received this event yet. If it stays here, check that the group's service is running.";
-  }
-  if (error) {
-    return "The group retries this event by itself. Fix the cause. A retry that you request counts as an attempt.";
+    return "This event waits for its turn, or for an instance that can read it. "
+      + "If it stays here, check that the group's service is running.";
   }
   if (consumer) {
     return "A consumer has received this event, and has not finished it yet.";
   }
 
-  return "This event waits for its turn, or for an instance that can read it.";
+  return "The group retries this event by itself. Fix the cause. A retry that you request counts as an attempt.";
 }
 
-function actionsOf(row, isPaused, finish) {
+function actionsOf(row, { isPaused, pausedKey, saga }, finish) {
   if (row.state === "dead") {
     return deadLetterActions(row, finish);
   }
-  if (row.state === "scheduled") {
+  if (row.state === "scheduled" && !saga) {
     return timerActions(row, finish);
   }
-  if (row.state === "pending" && row.error && !isPaused) {
+  if (row.state === "pending" && !row.consumer && !isPaused && !pausedKey) {
     return button("Retry now", () => retry(row, finish), { tone: "primary" });
   }
 
@@ -191,16 +198,15 @@ function edit(row, save, finish) {
   const newName = h("input");
   const newValue = h("input");
   const problem = h("div", { role: "alert" });
-  const form = h("form", { onsubmit: submit },
+  const form = h("form",
     h("p.muted", "The changed event replaces the dead letter. It keeps its event id and its hidden fields."),
     editors.map(editor => h("label", h("span", editor.name), editor.input)),
     h("details", h("summary", "Add a field"), h("label", "Name", newName), h("label", "Value", newValue)),
     problem,
-    h("div.actions", button("Go back", () => dialog.close()), h("button.primary", "Requeue with changes")));
+    h("div.actions", button("Go back", () => dialog.close()), submitButton("Requeue with changes", submit)));
   const dialog = openDialog("question", "Edit and requeue", form);
 
-  async function submit(event) {
-    event.preventDefault();
+  async function submit() {
     const changes = new Map();
     for (const { name, input, original } of editors) {
       if (input.value !== original) {

@@ -1,6 +1,7 @@
 // Reads and describes events, for the list of events and for the story of an id.
 import { get } from "./api.js";
 import { h } from "./dom.js";
+import { number, sum } from "./format.js";
 import { badge } from "./widgets.js";
 
 const badges = {
@@ -8,7 +9,8 @@ const badges = {
   pending: { tone: "info", text: "In progress" },
   scheduled: { tone: "neutral", text: "Scheduled" },
   waiting: { tone: "neutral", text: "Waiting" },
-  done: { tone: "good", text: "Done" },
+  done: { tone: "neutral", text: "Acknowledged" },
+  stored: { tone: "neutral", text: "Stored" },
 };
 
 export const fieldOf = (row, name) => row.fields.find(field => field.name === name)?.value;
@@ -16,7 +18,7 @@ export const fieldOf = (row, name) => row.fields.find(field => field.name === na
 export const typeOf = row => fieldOf(row, "event_type")?.slice(0, 100) || "Event without a type";
 
 export function badgeOf(row) {
-  if (row.state === "pending" && row.error) {
+  if (row.state === "pending" && (row.error || !row.consumer)) {
     return badge("warn", "Retrying");
   }
 
@@ -40,8 +42,10 @@ export function isDeadLetterOf(letter, row) {
 }
 
 /** Reads one page of events from a source. */
-export async function readEvents({ state, stream, group, cursor }, filter, signal) {
-  const page = await get("events", { state, stream, group, cursor, ...filter }, signal);
+export async function readEvents({ state, stream, group, overdue, cursor }, filter, signal) {
+  // For the service, all entries wait if the query names no group.
+  const query = { state: state === "stored" ? "waiting" : state, stream, group, overdue, cursor, ...filter };
+  const page = await get("events", query, signal);
   const rows = page.items.map(item => ({ ...item, state, stream, group: item.group ?? group }));
   return { rows, examined: page.examined, next: page.next };
 }
@@ -51,6 +55,19 @@ export function sourcesOf(overview, state, filter = {}) {
   return selectStreams(overview, filter)
     .filter(stream => !stream.error)
     .flatMap(stream => sourcesIn(stream, state, filter.group));
+}
+
+/** Returns the number of the events in a state as a text, which ends with a plus sign if some cannot be counted. */
+export function figureOf(overview, state, filter = {}) {
+  const sources = sourcesOf(overview, state, filter);
+  const total = sum(sources, source => source.size);
+  const isComplete = sources.every(source => source.size !== null) && streamFailuresOf(overview, filter).length === 0;
+  if (isComplete) {
+    return number(total);
+  }
+
+  // A zero would look healthy while Redis is unavailable.
+  return total > 0 ? `${number(total)}+` : "?";
 }
 
 /** Returns a message for each stream that cannot be read. */
@@ -72,8 +89,8 @@ function sourcesIn(stream, state, group) {
   if (state === "scheduled") {
     return [{ ...source, size: stream.scheduled }];
   }
-  if (state === "waiting" && stream.groups.length === 0) {
-    return [{ ...source, size: stream.length }];
+  if (state === "stored") {
+    return stream.groups.length === 0 && !group ? [{ ...source, size: stream.length }] : [];
   }
 
   return stream.groups
@@ -86,7 +103,7 @@ function sizeOf(stream, { lag, pending }, state) {
     case "pending":
       return pending;
     case "waiting":
-      return lag ?? stream.length;
+      return lag;
     default:
       return Math.max(0, stream.length - lag - pending);
   }

@@ -1,49 +1,25 @@
-import { get, post } from "./api.js";
-import { confirmed } from "./dialogs.js";
+import { post } from "./api.js";
+import { confirmDeadLetters, countDeadLettersOfGroup, deleteAll, requeueAll } from "./dead-letters.js";
 import { h, render } from "./dom.js";
 import { showEvent } from "./drawer.js";
-import { badgeOf, isDeadLetterOf, payloadOf, readEvents, sourcesOf, streamFailuresOf, typeOf } from "./event.js";
+import { badgeOf, isDeadLetterOf, payloadOf, readEvents, streamFailuresOf, typeOf } from "./event.js";
+import { filtersOf, selectedTab, sourcesOfTab } from "./filters.js";
 import { count, number, sum, time } from "./format.js";
-import { linkTo, reopen } from "./navigation.js";
-import { button, errorBanner, notify, tab, table } from "./widgets.js";
+import { reopen } from "./navigation.js";
+import { button, errorBanner, notify, table } from "./widgets.js";
 
 const pageSize = 50;
-
-// In the order in which a search reads them: problems first, and the long history last.
-const states = [
-  { name: "dead", title: "Dead", hint: "A group has given up on these events. Fix the cause, and then requeue them." },
-  { name: "pending", title: "Pending", hint: "A group is handling these events, or retries them after an error." },
-  { name: "scheduled", title: "Scheduled", hint: "These events enter their stream when they are due." },
-  { name: "waiting", title: "Waiting", hint: "These events have not been delivered to their group yet." },
-  { name: "done", title: "Done", hint: "A group has handled or skipped these events, or given up on them." },
-];
-const anyState = { title: "All", hint: "An event appears once for each group that receives it. Open it for details." };
-
-const requeueAll = {
-  path: "dead-letters/requeue-all",
-  verb: "Requeue",
-  outcome: "Requeued",
-  consequence: "Their groups handle them again.",
-  tone: "primary",
-};
-const deleteAll = {
-  path: "dead-letters/delete-all",
-  verb: "Delete",
-  outcome: "Deleted",
-  consequence: "You cannot undo this.",
-  tone: "danger",
-};
 
 const keyOf = row => JSON.stringify([row.state, row.stream, row.group, row.id]);
 
 /** Lists the events in one state, or searches all states. Each request reads little, so a search can stop any time. */
 export function events(root, parameters, leaving) {
-  const { group, search } = parameters;
-  const defaultState = search ? anyState : states[0];
-  const selected = states.find(state => state.name === parameters.state) ?? defaultState;
+  const { group, key, search } = parameters;
+  const selected = selectedTab(parameters);
   const rows = new Map();
   let overview;
   let sources;
+  let deadLettersOfGroup = null;
   let total = 0;
   let examined = 0;
   let failure = null;
@@ -58,12 +34,21 @@ export function events(root, parameters, leaving) {
       return;
     }
 
-    const searched = selected === anyState ? states : [selected];
-    sources = searched.flatMap(state => sourcesOf(overview, state.name, parameters));
+    sources = sourcesOfTab(overview, selected, parameters);
     total = sum(sources, source => source.size);
     run(readPage);
+    if (group && !key && !search) {
+      countOwnDeadLetters();
+    }
+
     // The element survives a change of the URL, and ignores its attributes once the user has changed it.
     root.querySelector("select").value = parameters.stream ?? "";
+  }
+
+  /** The overview counts the dead letters of all groups of a stream together. */
+  async function countOwnDeadLetters() {
+    deadLettersOfGroup = await countDeadLettersOfGroup(overview, parameters, leaving).catch(() => "?");
+    draw();
   }
 
   async function run(steps, text = null) {
@@ -86,7 +71,7 @@ export function events(root, parameters, leaving) {
     const limit = rows.size + pageSize;
     while (sources.length > 0 && rows.size < limit) {
       const source = sources[0];
-      const page = await readEvents(source, { search }, signal);
+      const page = await readEvents(source, { key, search }, signal);
       page.rows.forEach(add);
       examined += page.examined;
       source.cursor = page.next;
@@ -107,25 +92,17 @@ export function events(root, parameters, leaving) {
 
   function remove(row) {
     rows.delete(keyOf(row));
+    if (deadLettersOfGroup !== null) {
+      countOwnDeadLetters();
+    }
+
     draw();
     document.querySelector("main").focus();
   }
 
   async function confirmAndChangeAll(action) {
-    let counted;
-    try {
-      // The action affects only the dead letters that are counted here, not those that arrive later.
-      counted = await Promise.all(sourcesOf(overview, "dead", parameters).map(countDeadLetters));
-    } catch (error) {
-      notify(error.message, { isError: true });
-      return;
-    }
-
-    const targets = counted.filter(target => target.count > 0);
-    const names = targets.map(target => target.stream).join(", ");
-    const question = `${action.verb} ${describeDeadLetters(targets, parameters)}?`;
-    const details = `${action.consequence} Dead letters that arrive from now on are not affected. Streams: ${names}.`;
-    if (await confirmed(question, details, action.verb, action.tone)) {
+    const targets = await confirmDeadLetters(action, overview, parameters);
+    if (targets) {
       await changeAll(action, targets);
     }
   }
@@ -159,8 +136,8 @@ export function events(root, parameters, leaving) {
     }
 
     render(root,
-      h("h1", search ? `Events that match “${search}”` : "Events"),
-      filtersOf(overview, parameters, selected),
+      h("h1", headingOf(parameters)),
+      filtersOf(overview, parameters, deadLettersOfGroup),
       h("p.muted", selected.hint),
       h("div.toolbar", status(), h("div.actions", actionsForAll())),
       h("div", failure && errorBanner(failure), streamFailuresOf(overview, parameters).map(errorBanner)),
@@ -202,7 +179,7 @@ export function events(root, parameters, leaving) {
 
   function list() {
     const emptyText = search
-      ? "No event matches. Streams keep done events only for their retention period."
+      ? "No event matches. Streams keep acknowledged events only for their retention period."
       : "There are no such events.";
     return table({
       items: [...rows.values()],
@@ -224,37 +201,10 @@ export function events(root, parameters, leaving) {
   }
 }
 
-function filtersOf(overview, parameters, selected) {
-  const { stream, group, search } = parameters;
-  const options = overview.streams.map(({ name }) => h("option", { value: name, selected: name === stream }, name));
-  const allStreams = h("option", { value: "" }, "All streams");
-  const allGroups = linkTo("events", { ...parameters, group: null });
-  return h("div.toolbar",
-    h("nav.tabs", { "aria-label": "States" }, search && tabOf(anyState), states.map(tabOf)),
-    h("select", { "aria-label": "Stream", onchange: selectStream }, allStreams, options),
-    group && h("a", { href: allGroups }, `Show all groups, not only ${group}`));
-
-  function tabOf(state) {
-    const href = linkTo("events", { ...parameters, state: state.name });
-    const size = search ? null : sum(sourcesOf(overview, state.name, parameters), source => source.size);
-    return tab(state.title, { href, isCurrent: state === selected, size });
+function headingOf({ key, search }) {
+  if (search) {
+    return `Events that match “${search}”`;
   }
 
-  function selectStream(event) {
-    location.hash = linkTo("events", { state: selected.name, search, stream: event.target.value });
-  }
-}
-
-async function countDeadLetters({ stream }) {
-  const letters = await get("dead-letters", { stream });
-  return { stream, count: letters.count, until: letters.until };
-}
-
-function describeDeadLetters(targets, { group, search }) {
-  if (!group && !search) {
-    return count(sum(targets, target => target.count), "dead letter");
-  }
-
-  const parts = ["all dead letters", group && `of the group ${group}`, search && `that match “${search}”`];
-  return parts.filter(Boolean).join(" ");
+  return key ? `Backlog of ${key}` : "Events";
 }

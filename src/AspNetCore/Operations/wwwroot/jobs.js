@@ -15,16 +15,22 @@ const outcomes = {
   Skipped: { tone: "warn", text: "Skipped" },
 };
 
+const pageSize = 100;
+
 const nameOf = job => job.argument === null ? job.name : `${job.name} (${job.argument})`;
 
 export function jobs(root, parameters, leaving) {
+  // A field that the user has changed ignores its attributes, so each visit needs a new one.
+  const visit = `${performance.now()}`;
   let pages = 1;
+  let search = parameters.job ?? "";
   return refresh;
 
   async function refresh(state) {
     const names = new Set(state.instances.flatMap(instance => instance.jobs).map(job => job.name));
-    const results = await Promise.all([...names].map(name => readJobs(name, pages, leaving)));
-    if (leaving.aborted) {
+    const wanted = search;
+    const results = await Promise.all([...names].map(name => readJobs(name, wanted, pages, leaving)));
+    if (leaving.aborted || wanted !== search) {
       return;
     }
 
@@ -39,28 +45,45 @@ export function jobs(root, parameters, leaving) {
         { title: "Last runs", cell: historyOf },
         state.mayAct && { title: "Action", cell: actionsOf },
       ],
-      emptyText: failures.length === 0 && "No service has recurring jobs.",
+      emptyText: failures.length === 0 && (search ? `No job matches “${search}”.` : "No service has recurring jobs."),
     });
     render(root,
       h("h1", "Recurring jobs"),
+      h("div.toolbar", names.size > 0 && searchBox()),
       h("div", failures.map(errorBanner)),
       list,
       hasMore && h("p", button("Show more", showMore)));
   }
 
+  function searchBox() {
+    const label = "Filter by name or argument";
+    const attributes = { "data-key": visit, value: parameters.job, "aria-label": label, placeholder: label, oninput };
+    return h("input.filter", attributes);
+  }
+
+  function oninput(event) {
+    search = event.target.value.trim();
+    pages = 1;
+    refreshNow();
+  }
+
   function showMore() {
     pages++;
-    refreshNow();
+    return refreshNow();
   }
 }
 
-/** Reads the first pages of the jobs with one name. If they cannot be read, returns the reason. */
-async function readJobs(name, pages, signal) {
+/** Reads the first jobs with one name that match a text. If they cannot be read, returns the reason. */
+async function readJobs(name, text, pages, signal) {
+  // The page writes a job as "name (argument)", and the health check as "name:argument".
+  const isNamed = name.toLowerCase().includes(text.toLowerCase());
+  const argument = text.startsWith(name) ? text.slice(name.length).replace(/^(:| \()|\)$/g, "") : text;
+  const search = isNamed ? null : argument;
   const items = [];
   let cursor;
   try {
-    for (let number = 0; number < pages && cursor !== null; number++) {
-      const page = await get("jobs", { name, cursor }, signal);
+    while (items.length < pages * pageSize && cursor !== null) {
+      const page = await get("jobs", { name, search, cursor }, signal);
       items.push(...page.items);
       cursor = page.next;
     }
@@ -70,7 +93,10 @@ async function readJobs(name, pages, signal) {
   }
 }
 
-function nextRunOf({ isPaused, nextRun }) {
+function nextRunOf({ isPaused, nextRun, requestedAt }) {
+  if (requestedAt) {
+    return [badge("info", "Requested"), " ", isPaused && badge("warn", "Paused"), h("small", time(requestedAt))];
+  }
   if (isPaused) {
     return badge("warn", "Paused");
   }
@@ -100,16 +126,19 @@ function describe(run) {
 function actionsOf(job) {
   const subject = nameOf(job);
   const last = job.history[0];
-  const mayCancel = last && outcomes[last.outcome].mayCancel;
+  const isUnfinished = last && outcomes[last.outcome].mayCancel;
+  const occurrence = isUnfinished ? last.occurrence : job.requestedAt;
   const pauseOrResume = job.isPaused
     ? button("Resume", () => send("resume", "is resumed"), { subject, tone: "primary" })
     : button("Pause", () => send("pause", "is paused"), { subject });
+  // Without this, "Pause" would move under the pointer, where a second click would hit it.
+  const placeholder = h("button.placeholder", "Run now");
   return h("div.actions",
-    button("Run now", () => send("run", "will run now"), { subject }),
+    occurrence ? placeholder : button("Run now", () => send("run", "was asked to run"), { subject }),
     pauseOrResume,
-    mayCancel && button("Cancel", cancel, { subject, tone: "danger" }));
+    occurrence && button("Cancel", cancel, { subject, tone: "danger" }));
 
-  function send(action, outcome, occurrence) {
+  function send(action, outcome) {
     const request = { name: job.name, argument: job.argument, occurrence };
     return act(`jobs/${action}`, request, `The job ${subject} ${outcome}.`);
   }
@@ -117,7 +146,7 @@ function actionsOf(job) {
   async function cancel() {
     const consequence = "It is not repeated. The schedule continues.";
     if (await confirmed(`Cancel the current run of ${subject}?`, consequence, "Cancel the run")) {
-      await send("cancel", "was cancelled", last.occurrence);
+      await send("cancel", "was cancelled");
     }
   }
 }

@@ -3,8 +3,12 @@ export function linkTo(view, parameters = {}) {
   return `#${view}?${new URLSearchParams(present)}`;
 }
 
-/** Refreshes the current view at once. */
-export const refreshNow = () => dispatchEvent(new Event("changed"));
+/** Refreshes the current view at once. The listener replaces the promise by one that ends with the refresh. */
+export function refreshNow() {
+  const detail = { refreshed: Promise.resolve() };
+  dispatchEvent(new CustomEvent("changed", { detail }));
+  return detail.refreshed;
+}
 
 /** Opens the current view again, so that it repeats its search. */
 export const reopen = () => dispatchEvent(new Event("reopen"));

@@ -1,10 +1,11 @@
 import { act, get } from "./api.js";
-import { confirmed } from "./dialogs.js";
 import { h, render } from "./dom.js";
-import { haveSameGroup } from "./event.js";
-import { count, number, sum, timeSpan } from "./format.js";
+import { figureOf, haveSameGroup } from "./event.js";
+import { count, number, timeSpan } from "./format.js";
+import { keysOf } from "./keys.js";
+import { unfinishedOf } from "./migrations.js";
 import { linkTo } from "./navigation.js";
-import { badge, button, muted, table } from "./widgets.js";
+import { badge, button, muted, numberLink, table } from "./widgets.js";
 
 const maxSamples = 90;
 const samples = new Map();
@@ -17,12 +18,17 @@ const groupStates = {
   Unused: { tone: "info", text: "Unused version" },
   NoInstance: { tone: "bad", text: "No instance" },
 };
+const buildStates = {
+  Waiting: { tone: "info", text: "Building" },
+  Running: { tone: "info", text: "Building" },
+  Blocked: { tone: "bad", text: "Blocked" },
+  Outdated: { tone: "bad", text: "Outdated" },
+};
 const pause = { verb: "Pause", action: "pause", outcome: "paused", tone: "plain" };
 const resume = { verb: "Resume", action: "resume", outcome: "resumed", tone: "primary" };
 
 const groupsOf = state => state.streams.flatMap(stream => stream.groups);
 const keyOf = group => JSON.stringify([group.stream, group.group]);
-const nameOfKey = key => key || "(no key)";
 
 export function recordSample(state) {
   for (const group of groupsOf(state)) {
@@ -62,7 +68,7 @@ function draw(root, state, findings, titleWithoutFindings) {
     tilesOf(state),
     h("h2", "Consumer groups"),
     groupTable(state),
-    keyTable(state),
+    keysOf(state),
     h("h2", "Streams"),
     streamTable(state));
 }
@@ -73,27 +79,16 @@ function findingOf({ isSevere, text, view, parameters }) {
 }
 
 function tilesOf(state) {
-  const groups = groupsOf(state);
-  const isComplete = state.streams.every(stream => !stream.error);
   return h("div.tiles",
-    tile("Dead", "dead", sum(state.streams, stream => stream.dead), "not retried any more"),
-    tile("Pending", "pending", sum(groups, group => group.pending), "being handled or retried"),
-    tile("Waiting", "waiting", sum(groups, group => group.lag), "not delivered yet"),
-    tile("Scheduled", "scheduled", sum(state.streams, stream => stream.scheduled), "due at a later time"));
+    tile("Dead", "dead", "not retried any more"),
+    tile("Pending", "pending", "being handled or retried"),
+    tile("Waiting", "waiting", "for their turn"),
+    tile("Scheduled", "scheduled", "due at a later time"));
 
-  function tile(title, eventState, value, explanation) {
-    const isAlarm = eventState === "dead" && value > 0;
+  function tile(title, eventState, explanation) {
+    const isAlarm = eventState === "dead" && state.streams.some(stream => stream.dead > 0);
     const attributes = { class: isAlarm && "alarm", href: linkTo("events", { state: eventState }) };
-    return h("a.card.tile", attributes, h("span", title), h("b", figureOf(value)), h("small", explanation));
-  }
-
-  function figureOf(value) {
-    if (isComplete) {
-      return number(value);
-    }
-
-    // A zero would look healthy while Redis is unavailable.
-    return value > 0 ? `${number(value)}+` : "?";
+    return h("a.card.tile", attributes, h("span", title), h("b", figureOf(state, eventState)), h("small", explanation));
   }
 }
 
@@ -104,7 +99,7 @@ function groupTable(state) {
     keyOf,
     columns: [
       { title: "Group", cell: group => [h("b", group.group), h("small", group.stream)] },
-      { title: "State", cell: group => stateBadge(group.state) },
+      { title: "State", cell: group => stateOf(group, state) },
       { title: "Instances", isNumber: true, cell: group => instancesOf(group, state) },
       { title: "Waiting (lag)", isNumber: true, cell: group => eventsLink(group, "waiting", group.lag) },
       { title: "Pending", isNumber: true, cell: group => eventsLink(group, "pending", group.pending) },
@@ -123,14 +118,25 @@ function streamTable(state) {
     columns: [
       { title: "Stream", cell: stream => h("b", stream.name) },
       { title: "Keys in Redis", cell: stream => h("code", stream.keys.join(" … ")) },
-      { title: "Entries", isNumber: true, cell: stream => number(stream.length) },
+      { title: "Entries", isNumber: true, cell: entriesOf },
     ],
     emptyText: "No stream was found.",
   });
 }
 
-function stateBadge(name) {
-  const { tone, text } = groupStates[name];
+function entriesOf({ name, groups, length }) {
+  if (groups.length > 0) {
+    return number(length);
+  }
+
+  return numberLink(linkTo("events", { state: "stored", stream: name }), length, "without a group");
+}
+
+/** The group of a projection is up to date even while its rows are not. */
+function stateOf(group, state) {
+  const build = unfinishedOf(state).find(migration => migration.recordName === group.group);
+  const isRunning = ["UpToDate", "Working", "Delayed"].includes(group.state);
+  const { tone, text } = build && isRunning ? buildStates[build.state] : groupStates[group.state];
   return badge(tone, text);
 }
 
@@ -147,59 +153,13 @@ function instancesOf(group, state) {
 }
 
 function eventsLink({ stream, group }, state, size) {
-  if (size === 0) {
-    return muted("0");
-  }
-
-  const href = linkTo("events", { state, stream, group });
-  return h("a", { href, "aria-label": `${number(size)} ${state}` }, number(size));
+  return numberLink(linkTo("events", { state, stream, group }), size, state);
 }
 
 function groupAction({ stream, group, isPaused }) {
   const { verb, action, outcome, tone } = isPaused ? resume : pause;
   const send = () => act(`groups/${action}`, { stream, group }, `The group ${group} is ${outcome} in all instances.`);
   return button(verb, send, { subject: `${group} of ${stream}`, tone });
-}
-
-/** Returns the table of the largest and the paused fairness keys, or nothing if there are none. */
-function keyTable(state) {
-  const items = state.streams.flatMap(stream => stream.backlogs.map(backlog => ({ ...backlog, stream: stream.name })));
-  if (items.length === 0) {
-    return null;
-  }
-
-  const list = table({
-    items,
-    keyOf: ({ stream, group, key }) => JSON.stringify({ stream, group, key }),
-    columns: [
-      { title: "Fairness key", cell: backlog => h("b", nameOfKey(backlog.key)) },
-      { title: "Group", cell: backlog => [backlog.group, h("small", backlog.stream)] },
-      { title: "State", cell: backlog => stateBadge(backlog.isPaused ? "Paused" : "Working") },
-      { title: "Unfinished", isNumber: true, cell: backlog => number(backlog.count) },
-      state.mayAct && { title: "Action", cell: keyActions },
-    ],
-  });
-  return [h("h2", "Largest keys"), list];
-}
-
-function keyActions({ stream, group, key, count: size, isPaused }) {
-  const selection = { stream, group, key };
-  const name = nameOfKey(key);
-  const subject = `${name} in ${group}`;
-  const { verb, action, outcome } = isPaused ? resume : pause;
-  return [
-    button(verb, () => act(`keys/${action}`, selection, `The key ${name} is ${outcome}.`), { subject }),
-    " ",
-    button("Delete backlog", deleteBacklog, { subject, tone: "danger" }),
-  ];
-
-  async function deleteBacklog() {
-    const consequence = `The group ${group} will never handle these events, about ${number(size)} now. `
-      + "This cannot be undone.";
-    if (await confirmed(`Delete the backlog of ${name}?`, consequence, "Delete")) {
-      await act("keys/delete", selection, `The backlog of ${name} is deleted.`);
-    }
-  }
 }
 
 function graph(values) {

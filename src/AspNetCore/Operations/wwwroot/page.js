@@ -1,4 +1,5 @@
 import { get, hasToken, signOut } from "./api.js";
+import { closeDialogs } from "./dialogs.js";
 import { byId, h, render } from "./dom.js";
 import { events } from "./events.js";
 import { jobs } from "./jobs.js";
@@ -134,8 +135,11 @@ function refreshIfVisible() {
 
 byId("search").addEventListener("submit", submitSearch);
 addEventListener("keydown", focusSearchOnSlash);
+addEventListener("hashchange", closeDialogs);
 addEventListener("hashchange", navigate);
 addEventListener("reopen", navigate);
-addEventListener("changed", refresh);
+addEventListener("changed", event => {
+  event.detail.refreshed = refresh();
+});
 document.addEventListener("visibilitychange", refreshIfVisible);
 navigate();

@@ -1,9 +1,9 @@
-import { act, get } from "./api.js";
+import { act, get, perform, post } from "./api.js";
 import { confirmed } from "./dialogs.js";
 import { h, render } from "./dom.js";
 import { count, exactTime, preciseTime, time } from "./format.js";
 import { linkTo } from "./navigation.js";
-import { badge, button, errorBanner, externalLink, facts, tab, table } from "./widgets.js";
+import { badge, button, errorBanner, externalLink, facts, notify, tab, table } from "./widgets.js";
 
 // The list opens at the first of these statuses that any saga has.
 const tones = {
@@ -16,6 +16,7 @@ const tones = {
   Stopped: "neutral",
 };
 
+const idsPerRequest = 500;
 const cancellationTexts = { Waiting: "a cancellation waits", TooLate: "a cancellation came too late" };
 const cancelConsequence = "The current round is undone in reverse. After a pivot, the round finishes instead.";
 const abortConsequence = "All work that is not final is undone. "
@@ -116,37 +117,55 @@ async function list(selection, state, signal) {
 
 /** Returns the buttons that repair all listed sagas. Without a selected step, a skip would hit different steps. */
 function actionsForAll({ name, status, step }, page) {
-  const adjective = status.toLowerCase();
-  const subject = count(totalOf(page, status, step), `${adjective} saga`, `${adjective} sagas`);
+  const isPossible = ability => page.items.some(saga => saga[ability]) || Boolean(page.next);
+  const mayCancel = status !== "Undoing" && isPossible("mayCancel");
+  const mayAbort = status === "Stuck" && step && isPossible("mayAbort");
+  const offer = (text, tone, action, confirm) => button(text, () => perform(() => repair(action, confirm)), { tone });
   return [
-    status !== "Waiting" && button("Retry all now", () => send("retry"), { tone: "primary" }),
-    step && button(`Skip ${step} in all`, skip),
-    status !== "Undoing" && button("Cancel all", cancel, { tone: "danger" }),
-    status === "Stuck" && step && button("Abort all", abort, { tone: "danger" }),
+    status !== "Waiting" && offer("Retry all now", "primary", "retry", () => true),
+    step && offer(`Skip ${step} in all`, "plain", "skip", confirmSkip),
+    mayCancel && offer("Cancel all", "danger", "cancel", confirmCancel),
+    mayAbort && offer("Abort all", "danger", "abort", confirmAbort),
   ];
 
-  function send(action) {
-    return act(`sagas/${action}-all`, { name, status, step }, `The requests to ${action} are queued.`);
+  /** Affects only the sagas that the question has counted, and only if they still have the status and the step. */
+  async function repair(action, confirm) {
+    const { ids } = await get("sagas/ids", { name, status, step });
+    if (!await confirm(count(ids.length, `${status.toLowerCase()} saga`))) {
+      return;
+    }
+
+    let queued = 0;
+    try {
+      for (let first = 0; first < ids.length; first += idsPerRequest) {
+        const batch = ids.slice(first, first + idsPerRequest);
+        const result = await post(`sagas/${action}-all`, { name, status, step, ids: batch });
+        queued += result.count;
+      }
+    } catch (error) {
+      throw new Error(`${describeRequests(action, queued)} ${error.message}`, { cause: error });
+    }
+
+    const others = ids.length - queued;
+    const remark = others > 0 ? ` It no longer applies to ${count(others, "other")}.` : "";
+    notify(describeRequests(action, queued) + remark);
   }
 
-  async function skip() {
-    const consequence = `They continue without it. ${skipConsequence}`;
-    if (await confirmed(`Skip ${step} in ${subject}?`, consequence, "Skip it in all")) {
-      await send("skip");
-    }
+  function confirmSkip(subject) {
+    return confirmed(`Skip ${step} in ${subject}?`, `They continue without it. ${skipConsequence}`, "Skip it in all");
   }
 
-  async function cancel() {
-    if (await confirmed(`Cancel ${subject}?`, cancelConsequence, "Undo their steps")) {
-      await send("cancel");
-    }
+  function confirmCancel(subject) {
+    return confirmed(`Cancel ${subject}?`, cancelConsequence, "Undo their steps");
   }
 
-  async function abort() {
-    if (await confirmed(`Abort ${subject} at ${step}?`, abortConsequence, "Abort them")) {
-      await send("abort");
-    }
+  function confirmAbort(subject) {
+    return confirmed(`Abort ${subject} at ${step}?`, abortConsequence, "Abort them");
   }
+}
+
+function describeRequests(action, size) {
+  return `The request to ${action} is queued for ${count(size, "saga")}.`;
 }
 
 async function details({ name, id }, overview, signal) {
@@ -214,13 +233,12 @@ function dueLabelOf(saga) {
 }
 
 function actionsOf(name, saga) {
-  const { id, visit, calls, step, isUndoing } = saga;
+  const { id, visit, calls, step, isUndoing, mayCancel } = saga;
   const stepTitle = isUndoing ? `the undo of ${step}` : step;
   const subject = step ? stepTitle : "OnEnd";
   const maySkip = Boolean(step) || isUndoing || saga.hasDoneAllSteps;
-  const mayCancel = !isUndoing && !saga.hasDoneAllSteps && saga.cancellation === "None";
   const needsDecision = !mayCancel || Boolean(saga.pivot) || saga.status === "Stuck";
-  const mayAbort = needsDecision && !isUndoing && !saga.hasDoneAllSteps;
+  const mayAbort = needsDecision && saga.mayAbort;
   const isOverdue = Date.parse(saga.dueAt) <= Date.now();
   const mayRetry = saga.status !== "Waiting" || isOverdue;
   return [

@@ -5,6 +5,7 @@ import {
   badgeOf, fieldOf, haveSameGroup, isDeadLetterOf, payloadOf, readEvents, sourcesOf, streamFailuresOf, typeOf,
 } from "./event.js";
 import { count, preciseTime, time } from "./format.js";
+import { blocksOf } from "./migrations.js";
 import { linkTo, reopen } from "./navigation.js";
 import { sagaLinks } from "./sagas.js";
 import { badge, button, errorBanner, facts, table } from "./widgets.js";
@@ -14,7 +15,7 @@ const searchMilliseconds = 5_000;
 const maxRows = 500;
 const parallelRequests = 4;
 // In the order in which an event passes through them, so that the search misses none in between.
-const states = ["scheduled", "waiting", "pending", "done", "dead"];
+const states = ["scheduled", "waiting", "pending", "done", "stored", "dead"];
 
 const isDead = row => row.state === "dead";
 const isRequeued = row => fieldOf(row, "only_for_group") !== undefined;
@@ -118,13 +119,13 @@ export function story(root, { id = "" }, leaving) {
     const textSearch = h("a", { href: linkTo("events", { search: id }) }, "Search all events for this text");
     render(root,
       h("h1", `The story of ${id}`),
-      h("div", [...failures].map(errorBanner)),
+      h("div", [...failures].map(errorBanner), blocksOf(overview, id)),
       h("div", sagas),
       h("div", records?.map(recordOf), noRecords),
       h("h2", "Events and timers"),
       h("div.toolbar", status(), textSearch),
       h("div.story", timeline()),
-      h("p.muted", "An event is also done for a group that skips its type. Select a group for the details."));
+      h("p.muted", "An acknowledged event was handled, skipped or deleted. Select a group for the details."));
   }
 
   function status() {
@@ -149,7 +150,8 @@ export function story(root, { id = "" }, leaving) {
     const entries = [...rowsByEntry.values()].map(outcomes => ({ ...outcomes[0], outcomes }));
     const byGroup = (a, b) => compareTexts(a.group, b.group);
     const hasEnded = !isRunning && sources.length === 0;
-    const emptyText = "No event has a field with this value. Streams keep done events only for their retention period.";
+    const emptyText = "No event has a field with this value. "
+      + "Streams keep acknowledged events only for their retention period.";
     return table({
       items: entries.sort(byTime),
       keyOf: entryKeyOf,

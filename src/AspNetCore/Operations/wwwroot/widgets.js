@@ -1,6 +1,8 @@
 import { byId, h } from "./dom.js";
 import { number } from "./format.js";
 
+// The text of each button whose action is still running. The page reuses the element for other buttons.
+const busyButtons = new WeakMap();
 let noticeTimer;
 
 /**
@@ -35,15 +37,39 @@ export const badge = (tone, text) => h(`span.badge.${tone}`, text);
 
 export const errorBanner = text => h("p.banner.bad", text);
 
+export const numberLink = (href, value, noun) =>
+  value === 0 ? muted("0") : h("a", { href, "aria-label": `${number(value)} ${noun}` }, number(value));
+
 export const muted = text => h("span.muted", text);
 
 export const externalLink = (href, text) => h("a", { href, target: "_blank", rel: "noreferrer" }, text);
 
-/** Creates a button. The subject lets screen readers distinguish buttons with the same text. */
-export function button(text, onclick, { tone = "plain", subject } = {}) {
+/**
+ * Creates a button, which ignores the second half of a double click, and all clicks until its action has ended. The
+ * subject lets screen readers distinguish buttons with the same text.
+ */
+export function button(text, action, { tone = "plain", subject, type = "button" } = {}) {
   const label = subject && `${text} ${subject}`;
-  return h(`button.${tone}`, { type: "button", onclick, "aria-label": label }, text);
+  return h(`button.${tone}`, { type, onclick, "aria-label": label }, text);
+
+  async function onclick(event) {
+    const element = event.currentTarget;
+    event.preventDefault();
+    if (event.detail > 1 || busyButtons.get(element) === text) {
+      return;
+    }
+
+    busyButtons.set(element, text);
+    try {
+      await action();
+    } finally {
+      busyButtons.delete(element);
+    }
+  }
 }
+
+/** Creates the button that Enter presses in a field of its form. */
+export const submitButton = (text, action) => button(text, action, { tone: "primary", type: "submit" });
 
 export function tab(text, { href, isCurrent, size }) {
   return h("a", { href, "aria-current": isCurrent && "true" }, text, size != null && muted(number(size)));

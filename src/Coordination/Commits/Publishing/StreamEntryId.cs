@@ -8,6 +8,16 @@ internal static class StreamEntryId
     /// <summary>Returns whether <paramref name="text"/> is an entry id.</summary>
     public static bool IsValid(string? text) => TryParse(text, out _, out _);
 
+    /// <summary>Checks the ids that limit an operator's action. Null means no limit.</summary>
+    /// <exception cref="ArgumentException">There is not one entry id for each partition.</exception>
+    public static void CheckLimits(string[]? until, int partitions)
+    {
+        if (until is not null && (until.Length != partitions || !until.All(IsValid)))
+        {
+            throw new ArgumentException("The 'until' must have an entry id for each partition.", nameof(until));
+        }
+    }
+
     /// <exception cref="ArgumentException"><paramref name="entryId"/> is not an entry id.</exception>
     internal static (ulong Ms, ulong Sequence) Parse(string entryId)
     {

@@ -38,7 +38,7 @@ internal static class StreamFields
     public const string TraceState = "tracestate";
 
     /// <summary>The fairness key of the event.</summary>
-    private const string FairnessKey = "fairness_key";
+    public const string FairnessKey = "fairness_key";
 
     /// <summary>A digest of the event's ordering key; empty if that key is null.</summary>
     private const string OrderingHash = "ordering_hash";

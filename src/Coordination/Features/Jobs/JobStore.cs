@@ -16,6 +16,7 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
     private const string Overdue = "overdue";
     private const string All = "all";
     private const int PageSize = 100;
+    private const int MaxSearched = 2000;
     private const int MaxNamedInAlarm = 3;
 
     private static readonly Counter<long> s_dropped = CoordinationDiagnostics.Meter.CreateCounter<long>(
@@ -64,17 +65,31 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
         return state?.EventTag != due.Tag;
     }
 
-    public async Task<Page<RecurringJobState>> ListAsync(JobDefinition job, string? cursor, CancellationToken cancellationToken)
+    public Task<Page<RecurringJobState>> ListAsync(JobDefinition job, string? cursor, CancellationToken cancellationToken)
+        => SearchAsync(job, text: "", cursor, cancellationToken);
+
+    /// <summary>Lists the jobs whose argument contains a text, ignoring case. A page can be empty although another one follows.</summary>
+    public async Task<Page<RecurringJobState>> SearchAsync(
+        JobDefinition job,
+        string text,
+        string? cursor,
+        CancellationToken cancellationToken)
     {
         var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
+        var count = text.Length == 0 ? PageSize : MaxSearched;
         var entries = await store.Storage
-            .ListAsync(IndexKeyOf(job, All), after, PageSize + 1, descending: false, cancellationToken)
+            .ListAsync(IndexKeyOf(job, All), after, count + 1, descending: false, cancellationToken)
             .ConfigureAwait(false);
 
-        var reads = entries.Take(PageSize).Select(entry => GetAsync(job, ArgumentOf(entry), cancellationToken));
+        var matches = entries.Take(count)
+            .Where(entry => entry.Id.Contains(text, StringComparison.OrdinalIgnoreCase))
+            .Take(PageSize)
+            .ToList();
+        var reads = matches.Select(entry => GetAsync(job, ArgumentOf(entry), cancellationToken));
         var states = await Task.WhenAll(reads).ConfigureAwait(false);
-        var next = entries.Length > PageSize ? entries[PageSize - 1].ToCursor() : null;
-        return new([.. states.Where(state => state.Exists)], next);
+        var last = matches.Count == PageSize ? matches[^1] : entries.ElementAtOrDefault(count - 1);
+        var hasMore = last is not null && last != entries[^1];
+        return new([.. states.Where(state => state.Exists)], hasMore ? last!.ToCursor() : null);
     }
 
     /// <summary>Returns the ids of the first jobs whose <see cref="RecurringJobState.AlarmAt"/> has passed.</summary>

@@ -109,7 +109,7 @@ internal sealed class RecurringJobState
             runs = [new(Open.Occurrence, Open.StartedAt, RecurringJobOutcome.Running), .. History];
         }
 
-        return new RecurringJobStatus(Name, Argument, Cron, TimeZone, IsPaused, NextRun(), runs);
+        return new RecurringJobStatus(Name, Argument, Cron, TimeZone, IsPaused, NextRun(), runs) { RequestedAt = RequestedAt };
     }
 
     public void Reschedule(string cron, string timeZone, DateTimeOffset now)

@@ -22,7 +22,11 @@ public sealed record RecurringJobStatus(
     string TimeZone,
     bool IsPaused,
     DateTimeOffset? NextRun,
-    IReadOnlyList<RecurringJobRun> History);
+    IReadOnlyList<RecurringJobRun> History)
+{
+    /// <summary>Gets the time at which somebody has requested a run that has not started yet; null if there is none.</summary>
+    internal DateTimeOffset? RequestedAt { get; init; }
+}
 
 /// <summary>
 /// Describes a run of a recurring job, or a series of skipped occurrences. Each attempt is a run of its own.

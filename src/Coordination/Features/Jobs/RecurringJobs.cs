@@ -61,10 +61,14 @@ internal sealed class RecurringJobs(JobService service, JobStore store) : IRecur
         return [.. statuses.OfType<RecurringJobStatus>()];
     }
 
-    public async Task<Page<RecurringJobStatus>?> ListByNameAsync(
+    public Task<Page<RecurringJobStatus>?> ListByNameAsync(
         string name,
         string? cursor = null,
         CancellationToken cancellationToken = default)
+        => SearchAsync(name, text: "", cursor, cancellationToken);
+
+    /// <inheritdoc cref="JobStore.SearchAsync"/>
+    public async Task<Page<RecurringJobStatus>?> SearchAsync(string name, string text, string? cursor, CancellationToken cancellationToken)
     {
         var job = await FindAsync(name, argument: null, cancellationToken).ConfigureAwait(false);
         if (job is null)
@@ -72,7 +76,7 @@ internal sealed class RecurringJobs(JobService service, JobStore store) : IRecur
             return null;
         }
 
-        var page = await store.ListAsync(job, cursor, cancellationToken).ConfigureAwait(false);
+        var page = await store.SearchAsync(job, text, cursor, cancellationToken).ConfigureAwait(false);
         return new([.. page.Items.Select(state => state.ToStatus())], page.Next);
     }
 

@@ -15,7 +15,10 @@ internal sealed class LeaseFinder(RedisDeployment deployment, WaiterCounter coun
 {
     private const int KeysPerScan = 500;
     private const int ScansPerCall = 20;
+    private const int LeasesPerScript = 1000;
     private const int MaxWaiters = 10;
+
+    private static readonly RedisScript s_findBusy = RedisScript.Load<LeaseFinder>("find-busy-leases", repeatable: true).ForAnyRegion();
 
     private readonly LeaseInspector _inspector = new(deployment, countWaitersAsync);
 
@@ -31,15 +34,12 @@ internal sealed class LeaseFinder(RedisDeployment deployment, WaiterCounter coun
             throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
         }
 
-        List<BusyLease> leases = [];
+        List<string> known = [];
         for (var scans = 0; scans < ScansPerCall && shard < primaries.Count; scans++)
         {
             object[] arguments = [position, "MATCH", "*:fence*", "COUNT", KeysPerScan];
             var reply = await primaries[shard].QueryAsync("SCAN", arguments, cancellationToken).ConfigureAwait(false);
-            var keys = ((string[])reply[1]!).Select(LeaseKeys.LeaseOfFence).OfType<string>();
-            var found = await Task.WhenAll(keys.Select(key => DescribeAsync(key, cancellationToken)))
-                .ConfigureAwait(false);
-            leases.AddRange(found.OfType<BusyLease>());
+            known.AddRange(((string[])reply[1]!).Select(LeaseKeys.LeaseOfFence).OfType<string>());
 
             position = (string)reply[0]!;
             if (position == "0")
@@ -48,8 +48,20 @@ internal sealed class LeaseFinder(RedisDeployment deployment, WaiterCounter coun
             }
         }
 
+        // A fencing token outlives its lease, so most of these leases are free.
+        var batches = known.GroupBy(HashTag.Of).SelectMany(sameSlot => sameSlot.Chunk(LeasesPerScript));
+        var busy = await Task.WhenAll(batches.Select(batch => FindBusyAsync(batch, cancellationToken))).ConfigureAwait(false);
+        var descriptions = busy.SelectMany(keys => keys).Select(key => DescribeAsync(key, cancellationToken));
+        var leases = await Task.WhenAll(descriptions).ConfigureAwait(false);
         var next = shard < primaries.Count ? $"{shard}/{position}" : null;
-        return new Page<BusyLease>(leases, next);
+        return new Page<BusyLease>([.. leases.OfType<BusyLease>()], next);
+    }
+
+    private async Task<string[]> FindBusyAsync(string[] leases, CancellationToken cancellationToken)
+    {
+        var keys = leases.SelectMany(lease => new RedisKey[] { lease, new LeaseKeys(lease).Queue });
+        var reply = await deployment.EvaluateAsync(s_findBusy, [.. keys], [], cancellationToken).ConfigureAwait(false);
+        return (string[])reply!;
     }
 
     private async Task<BusyLease?> DescribeAsync(string key, CancellationToken cancellationToken)

@@ -15,14 +15,19 @@
 --@include read-count
 if not info then return {} end
 
+-- Stores fields in the group's state, unless the caller may only read. A refused command would fill the server's ACL log.
+local function remember(...)
+  if redis.acl_check_cmd and not redis.acl_check_cmd('HSET', state, ...) then return end
+  redis.pcall('HSET', state, ...)
+end
+
 -- Returns the time since which an entry has waited. Another program or a wrong clock can create an id in the future.
 -- The wait of such an entry starts when this script first sees it, and is stored in a field of the group's state.
 local function time_of(id, field)
   local seen_id, seen_at = string.match(redis.call('HMGET', state, field)[1] or '', '^(%S+) (%d+)$')
   if seen_id == id then return tonumber(seen_at) end
   local time = tonumber(string.match(id, '^%d+'))
-  -- The caller may have only read access.
-  if time > now then redis.pcall('HSET', state, field, string.format('%s %.0f', id, now)) end
+  if time > now then remember(field, string.format('%s %.0f', id, now)) end
   return time
 end
 
@@ -46,7 +51,7 @@ local function count_unread(remembered)
     if #entries < step then return count, first end
     step = STEP
   end
-  redis.pcall('HSET', state, 'many-unread', last_read_id .. ' ' .. first)
+  remember('many-unread', last_read_id .. ' ' .. first)
   return nil, first
 end
 
@@ -69,10 +74,10 @@ local function count_lost(unread, read_field)
   local new_field = read_count.format(last_read_id, passed)
   if counted and passed > counted then
     total = total + passed - counted
-    redis.pcall('HSET', state, 'read', new_field, 'lost', read_count.format_losses(total))
+    remember('read', new_field, 'lost', read_count.format_losses(total))
   elseif is_exact and passed ~= counted then
     -- The count was unknown, for example because the group has started in the middle of the stream.
-    redis.pcall('HSET', state, 'read', new_field)
+    remember('read', new_field)
   end
   return total
 end

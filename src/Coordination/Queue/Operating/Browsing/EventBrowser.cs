@@ -21,6 +21,12 @@ internal sealed record EventQuery(string Stream, string? Group, EventState State
     /// <summary>Gets the value that a field of the event must have; null for any event.</summary>
     public string? Id { get; init; }
 
+    /// <summary>Gets the fairness key whose <see cref="KeyBacklog"/> to read; null for all events.</summary>
+    public string? FairnessKey { get; init; }
+
+    /// <summary>Gets the latest due time of a scheduled event; null for any time.</summary>
+    public DateTimeOffset? DueBy { get; init; }
+
     /// <summary>Gets the key of the only partition to read; null for all partitions.</summary>
     public string? PartitionKey { get; init; }
 
@@ -38,9 +44,6 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
 
     // A script unpacks each scheduled event, which takes much longer than reading an entry.
     private const int MaxTimers = 50;
-
-    // Each pending entry needs a command of its own, so nothing limits their total size.
-    private const int MaxPending = 16;
 
     private static readonly RedisScript s_retryNow = RedisScript.Load<EventBrowser>("retry-now", repeatable: true);
     private static readonly RedisScript s_entries
@@ -94,9 +97,9 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
                 group = await FindGroupAsync(part, query.Group, cancellationToken).ConfigureAwait(false);
             }
 
-            if (!query.IsSingle && HasLeftState(position, query.State, group))
+            if (query is { State: EventState.Done, IsSingle: false } && IsUnread(position, group))
             {
-                // Continue with the first entry that is still in this state.
+                // The group was restarted. Continue with the first entry that is still in this state.
                 position = null;
             }
 
@@ -178,27 +181,14 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         return position.Split('/', 2) is [var due, _] && long.TryParse(due, CultureInfo.InvariantCulture, out _);
     }
 
-    /// <summary>Returns true if the entry is no longer in the state, because the group's position has moved.</summary>
-    private static bool HasLeftState(string? entryId, EventState state, StreamGroupInfo? group)
-    {
-        if (entryId is null || group?.LastDeliveredId is not { } lastDelivered)
-        {
-            return false;
-        }
+    /// <summary>Returns true if there is an entry id, and the group has not read that far.</summary>
+    private static bool IsUnread(string? entryId, StreamGroupInfo? group)
+        => entryId is not null && StreamEntryId.Parse(entryId).CompareTo(StreamEntryId.Parse(group?.LastDeliveredId ?? "0-0")) > 0;
 
-        var isDelivered = StreamEntryId.Parse(entryId).CompareTo(StreamEntryId.Parse(lastDelivered)) <= 0;
-        return state switch
-        {
-            EventState.Waiting => isDelivered,
-            EventState.Done => !isDelivered,
-            _ => false,
-        };
-    }
-
-    private static Row DeadLetterRowOf(StreamPart part, StreamEntryReply entry)
+    private static EventRow DeadLetterRowOf(StreamPart part, StreamEntryReply entry)
     {
         var letter = RedisDeadLetters.Read(part, entry);
-        return new Row(entry.Id, letter is null ? null : StoredEvent.Of(letter));
+        return new EventRow(entry.Id, letter is null ? null : StoredEvent.Of(letter));
     }
 
     private static bool IsSelected(EventQuery query, StoredEvent? stored)
@@ -213,16 +203,13 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
             return false;
         }
 
+        if (query.FairnessKey is not null && stored.Fields.GetValueOrDefault(StreamFields.FairnessKey) != query.FairnessKey)
+        {
+            return false;
+        }
+
         var addressee = stored.Group ?? stored.Fields.GetValueOrDefault(StreamFields.OnlyFor);
         return query.Group is null || addressee is null || addressee == query.Group;
-    }
-
-    private static StoredEvent EventOf(StreamPart part, StreamEntryReply entry)
-    {
-        return new(
-            DeadLetterStore.IdOf(part, entry.Id),
-            StreamFields.AppendedAt(entry.Id),
-            StreamFields.ToText(entry.Fields));
     }
 
     private async Task<StreamGroupInfo?> FindGroupAsync(
@@ -242,7 +229,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         return null;
     }
 
-    private async Task<Row[]> ReadRowsAsync(
+    private async Task<EventRow[]> ReadRowsAsync(
         EventQuery query,
         StreamPart part,
         StreamGroupInfo? group,
@@ -259,20 +246,41 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
                     .ConfigureAwait(false);
                 return Array.ConvertAll(letters, entry => DeadLetterRowOf(part, entry));
             case EventState.Waiting:
-                start ??= $"({group?.LastDeliveredId ?? "0-0"}";
-                var waiting = await ReadRangeAsync(part.Key, start, "+").ConfigureAwait(false);
-                return Array.ConvertAll(waiting, entry => new Row(entry.Id, EventOf(part, entry)));
+                return await ReadWaitingAsync().ConfigureAwait(false);
             case EventState.Done when group is { } found:
                 var delivered = await ReadRangeAsync(part.Key, start ?? found.LastDeliveredId!, "-")
                     .ConfigureAwait(false);
                 return await DoneAsync(part, found, delivered, token).ConfigureAwait(false);
-            case EventState.Pending when group is { } found:
-                var pending = await ListPendingAsync(
-                    part, found, start ?? "-", "+", query.IsSingle ? 1 : MaxPending, token).ConfigureAwait(false);
-                return await Task.WhenAll(pending.Select(reply => PendingAsync(query, part, found, reply, token)))
-                    .ConfigureAwait(false);
+            case EventState.Pending:
+                return await ReadUnfinishedAsync().ConfigureAwait(false);
             default:
                 return [];
+        }
+
+        async Task<EventRow[]> ReadWaitingAsync()
+        {
+            var isUnread = IsUnread(position, group);
+            var queued = isUnread ? [] : await ReadUnfinishedAsync().ConfigureAwait(false);
+
+            // An event belongs to the backlog of its key only once the group has read it.
+            if (queued.Length > 0 || query.FairnessKey is not null)
+            {
+                return queued;
+            }
+
+            var from = isUnread || query.IsSingle ? start : null;
+            var unread = await ReadRangeAsync(part.Key, from ?? $"({group?.LastDeliveredId ?? "0-0"}", "+").ConfigureAwait(false);
+            return Array.ConvertAll(unread, entry => new EventRow(entry.Id, StoredEvent.Of(part, entry)));
+        }
+
+        Task<EventRow[]> ReadUnfinishedAsync()
+        {
+            if (group is not { PendingMessageCount: > 0 } found)
+            {
+                return Task.FromResult<EventRow[]>([]);
+            }
+
+            return new UnfinishedEvents(new RedisGroup(deployment, part, found.Name)).ReadAsync(query, start ?? "-", token);
         }
 
         Task<StreamEntryReply[]> ReadRangeAsync(string key, string from, string to)
@@ -281,7 +289,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         }
     }
 
-    private async Task<Row[]> DoneAsync(
+    private async Task<EventRow[]> DoneAsync(
         StreamPart part,
         StreamGroupInfo group,
         StreamEntryReply[] entries,
@@ -295,50 +303,14 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
             var from = entries[^1].Id;
             while (from is not null)
             {
-                var replies = await ListPendingAsync(part, group, from, entries[0].Id, MaxEntries, token)
-                    .ConfigureAwait(false);
+                var replies = await ListPendingAsync(part, group, from, entries[0].Id, token).ConfigureAwait(false);
                 var ids = Array.ConvertAll(replies, reply => (string)reply[0]!);
                 pending.UnionWith(ids.Where(listed.Contains));
                 from = ids.Length == MaxEntries ? $"({ids[^1]}" : null;
             }
         }
 
-        return Array.ConvertAll(entries, entry => new Row(entry.Id, pending.Contains(entry.Id) ? null : EventOf(part, entry)));
-    }
-
-    private async Task<Row> PendingAsync(
-        EventQuery query,
-        StreamPart part,
-        StreamGroupInfo group,
-        RedisResult reply,
-        CancellationToken token)
-    {
-        var id = (string)reply[0]!;
-        var entries = await RangeAsync(deployment, part.Key, id, id, 1, query.IsWhole, token).ConfigureAwait(false);
-        if (entries is not [var entry])
-        {
-            return new Row(id, null);
-        }
-
-        var key = StreamKeys.AttemptsOf(part.Key, group.Name);
-        var record = await RunAsync(part, database => database.HashGetAsync(key, id, Flags), token)
-            .ConfigureAwait(false);
-        var attempts = EntryAttempts.Parse((byte[]?)record);
-        var isRunning = (string?)reply[1] != "(backlog)";
-        var stored = EventOf(part, entry) with
-        {
-            Consumer = isRunning ? (string?)reply[1] : null,
-            Deliveries = isRunning ? attempts.Counted : attempts.Failures + attempts.Crashes,
-        };
-        if ((attempts.FailureId ?? attempts.CauseId) is not { } textId)
-        {
-            return new Row(id, stored);
-        }
-
-        var failures = StreamKeys.FailuresOf(part.Key, group.Name);
-        var failure = (string?)await RunAsync(part, database => database.HashGetAsync(failures, textId, Flags), token)
-            .ConfigureAwait(false);
-        return new Row(id, stored with { Error = failure?.Split('\n')[0].TrimEnd(), StackTrace = failure });
+        return Array.ConvertAll(entries, entry => new EventRow(entry.Id, pending.Contains(entry.Id) ? null : StoredEvent.Of(part, entry)));
     }
 
     private async Task<RedisResult[]> ListPendingAsync(
@@ -346,17 +318,16 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         StreamGroupInfo group,
         string from,
         string to,
-        int count,
         CancellationToken cancellationToken)
     {
-        object[] arguments = [(RedisKey)part.Key, group.Name, from, to, count];
+        object[] arguments = [(RedisKey)part.Key, group.Name, from, to, MaxEntries];
         var reply = await RunAsync(
             part, database => database.ExecuteAsync("XPENDING", arguments, Flags), cancellationToken)
             .ConfigureAwait(false);
         return (RedisResult[])reply!;
     }
 
-    private async Task<Row[]> ScheduledAsync(
+    private async Task<EventRow[]> ScheduledAsync(
         EventQuery query,
         StreamPart part,
         string? position,
@@ -366,14 +337,15 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         RedisValue[] arguments = [count, query.IsWhole, !query.IsSingle, .. position?.Split('/', 2) ?? []];
         var reply = await deployment.EvaluateAsync(s_scheduled, StreamKeys.ScheduleOf(part.Key), arguments, token)
             .ConfigureAwait(false);
-        return Array.ConvertAll(StreamEntryReply.ParseAll(reply), RowOf);
+        var dueBy = query.DueBy ?? DateTimeOffset.MaxValue;
+        return [.. StreamEntryReply.ParseAll(reply).Select(RowOf).TakeWhile(row => row.Event!.At <= dueBy)];
 
-        static Row RowOf(StreamEntryReply timer)
+        static EventRow RowOf(StreamEntryReply timer)
         {
             var dueAndId = timer.Id.Split('/', 2);
             var due = StreamFields.AppendedAt($"{dueAndId[0]}-0");
             var stored = new StoredEvent(dueAndId[1], due, StreamFields.ToText(timer.Fields));
-            return new Row(timer.Id, stored);
+            return new EventRow(timer.Id, stored);
         }
     }
 
@@ -381,6 +353,4 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     {
         return deployment.RunAsync(part.Key, command, repeatable: true, cancellationToken);
     }
-
-    private sealed record Row(string Position, StoredEvent? Event);
 }

@@ -7,13 +7,20 @@ namespace AspireRedis.Coordination;
 internal enum EventState
 {
     Dead,
+
+    /// <summary>The event is running, or waits for a retry.</summary>
     Pending,
     Scheduled,
+
+    /// <summary>The group has not read the event, or the event waits for its turn.</summary>
     Waiting,
 
-    /// <summary>The group has acknowledged the entry, because it has handled it, skipped it, or moved it to the dead letters.</summary>
+    /// <summary>The group has acknowledged the entry. It was handled, skipped, deleted, or moved to the dead letters.</summary>
     Done,
 }
+
+/// <summary>A place in a list of events. The event is null if it is not selected.</summary>
+internal sealed record EventRow(string Position, StoredEvent? Event);
 
 /// <summary>An event in Redis, as an operator sees it.</summary>
 /// <param name="Id">The id of the dead letter, of the entry, or of the scheduled event.</param>
@@ -41,6 +48,9 @@ internal sealed record StoredEvent(string Id, DateTimeOffset At, IReadOnlyDictio
     /// <summary>Gets the trace of the last delivery or, if it is unknown, of the publisher.</summary>
     public string? TraceId { get; init; }
         = Fields.GetValueOrDefault(StreamFields.TraceParent)?.Split('-').ElementAtOrDefault(1);
+
+    public static StoredEvent Of(StreamPart part, StreamEntryReply entry)
+        => new(DeadLetterStore.IdOf(part, entry.Id), StreamFields.AppendedAt(entry.Id), StreamFields.ToText(entry.Fields));
 
     public static StoredEvent Of(DeadLetter letter)
     {

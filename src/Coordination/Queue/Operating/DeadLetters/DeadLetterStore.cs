@@ -127,10 +127,7 @@ internal abstract class DeadLetterStore : IDeadLetters
     {
         filter ??= new();
         var parts = await PartsOfAsync(stream, cancellationToken).ConfigureAwait(false);
-        if (filter.Until is { } limits && (limits.Length != parts.Count || !limits.All(StreamEntryId.IsValid)))
-        {
-            throw new ArgumentException("The 'until' must have an entry id for each partition.", nameof(filter));
-        }
+        StreamEntryId.CheckLimits(filter.Until, parts.Count);
 
         var resumed = cursor is null ? null : await ParseAsync(stream, cursor, cancellationToken).ConfigureAwait(false);
         var count = 0;

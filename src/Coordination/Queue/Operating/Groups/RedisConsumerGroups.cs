@@ -15,6 +15,7 @@ internal sealed class RedisConsumerGroups(
 
     private static readonly RedisScript s_restart = Load("restart-group");
     private static readonly RedisScript s_listKeys = Load("list-keys").ForAnyRegion();
+    private static readonly RedisScript s_measureBacklog = Load("measure-backlog").ForAnyRegion();
     private static readonly RedisScript s_changeKey = Load("change-key");
     private static readonly RedisScript s_deleteBacklog = Load("delete-backlog");
     private static readonly RedisScript s_changeTimer = RedisScript.Load<RedisConsumerGroups>("change-timer");
@@ -171,19 +172,45 @@ internal sealed class RedisConsumerGroups(
         return ChangeIfFoundAsync(s_changeKey, stream, group, [key, false], cancellationToken);
     }
 
-    public async Task<long> DeleteBacklogAsync(string stream, string group, string key, CancellationToken cancellationToken)
+    /// <summary>Counts the unfinished events of a key, and returns the group's position in each partition.</summary>
+    public async Task<(long Count, string[] Until)> MeasureBacklogAsync(
+        string stream,
+        string group,
+        string key,
+        CancellationToken cancellationToken)
     {
         FairnessKeys.Validate(key);
+        var parts = await InEachPartAsync(stream, group, MeasureInAsync, cancellationToken).ConfigureAwait(false);
+        return (parts.Sum(part => (long)part[0]), Array.ConvertAll(parts, part => (string)part[1]!));
+
+        Task<RedisResult> MeasureInAsync(RedisGroup part) => part.RunAsync(s_measureBacklog, [key], cancellationToken);
+    }
+
+    public Task<long> DeleteBacklogAsync(string stream, string group, string key, CancellationToken cancellationToken)
+        => DeleteBacklogAsync(stream, group, key, until: null, cancellationToken);
+
+    /// <summary>Deletes the events up to the positions from <see cref="MeasureBacklogAsync"/> or, for null, all.</summary>
+    public async Task<long> DeleteBacklogAsync(
+        string stream,
+        string group,
+        string key,
+        string[]? until,
+        CancellationToken cancellationToken)
+    {
+        FairnessKeys.Validate(key);
+        StreamEntryId.CheckLimits(until, events.StreamOf(stream).Parts.Count);
         var counts = await InEachPartAsync(stream, group, DeleteInAsync, cancellationToken).ConfigureAwait(false);
         return counts.Sum();
 
         async Task<long> DeleteInAsync(RedisGroup part)
         {
             var cursor = RedisValue.EmptyString;
+            var lastId = until is null ? "" : StreamEntryId.Normalise(until[part.Part.Number ?? 0]);
             var count = 0L;
             do
             {
-                var reply = await commands.EvaluateAsync(s_deleteBacklog, part.Keys, [group, key, cursor], options: null, cancellationToken)
+                RedisValue[] arguments = [group, key, cursor, lastId];
+                var reply = await commands.EvaluateAsync(s_deleteBacklog, part.Keys, arguments, options: null, cancellationToken)
                     .ConfigureAwait(false);
                 cursor = (RedisValue)reply[0];
                 count += (long)reply[1];
