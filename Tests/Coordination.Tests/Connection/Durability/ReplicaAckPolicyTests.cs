@@ -37,6 +37,20 @@ public sealed class ReplicaAckPolicyTests
     }
 
     [Fact]
+    public void Listed_address_of_two_replicas_has_a_write_only_if_both_have_it()
+    {
+        ReplicaOffset behind = new(s_a, Write - 1);
+        Assert.False(Decide(behind, s_aHasWrite).IsDurable);
+
+        _clock.Advance(TimeSpan.FromSeconds(3));
+        Report(sentinel: 1, [new(s_a, ReplicaState.Running)]);
+        Report(sentinel: 2, [new(s_a, ReplicaState.Running)]);
+
+        Assert.Equal([s_a], Decide(s_aHasWrite, behind).Awaited);
+        Assert.Equal(2, Decide(s_aHasWrite, s_aHasWrite).Acknowledged);
+    }
+
+    [Fact]
     public void Replica_that_is_down_counts_until_a_majority_reports_it()
     {
         Report(sentinel: 1, [new(s_a, ReplicaState.Running), s_bIsDown]);

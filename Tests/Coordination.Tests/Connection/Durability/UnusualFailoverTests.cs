@@ -32,6 +32,28 @@ public sealed class UnusualFailoverTests
         await AssertOneOfTwoAsync(started);
     }
 
+    [Theory]
+    [InlineData(1, 0)]
+    [InlineData(2, 1)]
+    public async Task Two_replicas_that_announce_one_address_count_as_two(int configured, int frozen)
+    {
+        await using var servers = await OwnServers.StartAsync(new() { Sentinels = 0 });
+        await using var client = await TestClient.ConnectAsync(servers.ConnectionString);
+        var port = ReplicaOf(servers, 0).Node.Port;
+        await ReplicaOf(servers, 1).ExecuteAsync(default, "CONFIG", "SET", "replica-announce-port", $"{port}");
+        await ReplicaOf(servers, 1).ExecuteAsync(default, "CLIENT", "KILL", "TYPE", "master");
+        await Eventually.TrueAsync(
+            async () => ReplicationInfo.Parse((await client.Shard.InfoAsync("replication", default)).Info).InSync is [var a, var b]
+                && Equals(a.Node, b.Node),
+            "the primary lists one address twice");
+        await using var writer = client.CreateWriter(new() { Replicas = configured });
+        await CountAsync(writer);
+
+        ReplicaOf(servers, frozen).Freeze();
+
+        await AssertOneOfTwoAsync(writer);
+    }
+
     [Fact]
     public async Task Writes_behind_one_address_resume_after_the_replica_loss_timeout()
     {

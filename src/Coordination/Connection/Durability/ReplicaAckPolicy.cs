@@ -131,6 +131,22 @@ internal sealed class ReplicaAckPolicy
         return [.. renamed, .. byOffset.Skip(evidence.Replicas.Count)];
     }
 
+    /// <summary>
+    /// Behind a sidecar or NAT, several replicas can announce one address. A voter's report about that address may mean any of
+    /// them, so the one that is furthest behind keeps it.
+    /// </summary>
+    private static IEnumerable<ReplicaOffset> NumberDuplicates(IEnumerable<ReplicaOffset> withOneAddress)
+    {
+        var byOffset = withOneAddress.OrderBy(replica => replica.Offset).ToList();
+        yield return byOffset[0];
+
+        var (host, port) = NodeAddress.HostAndPort(byOffset[0].Node);
+        for (var index = 1; index < byOffset.Count; index++)
+        {
+            yield return byOffset[index] with { Node = new DnsEndPoint($"{host}#{index + 1}", port) };
+        }
+    }
+
     private void Observe(IReadOnlyList<ReplicaOffset> connected, long offset, ReplicaEvidence evidence)
     {
         var offsets = new Dictionary<EndPoint, long>();
@@ -139,7 +155,7 @@ internal sealed class ReplicaAckPolicy
             offsets[node] = Disconnected;
         }
 
-        foreach (var replica in connected)
+        foreach (var replica in connected.GroupBy(replica => replica.Node).SelectMany(NumberDuplicates))
         {
             offsets[replica.Node] = replica.Offset;
         }
