@@ -9,13 +9,17 @@ namespace AspireRedis.Benchmarks.Locks;
 internal sealed class LockClient : IAsyncDisposable
 {
     private readonly RedisDeployment _deployment;
+    private readonly DurableWriter _writer;
 
     private LockClient(RedisDeployment deployment)
     {
         _deployment = deployment;
-        Leases = new RedisLeaseProvider(deployment, TimeProvider.System, NullLogger<RedisLeaseProvider>.Instance);
-        Commands = new RedisCommands(
-            deployment, new(deployment, Options.Create(new DurableWriterOptions())), new(deployment, Durability.Memory), Leases);
+        _writer = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()));
+
+        // The other libraries do not wait for replicas.
+        var defaults = new DefaultDurability(deployment, Durability.Memory);
+        Leases = new RedisLeaseProvider(deployment, new(_writer, defaults), TimeProvider.System, NullLogger<RedisLeaseProvider>.Instance);
+        Commands = new RedisCommands(deployment, _writer, defaults, Leases);
     }
 
     public IDatabase Database => _deployment.Database;
@@ -30,6 +34,7 @@ internal sealed class LockClient : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await Leases.DisposeAsync();
+        await _writer.DisposeAsync();
         await _deployment.DisposeAsync();
     }
 }

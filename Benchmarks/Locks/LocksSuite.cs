@@ -22,6 +22,10 @@ internal sealed class LocksSuite : ISuite
             .. await UncontendedLeases.RunAsync(topology.ConnectionString, 1, round),
             .. await UncontendedLeases.RunAsync(topology.ConnectionString, 50, round),
         ];
+        if (topology.Replicas.Count > 0)
+        {
+            measurements.AddRange(await UncontendedLeases.RunDurableAsync(topology.ConnectionString, topology.Replicas.Count, round));
+        }
         var spread = await ContendedAsync("4 processes", 4);
         var local = await ContendedAsync("one process", 1);
         measurements.AddRange(spread.Measurements("lease.contended50"));

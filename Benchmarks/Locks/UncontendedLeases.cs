@@ -33,6 +33,39 @@ internal static class UncontendedLeases
             => client.Commands.EvaluateAsync(s_sell, [$"item:{worker}"], [1], new() { Locks = [$"uncontended:{worker}"] });
     }
 
+    /// <summary>Compares a free lease at level <c>Replica</c> with a bare <c>SET NX PX</c> and <c>WAIT</c> in one round trip.</summary>
+    public static async Task<IReadOnlyList<Measurement>> RunDurableAsync(string connectionString, int replicas, TimeSpan round)
+    {
+        await using var client = await LockClient.ConnectAsync(connectionString);
+        var durable = new LeaseOptions { Durability = Durability.Replica };
+        await Round.MediansAsync(1, Round.WarmUp, BareAsync, LeaseAsync);
+        var times = await Round.MediansAsync(1, 5 * round, BareAsync, LeaseAsync);
+        return
+        [
+            new Measurement("lease.durable.p50.ms", times[1], "ms"),
+            new Measurement("lease.durable.bare.p50.ms", times[0], "ms"),
+            new Measurement("lease.durable.p50.ratio", times[1] / times[0], "1"),
+        ];
+
+        async Task LeaseAsync(int worker)
+        {
+            await using var lease = await client.Leases.AcquireAsync($"durable:{worker}", durable);
+        }
+
+        async Task BareAsync(int worker)
+        {
+            RedisKey key = $"bare:{worker}";
+            RedisValue token = Guid.NewGuid().ToString("N");
+            var taking = client.Database.StringSetAsync(key, token, TimeSpan.FromSeconds(10), When.NotExists);
+            var acknowledged = (int)await client.Database.ExecuteAsync("WAIT", replicas, 1000);
+            if (!await taking || acknowledged < replicas)
+            {
+                throw new InvalidOperationException("The bare lock was not free, or a replica did not acknowledge it.");
+            }
+            await client.Database.ScriptEvaluateAsync(TextbookLock.DeleteIfOwn, [key], [token]);
+        }
+    }
+
     /// <summary>Measures another lock library in the same way, and compares our free lease with its own.</summary>
     public static async Task<IReadOnlyList<Measurement>> RunAsync(
         DotNetPeer peer, string connectionString, int concurrency, TimeSpan round)

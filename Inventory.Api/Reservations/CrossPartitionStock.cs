@@ -12,7 +12,8 @@ internal sealed class CrossPartitionStock(Stock stock, IRedisStore store, ILease
     /// <remarks>If this process dies halfway, the <see cref="Reminders"/> free the items.</remarks>
     public async Task<LineCheck[]> ReserveAsync(Buyer buyer, IReadOnlyList<ReservationLine> lines, CancellationToken cancellationToken)
     {
-        var waiting = new LeaseOptions { WaitTimeout = Stock.LockTimeout };
+        // Each commit checks its leases and waits for the replicas, so the leases need not wait too.
+        var waiting = new LeaseOptions { WaitTimeout = Stock.LockTimeout, Durability = Durability.Memory };
         await using var held = await leases.AcquireAsync(stock.LocksOf(lines), waiting, cancellationToken);
 
         var checks = await InEachPartitionAsync(stock.CheckAsync);

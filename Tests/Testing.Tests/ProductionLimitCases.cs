@@ -332,7 +332,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Semaphores_and_shared_leases_are_independent_and_never_durable()
+    public async Task Semaphores_and_shared_leases_are_independent()
     {
         await StartAsync();
         var semaphores = Get<ISemaphoreProvider>();
@@ -345,7 +345,41 @@ public abstract class ProductionLimitCases : TestHosts
 
         Assert.NotNull(writer);
         Assert.Equal((1, 2), (first?.Permit, second?.Permit));
-        await Assert.ThrowsAsync<ArgumentException>(() => exclusive.AcquireAsync("gate", new() { Durability = Durability.Replica }));
+    }
+
+    [Theory]
+    [InlineData("import")]
+    [InlineData("import:{7}")]
+    public async Task Inspector_sees_the_holder_and_the_waiters_of_each_kind_of_lease(string name)
+    {
+        await StartAsync();
+        var inspector = Get<ILeaseInspector>();
+        var shared = Get<ISharedLeaseProvider>();
+        var semaphore = Get<ISemaphoreProvider>().WithPermits(1);
+        var options = new LeaseOptions { WaitTimeout = TimeSpan.FromMinutes(1) };
+
+        await InspectAsync(Leases, Leases, options);
+        await InspectAsync(Leases, Leases, options with { UseNameAsKey = true });
+        await InspectAsync(shared.Exclusive, shared.Shared, options);
+        await InspectAsync(shared.Shared, shared.Exclusive, options);
+        await InspectAsync(semaphore, semaphore, options);
+
+        async Task InspectAsync(ILeaseProvider holding, ILeaseProvider waiting, LeaseOptions chosen)
+        {
+            var held = await holding.AcquireAsync(name, chosen);
+            var next = waiting.AcquireAsync(name, chosen);
+            await Eventually.TrueAsync(async () => (await inspector.DescribeAsync(name)).Waiting == 1, "the second caller waits");
+            var status = await inspector.DescribeAsync(name);
+            Assert.NotNull(status.Holder);
+            Assert.NotEqual("external", status.Holder);
+            Assert.Equal(holding == Leases ? held.FencingToken : null, status.FencingToken);
+            Assert.InRange(status.ExpiresIn!.Value, TimeSpan.Zero, chosen.Ttl);
+
+            await held.DisposeAsync();
+            var last = await next;
+            await last.DisposeAsync();
+            Assert.Equal(new LeaseStatus(name, null, null, null, 0, last.FencingToken), await inspector.DescribeAsync(name));
+        }
     }
 
     [Fact]

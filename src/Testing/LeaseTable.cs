@@ -1,3 +1,5 @@
+using AspireRedis.Coordination;
+
 namespace AspireRedis.Testing;
 
 /// <summary>Grants leases in FIFO order. Use it only under the lock of <see cref="MemoryState"/>.</summary>
@@ -15,6 +17,13 @@ internal sealed class LeaseTable(MemoryState state)
     public IEnumerable<MemoryLease> Of(string key)
     {
         return _active.Where(lease => lease.Key == key && lease.Kind == LeaseKind.Plain);
+    }
+
+    /// <summary>Returns the holders and the waiters of all kinds of leases that have a name.</summary>
+    public IEnumerable<MemoryLease> Named(string resource)
+    {
+        string key = LeaseKeys.Of(resource).Lease!;
+        return _active.Where(lease => lease.Key == key || lease.Key == resource);
     }
 
     public long LastTokenOf(string key) => _lastTokens.GetValueOrDefault(key);

@@ -19,13 +19,6 @@ internal sealed class MemoryLeaseProvider(MemoryState state, LeaseKind kind, obj
     {
         options = LeaseOptions.ValidCopyOf(options);
         LeaseKeys.Validate(resource, options);
-        if (kind != LeaseKind.Plain && options.Durability != Durability.Memory)
-        {
-            throw new ArgumentException(
-                "LeaseOptions.Durability must be Memory for shared leases and semaphores.",
-                nameof(options));
-        }
-
         cancellationToken.ThrowIfCancellationRequested();
 
         // The caller is in the queue before this method returns its task, so a test controls the order of the waiters.

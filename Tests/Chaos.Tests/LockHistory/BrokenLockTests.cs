@@ -47,7 +47,11 @@ public sealed class BrokenLockTests(ITestOutputHelper output)
 
     [Fact]
     public Task Checker_catches_fencing_errors_when_a_promoted_server_has_a_slow_clock()
-        => IsFoundAsync(LockSystem.Sentinel, RedisFaultKind.ClockFarBehind, Rule.Tokens);
+        => IsFoundAsync(LockSystem.Memory, RedisFaultKind.ClockFarBehind, Rule.Tokens);
+
+    [Fact]
+    public Task Checker_catches_two_holders_at_level_Memory_when_the_primary_is_cut_off()
+        => IsFoundAsync(LockSystem.Sentinel with { Lock = LockKind.MemoryLease }, RedisFaultKind.CutOffPrimary, Rule.Exclusion);
 
     [Fact]
     public Task Checker_catches_stalled_leases_when_dead_Sentinels_count_toward_the_majority()

@@ -81,6 +81,14 @@ public sealed class CheckerTests
     }
 
     [Fact]
+    public void Checker_detects_durable_leases_that_overlap_in_a_failover()
+    {
+        var history = History
+            .Holds("c1.1", 1, 10, 0, 10, release: 900).Fault(20, 300, 400, "redis-2").Holds("c2.1", 1, 11, 100, 200, release: 950);
+        Wrong(Rule.Exclusion, "both considered themselves the holder", history, HistoryBuilder.Options with { IsDurable = true });
+    }
+
+    [Fact]
     public void Checker_detects_overlapping_leases_during_a_fault_that_caused_no_failover()
         => Wrong(Rule.Exclusion, "both considered themselves the holder", History
             .Holds("c1.1", 1, 10, 0, 10, release: 900).Fault(20, 300, 400).Holds("c2.1", 1, 11, 100, 200, release: 950));

@@ -34,6 +34,21 @@ public sealed class LockHistoryTests(ITestOutputHelper output)
 
     [Fact]
     [Trait("Speed", "Long")]
+    public async Task Default_leases_never_have_two_holders_when_the_primary_is_cut_off()
+    {
+        var system = LockSystem.Sentinel with { Faults = [RedisFaultKind.CutOffPrimary] };
+        var result = await Campaign.RunAsync(system, Random.Shared.Next(), TimeSpan.FromSeconds(15), output.WriteLine);
+        Assert.Empty(result.Verdict.Violations.Select(v => v.What));
+        Assert.True(result.Acquired > 0 && result.Failovers > 0, "No client acquired a lease, or there was no failover.");
+    }
+
+    [Fact]
+    [Trait("Speed", "Long")]
+    public Task Leases_at_level_Memory_pass_a_randomized_fault_test()
+        => HoldsAsync(LockSystem.Memory, TimeSpan.FromSeconds(30));
+
+    [Fact]
+    [Trait("Speed", "Long")]
     public Task Durable_leases_pass_a_randomized_fault_test_while_Sentinels_are_replaced()
         => HoldsAsync(LockSystem.Durable, TimeSpan.FromSeconds(15));
 

@@ -106,5 +106,26 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
         await Assert.ThrowsAsync<ArgumentException>(() => inspector.DescribeAsync("stock:{a}:queue"));
     }
 
+    [Fact]
+    public async Task Key_that_is_exactly_the_name_counts_as_a_lock_only_if_it_is_a_string()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var inspector = new LeaseInspector(client.Deployment);
+        await client.Database.StringSetAsync("dictated", "secret:7", TimeSpan.FromMinutes(1));
+        await client.Database.HashSetAsync("customers", "a", "b");
+
+        Assert.Equal("external", (await inspector.DescribeAsync("dictated")).Holder);
+        Assert.Null((await inspector.DescribeAsync("customers")).Holder);
+    }
+
+    [Fact]
+    public async Task Expired_permit_that_Redis_still_stores_counts_as_free()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.Database.SortedSetAddAsync("{crashed}:semaphore:holders", $"{new string('a', 32)}.1", score: 1);
+
+        Assert.Null((await new LeaseInspector(client.Deployment).DescribeAsync("crashed")).Holder);
+    }
+
     private sealed record Sofa(int Left);
 }

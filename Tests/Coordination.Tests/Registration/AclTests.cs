@@ -60,9 +60,33 @@ public sealed class AclTests
         await using var held = await admin.Leases.AcquireAsync("job:1", s_long);
         await using var client = await ConnectAsync(own, "inspector");
         Assert.Equal(held.FencingToken, (await new LeaseInspector(client.Deployment).DescribeAsync("job:1")).FencingToken);
+        await using var permit = await admin.Semaphores.WithPermits(1).AcquireAsync("job:3", s_long);
+        Assert.NotNull((await new LeaseInspector(client.Deployment).DescribeAsync("job:3")).Holder);
 
         await NothingWasRefusedAsync(own);
         await RefusedAsync(() => client.Leases.AcquireAsync("job:2"));
+    }
+
+    [Fact]
+    public async Task Rules_of_format_2_still_allow_inspecting_the_leases_that_they_cover()
+    {
+        await using var own = await OwnServers.StartAsync();
+        var login = await own.Redis.AddUserAsync(s_users["inspector"], word => word switch
+        {
+            "%R~{job:*" => "%R~job:*",
+            "+lrange)" => "+zrange)",
+            _ => word,
+        });
+        await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
+        await using var client = await TestClient.ConnectAsync($"{own.ConnectionString},{login}");
+        await using var dictated = await admin.Leases.AcquireAsync("job:1", s_long with { UseNameAsKey = true });
+        await using var writer = await admin.SharedLeases.Exclusive.AcquireAsync("job:{2}", s_long);
+        var inspector = new LeaseInspector(client.Deployment);
+
+        Assert.Equal(dictated.FencingToken, (await inspector.DescribeAsync("job:1")).FencingToken);
+        Assert.NotNull((await inspector.DescribeAsync("job:{2}")).Holder);
+        Assert.Null((await inspector.DescribeAsync("job:3")).Holder);
+        await NothingWasRefusedAsync(own);
     }
 
     [Fact]

@@ -24,11 +24,12 @@ internal sealed class TestClient : IAsyncDisposable
         Clock = clock;
         Deployment = deployment;
         Defaults = new DefaultDurability(Deployment, Durability.Memory);
-        Leases = new RedisLeaseProvider(Deployment, clock, NullLogger<RedisLeaseProvider>.Instance);
         Writer = CreateWriter();
+        var leaseWriter = new LeaseWriter(Writer, new DefaultDurability(Deployment));
+        Leases = new RedisLeaseProvider(Deployment, leaseWriter, clock, NullLogger<RedisLeaseProvider>.Instance);
         Commands = CreateCommands(Writer);
-        SharedLeases = new SharedLeaseProvider(Deployment, clock, NullLogger<SharedLeaseProvider>.Instance);
-        Semaphores = new SemaphoreProvider(Deployment, clock, NullLogger<SemaphoreProvider>.Instance);
+        SharedLeases = new SharedLeaseProvider(Deployment, leaseWriter, clock, NullLogger<SharedLeaseProvider>.Instance);
+        Semaphores = new SemaphoreProvider(Deployment, leaseWriter, clock, NullLogger<SemaphoreProvider>.Instance);
         Limiters = new RedisRateLimiters(Deployment, clock);
         _storage = new RedisStorage(Deployment, Writer, Defaults);
     }

@@ -29,14 +29,14 @@ internal static class ContendCommand
         {
             Ttl = ttl,
             HandoffTimeout = TimeSpan.FromMilliseconds(options.ClaimMilliseconds),
-            Durability = options.Lock == LockKind.DurableLease ? Durability.Replica : Durability.Memory,
+            Durability = options.Lock == LockKind.MemoryLease ? Durability.Memory : null,
         };
         await using var durable = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()));
         await using var primary = new RedisLeaseProvider(deployment);
         await using var redlock = options.Lock == LockKind.Redlock ? Redlock() : null;
         ILock leases = options.Lock switch
         {
-            LockKind.Lease or LockKind.DurableLease or LockKind.LeaseWithoutFencing or LockKind.LeaseIgnoredByScripts
+            LockKind.Lease or LockKind.MemoryLease or LockKind.LeaseWithoutFencing or LockKind.LeaseIgnoredByScripts
                 => new LeaseLock(primary, lease),
             LockKind.Redlock => new LeaseLock(redlock!, lease),
             _ => new PollingLock(deployment, options.Lock, ttl),
@@ -46,7 +46,7 @@ internal static class ContendCommand
         var commands = new RedisCommands(deployment, durable, new DefaultDurability(deployment), primary);
         WriteUnderLease? write = options.Lock switch
         {
-            LockKind.Lease or LockKind.DurableLease => (resource, id, wait, cancellationToken)
+            LockKind.Lease or LockKind.MemoryLease => (resource, id, wait, cancellationToken)
                 => Store.WriteUnderLeaseAsync(commands, resource, id, lease with { WaitTimeout = wait }, cancellationToken),
             LockKind.LeaseIgnoredByScripts => (resource, id, _, cancellationToken)
                 => store.WriteWithoutLeaseAsync(resource, id, cancellationToken),

@@ -49,7 +49,8 @@ internal sealed class Contender(
         var careless = _random.Next(2) == 0;
         var steps = 1 + _random.Next(2);
         // Occasionally holds the lease for longer than its TTL, so that the lease must be renewed.
-        var pause = options.Lock is LockKind.Lease or LockKind.LeaseWithoutFencing or LockKind.Redlock && _random.Next(1000) == 0
+        var isRenewed = options.Lock is LockKind.Lease or LockKind.MemoryLease or LockKind.LeaseWithoutFencing or LockKind.Redlock;
+        var pause = isRenewed && _random.Next(1000) == 0
             ? TimeSpan.FromMilliseconds(options.TtlMilliseconds * 1.3 / steps)
             : TimeSpan.FromMilliseconds(2 + _random.Next(10));
         for (var step = 1; step <= steps; step++)

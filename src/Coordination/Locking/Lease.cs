@@ -106,6 +106,7 @@ internal abstract class Lease : IAsyncDisposable
 
         // A renewal may still be running. This is harmless, because Redis does not renew a released lease.
         _timer.Dispose();
+        OnEnded();
         var releasing = ReleaseAsync();
         Telemetry.Held(Clock.GetElapsedTime(_acquiredAt));
         if (!await releasing.ConfigureAwait(false))
@@ -122,6 +123,18 @@ internal abstract class Lease : IAsyncDisposable
     /// expire instead of being released, because the caller's work may still be running.
     /// </summary>
     public void Abandon() => _isAbandoned = true;
+
+    /// <summary>Starts the next renewal at once, unless one is running.</summary>
+    public void RenewNow()
+    {
+        lock (_lock)
+        {
+            if (_state == State.Held)
+            {
+                SetTimer(TimeSpan.Zero);
+            }
+        }
+    }
 
     /// <summary>Extends the time for which the holder can rely on the lease.</summary>
     /// <param name="validUntil">The new expiry time. It is ignored if it is earlier than the current one.</param>
@@ -154,6 +167,7 @@ internal abstract class Lease : IAsyncDisposable
         // The holder's callbacks run on other threads, so that an exception in one of them cannot prevent the release
         // of the lease.
         _ = Lost.CancelAsync();
+        OnEnded();
 
         // This comes last, because a logger or a listener can block.
         if (!_isAbandoned)
@@ -173,6 +187,11 @@ internal abstract class Lease : IAsyncDisposable
     /// </summary>
     /// <returns>true if Redis has replied; otherwise, false.</returns>
     protected abstract Task<bool> ReleaseAsync();
+
+    /// <summary>Called when the lease is lost, and when it is released. Must not block.</summary>
+    protected virtual void OnEnded()
+    {
+    }
 
     private void OnTimer()
     {

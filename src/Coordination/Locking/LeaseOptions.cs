@@ -34,8 +34,8 @@ public sealed record LeaseOptions
     /// <remarks>
     /// If Redis does not respond, the call can take up to five seconds longer. It then throws
     /// <see cref="RedisOutcomeUnknownException"/> or <see cref="RedisUnavailableException"/>. If Redis grants the lease
-    /// after that, the library releases it. If you set <see cref="Durability"/>, the call also waits for the replicas,
-    /// which takes additional time.
+    /// after that, the library releases it. If replicas do not acknowledge the lease, the call tries again for up to five
+    /// seconds of this time. It then throws <see cref="NotDurableException"/>.
     /// </remarks>
     public TimeSpan? WaitTimeout { get; set; }
 
@@ -54,14 +54,15 @@ public sealed record LeaseOptions
     internal TimeSpan HandoffTimeout { get; set; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// Gets or sets a value specifying whether acquiring a lease also waits until replicas have received it. The
-    /// default is <see cref="Durability.Memory"/>, which does not wait.
+    /// Gets or sets the servers that must have the lease, and each renewal, before the holder may rely on it. With null,
+    /// the default, the lease has the same level as a transaction, but <see cref="Durability.Replica"/> replaces
+    /// <see cref="Durability.Region"/>. Redlock ignores this option.
     /// </summary>
     /// <remarks>
-    /// With <see cref="Durability.Replica"/>, the lease survives a failover to a replica that has received it.
-    /// Acquiring the lease then takes an extra round trip to the replicas, but renewing it does not.
+    /// At level <see cref="Durability.Memory"/>, a failover can give the lease to a second holder. At the other levels,
+    /// the holder loses the lease if durable writes fail for about two thirds of <see cref="Ttl"/>.
     /// </remarks>
-    public Durability Durability { get; set; } = Durability.Memory;
+    public Durability? Durability { get; set; }
 
     /// <summary>
     /// Gets or sets a value indicating whether the holder writes only to this Redis deployment, and only with
@@ -103,7 +104,7 @@ public sealed record LeaseOptions
 
     internal void Validate()
     {
-        if (Durability == Durability.Region)
+        if (Durability == Coordination.Durability.Region)
         {
             throw new ArgumentOutOfRangeException(
                 nameof(Durability),

@@ -37,18 +37,19 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
     {
     }
 
-    internal RedisLeaseProvider(RedisDeployment deployment, DurableWriter? shared, TimeProvider? clock, ILogger? logger)
+    internal RedisLeaseProvider(RedisDeployment deployment, LeaseWriter? writer, TimeProvider? clock, ILogger? logger)
     {
         ArgumentNullException.ThrowIfNull(deployment);
 
-        if (shared is null)
+        if (writer is null)
         {
             _ownWriter = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()));
+            writer = new LeaseWriter(_ownWriter, new DefaultDurability(deployment));
         }
 
-        var script = new LeaseScript(deployment);
+        var script = new LeaseScript(deployment) { Writer = writer };
         var telemetry = new LeaseTelemetry("lease", logger ?? NullLogger<RedisLeaseProvider>.Instance);
-        _queue = new LeaseQueue(script, clock ?? TimeProvider.System, telemetry, shared ?? _ownWriter);
+        _queue = new LeaseQueue(script, clock ?? TimeProvider.System, telemetry);
     }
 
     internal LeaseQueue Queue => _queue;
@@ -68,7 +69,7 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
     /// Too few replicas acknowledged the lease in time; see <see cref="LeaseOptions.Durability"/>. The library releases
     /// the lease.
     /// </exception>
-    /// <exception cref="LeaseLostException">The lease was lost before the replicas acknowledged it.</exception>
+    /// <exception cref="DurabilityNotSupportedException">The servers do not support the level of the lease.</exception>
     public Task<ILease?> TryAcquireAsync(
         string resource,
         LeaseOptions? options = null,
@@ -84,7 +85,13 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
         await _queue.DisposeAsync().ConfigureAwait(false);
         if (_ownWriter is not null)
         {
-            await _ownWriter.DisposeAsync().ConfigureAwait(false);
+            _ = DisposeAfterLastRenewalAsync(_ownWriter);
         }
+    }
+
+    private async Task DisposeAfterLastRenewalAsync(DurableWriter writer)
+    {
+        await _queue.Drained.ConfigureAwait(false);
+        await writer.DisposeAsync().ConfigureAwait(false);
     }
 }

@@ -165,7 +165,7 @@ public sealed class RedisAccessRules
     public RedisAccessRules InspectsLocks(params string[] prefixes)
     {
         AccessNames.CheckPrefixes(prefixes);
-        return With("+get +pttl +zcard +zrange", prefixes, prefix => [$"%R~{prefix}*"]);
+        return With("+get +pttl +zcard +zrange +lrange", prefixes, prefix => [$"%R~{prefix}*", $"%R~{{{prefix}*"]);
     }
 
     /// <summary>

@@ -22,16 +22,17 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
     {
         var audit = new ReceiptAudit(deployment, id.ServiceKey, clock, loggers.CreateSafeLogger<ReceiptAudit>());
         Writer = new DurableWriter(deployment, writerOptions) { Audit = audit };
-        _leases = new RedisLeaseProvider(deployment, Writer, clock, loggers.CreateSafeLogger<RedisLeaseProvider>());
-        _sharedLeases = new SharedLeaseProvider(deployment, clock, loggers.CreateSafeLogger<SharedLeaseProvider>());
-        _semaphores = new SemaphoreProvider(deployment, clock, loggers.CreateSafeLogger<SemaphoreProvider>());
+        Durability = new DefaultDurability(deployment, types.Options.Durability);
+        var leaseWriter = new LeaseWriter(Writer, Durability);
+        _leases = new RedisLeaseProvider(deployment, leaseWriter, clock, loggers.CreateSafeLogger<RedisLeaseProvider>());
+        _sharedLeases = new SharedLeaseProvider(deployment, leaseWriter, clock, loggers.CreateSafeLogger<SharedLeaseProvider>());
+        _semaphores = new SemaphoreProvider(deployment, leaseWriter, clock, loggers.CreateSafeLogger<SemaphoreProvider>());
         _rateLimiters = new RedisRateLimiters(deployment, clock, loggers.CreateSafeLogger<RedisRateLimiters>());
 
         var channels = new RedisChannels(deployment, types.Channels, clock, loggers.CreateSafeLogger<RedisChannels>());
         types.Channels.OnFirstUse(channels.WarnIfSharedWithOtherDatabases);
 
         Deployment = deployment;
-        Durability = new DefaultDurability(deployment, types.Options.Durability);
         Instances = new InstanceReports(deployment);
         Region = new RegionRole(deployment);
         Storage = new RedisStorage(deployment, Writer, Durability);

@@ -11,6 +11,9 @@ public sealed record CheckerOptions
     /// </summary>
     public required TimeSpan HandoffTimeout { get; init; }
 
+    /// <summary>Gets whether leases survive a failover, so that it excuses no overlap. Default false.</summary>
+    public bool IsDurable { get; init; }
+
     /// <summary>Gets whether waiters are served in FIFO order. Default true.</summary>
     public bool Fair { get; init; } = true;
 

@@ -2,7 +2,7 @@ namespace AspireRedis.Chaos.LockHistory.Checking;
 
 /// <summary>
 /// Checks mutual exclusion. In the order of the fencing tokens, each client must stop considering itself the holder before the next one
-/// acquires the lease. The only exception is a failover that lost the first lease or its last renewal (<see cref="History.LostBetween"/>).
+/// acquires the lease. The only exception is a failover that lost a lease that is not durable (<see cref="History.LostBetween"/>).
 /// Fencing tokens then protect the data, so <see cref="FencingRule"/> has no such exception.
 /// </summary>
 internal static class ExclusionRule
@@ -27,7 +27,7 @@ internal static class ExclusionRule
                     break;
                 }
                 var other = byToken[index];
-                if (history.LostBetween(other, attempt, ttl))
+                if (!options.IsDurable && history.LostBetween(other, attempt, ttl))
                 {
                     verdict.OverlapsByFailover++;
                     continue;

@@ -19,6 +19,12 @@ internal sealed class ClientSlot(int number, string command, Func<string, string
 
     public ServiceProcess Process => _process ?? throw new InvalidOperationException("The client process has not been started.");
 
+    /// <summary>Gets the id of the current process; null if none is running.</summary>
+    public int? ProcessId => _process is { HasExited: false } process ? process.ProcessId : null;
+
+    /// <summary>Gets the name of the slot in a simulated network.</summary>
+    public string NetworkName => $"client-{number}";
+
     public async Task StartAsync(LiveHistory history, CancellationToken cancellationToken)
     {
         if (_process is not null)

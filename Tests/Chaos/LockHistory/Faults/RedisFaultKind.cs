@@ -15,6 +15,9 @@ public enum RedisFaultKind
     /// <summary>Suspends the primary too briefly for Sentinel to start a failover.</summary>
     Pause,
 
+    /// <summary>Splits the network. Half of the clients stay with the primary, and the other side promotes a replica.</summary>
+    CutOffPrimary,
+
     /// <summary>Kills a replica.</summary>
     KillReplica,
 

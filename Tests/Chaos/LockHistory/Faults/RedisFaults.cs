@@ -1,5 +1,6 @@
 using System.Globalization;
 using AspireRedis.Harness;
+using AspireRedis.Harness.Network;
 using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Contending;
 using AspireRedis.Topology;
@@ -31,6 +32,9 @@ internal sealed class RedisFaults(
 
     /// <summary>Gets the time after a fault in which every process must make progress.</summary>
     public TimeSpan TurnBound { get; init; } = TimeSpan.FromSeconds(45);
+
+    /// <summary>Gets the network that <see cref="RedisFaultKind.CutOffPrimary"/> splits.</summary>
+    public SimulatedNetwork? Network { get; init; }
 
     public List<string> Made { get; } = [];
 
@@ -113,6 +117,13 @@ internal sealed class RedisFaults(
                 await Task.Delay(Scaled(0, 4000));
                 redis[node].Thaw();
                 break;
+            case RedisFaultKind.CutOffPrimary:
+                using (CutOff(node))
+                {
+                    await redis.WaitForPrimaryOtherThanAsync(node);
+                    await Task.Delay(Scaled(2000, 5000));
+                }
+                break;
             case RedisFaultKind.Pause:
                 redis[node].Freeze();
                 await Task.Delay(fails ? Scaled(200, 1000) : Scaled(200, 3000));
@@ -156,6 +167,14 @@ internal sealed class RedisFaults(
         await WaitUntilSettledAsync();
 
         TimeSpan Scaled(int from, int to) => TimeSpan.FromMilliseconds(from + (length * (to - from)));
+    }
+
+    private IDisposable CutOff(RedisNode primary)
+    {
+        var clients = slots.Select(slot => slot.NetworkName).ToList();
+        string[] withPrimary = [primary.Name, .. clients.Take(clients.Count / 2)];
+        var others = redis.Topology.Nodes.Select(node => node.Name).Concat(clients).Except(withPrimary);
+        return Network!.Cut(withPrimary, others);
     }
 
     /// <summary>Injects a fault into a minority of the Redlock nodes.</summary>

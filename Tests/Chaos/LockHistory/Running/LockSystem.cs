@@ -23,18 +23,13 @@ public sealed record LockSystem(string Name, LockKind Lock, RedisTopologyOptions
         LockKind.Lease,
         new RedisTopologyOptions(),
         [RedisFaultKind.Kill, RedisFaultKind.Freeze, RedisFaultKind.Failover, RedisFaultKind.Pause, RedisFaultKind.KillReplica,
-            RedisFaultKind.ClockBehind]);
+            RedisFaultKind.ClockBehind, RedisFaultKind.CutOffPrimary]);
 
-    /// <summary>
-    /// Gets leases that replicas must acknowledge, on the same deployment as <see cref="Sentinel"/>. The Sentinels are replaced during the
-    /// run.
-    /// </summary>
-    public static LockSystem Durable { get; } = Sentinel with
-    {
-        Name = "durable",
-        Lock = LockKind.DurableLease,
-        Faults = [RedisFaultKind.ReplaceSentinels],
-    };
+    /// <summary>Gets leases at level <c>Memory</c> with the same faults. A failover may give them a second holder.</summary>
+    public static LockSystem Memory { get; } = Sentinel with { Name = "memory", Lock = LockKind.MemoryLease, IsDurable = false };
+
+    /// <summary>Gets the same leases and deployment as <see cref="Sentinel"/>, whose Sentinels are replaced during the run.</summary>
+    public static LockSystem Durable { get; } = Sentinel with { Name = "durable", Faults = [RedisFaultKind.ReplaceSentinels] };
 
     /// <summary>Gets Redlock on five nodes that sync each write to disk. A separate server stores the protected data.</summary>
     public static LockSystem Redlock { get; } = new(
@@ -44,7 +39,10 @@ public sealed record LockSystem(string Name, LockKind Lock, RedisTopologyOptions
         [RedisFaultKind.KillLockNodes, RedisFaultKind.FreezeLockNodes]);
 
     /// <summary>Gets the systems that must not have violations.</summary>
-    public static IReadOnlyList<LockSystem> All { get; } = [Alone, Sentinel, Durable, Redlock];
+    public static IReadOnlyList<LockSystem> All { get; } = [Alone, Sentinel, Memory, Durable, Redlock];
+
+    /// <summary>Gets whether the lock must survive a failover.</summary>
+    public bool IsDurable { get; init; } = true;
 
     public TimeSpan Ttl { get; init; } = TimeSpan.FromMilliseconds(1500);
 
@@ -53,7 +51,7 @@ public sealed record LockSystem(string Name, LockKind Lock, RedisTopologyOptions
     private static RedisTopologyOptions OneServer => new() { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.AofAlways };
 
     public CheckerOptions Checks => new() { Ttl = Ttl, HandoffTimeout = HandoffTimeout, Fair = Lock != LockKind.Redlock,
-        StoreKeepsAnswered = Redis is { Replicas: 0, Persistence: RedisPersistence.AofAlways } };
+        IsDurable = IsDurable, StoreKeepsAnswered = Redis is { Replicas: 0, Persistence: RedisPersistence.AofAlways } };
 
     /// <summary>
     /// Returns a lock on a single server without faults. Tests use it to check that the checker detects deliberately faulty locks.

@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.Harness.Network;
 using AspireRedis.LocalServers;
 using AspireRedis.Chaos.LockHistory.Checking;
 using AspireRedis.Puppet.Contending;
@@ -28,7 +29,8 @@ public static class Round
     public static async Task<RoundResult> RunAsync(LockSystem system, int seed, TimeSpan time, string directory)
     {
         Directory.CreateDirectory(directory);
-        await using var redis = await LocalRedis.StartAsync(RedisTopology.Create(system.Redis));
+        await using var network = system.Faults.Contains(RedisFaultKind.CutOffPrimary) ? new SimulatedNetwork() : null;
+        await using var redis = await StartRedisAsync(system, network);
         // The addresses for replacement Sentinels. Clients receive the old and the new addresses, because a client may start after the
         // replacement.
         var spare = RedisTopology.Create(system.Redis).Sentinels;
@@ -36,6 +38,7 @@ public static class Round
         var history = new LiveHistory(directory);
         var slots = Enumerable.Range(1, Processes)
             .Select(n => new ClientSlot(n, "contend", name => [Options(name, n).ToJson()], directory)).ToArray();
+        Array.ForEach(slots, slot => network?.Add(slot.NetworkName, () => slot.ProcessId));
         try
         {
             await Task.WhenAll(slots.Select(s => s.StartAsync(history, CancellationToken.None)));
@@ -46,6 +49,7 @@ public static class Round
                 .Select((own, i) => new ClientFaults(own, history, log, system.Ttl, unchecked((seed * 3) + i))).ToArray();
             var redisFaults = new RedisFaults(redis, system.Faults, slots, history, log, unchecked((seed * 3) + 2))
             {
+                Network = network,
                 Resources = s_resources,
                 Sentinels = [redis.Topology.Sentinels, spare],
                 TurnBound = system.Checks.TurnBound,
@@ -83,6 +87,24 @@ public static class Round
             ClaimMilliseconds = (int)system.HandoffTimeout.TotalMilliseconds,
             Seed = unchecked((seed * 31) + number),
         };
+    }
+
+    private static async Task<LocalRedis> StartRedisAsync(LockSystem system, SimulatedNetwork? network)
+    {
+        if (network is null)
+        {
+            return await LocalRedis.StartAsync(RedisTopology.Create(system.Redis));
+        }
+
+        var topology = RedisTopology.Create(system.Redis with { Host = SimulatedNetwork.Announced, Bind = SimulatedNetwork.Actual });
+        LocalRedis? redis = null;
+        foreach (var node in topology.Nodes)
+        {
+            network.Add(node.Name, () => redis?[node] is { IsRunning: true } process ? process.ProcessId : null, node.Port);
+        }
+
+        redis = await LocalRedis.StartAsync(topology);
+        return redis;
     }
 
     private static async Task WaitForTurnsAsync(LockSystem system, ClientSlot[] slots, LiveHistory history)

@@ -127,7 +127,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
         // The fewest permissions with which leases work in a cluster.
         const string Rights = "on >secret resetkeys ~acl:* resetchannels &lease-wake:* -@all +hello +auth +ping +echo +select +client|id"
             + " +client|setname +subscribe +unsubscribe +publish +eval +evalsha +time +exists +get +mget +set +del +pttl +pexpire +zadd"
-            + " +zrange +zrank +zrem +zscore +cluster|nodes +info +role";
+            + " +zrange +zrank +zrem +zscore +cluster|nodes +info +role +wait";
         foreach (var node in redis.Cluster.Topology.Nodes)
         {
             await redis.Cluster[node].ExecuteAsync(default, ["ACL", "SETUSER", "leases", .. Rights.Split(' ')]);

@@ -9,8 +9,8 @@ public enum LockKind
     /// </summary>
     Lease,
 
-    /// <summary>Like <see cref="Lease"/>, but replicas must acknowledge each lease (durability <c>Replica</c>).</summary>
-    DurableLease,
+    /// <summary>Like <see cref="Lease"/>, but at level <c>Memory</c> instead of the default level.</summary>
+    MemoryLease,
 
     /// <summary>The library's <c>RedlockProvider</c>.</summary>
     Redlock,

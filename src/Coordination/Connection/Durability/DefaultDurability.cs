@@ -39,6 +39,29 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
             return Durability.Replica;
         }
 
+        var deadline = new Deadline(primary.Clock, primary.RetryTimeout);
+        try
+        {
+            await CurrentCheckOf(primary).WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (RedisUnavailableException) when (!deadline.HasPassed)
+        {
+            // An earlier caller has started that check, so it gave up while this caller still has time.
+            var next = CurrentCheckOf(primary);
+            await next.WaitAsync(deadline.Remaining, primary.Clock, cancellationToken)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellationToken.ThrowIfCancellationRequested();
+            if (!next.IsCompletedSuccessfully)
+            {
+                throw;
+            }
+        }
+
+        return _hasReplicas ? Durability.Replica : Durability.Memory;
+    }
+
+    private Task CurrentCheckOf(RedisPrimary primary)
+    {
         if (!_checks.TryGetValue(primary, out var last)
             || last.Check.IsFaulted
             || primary.Clock.GetElapsedTime(last.At) > s_checkInterval)
@@ -47,8 +70,7 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
             _checks[primary] = last;
         }
 
-        await last.Check.WaitAsync(cancellationToken).ConfigureAwait(false);
-        return _hasReplicas ? Durability.Replica : Durability.Memory;
+        return last.Check;
     }
 
     private async Task CheckAsync(RedisPrimary primary)

@@ -65,9 +65,9 @@ public sealed class RedisJobOptions
 
     /// <summary>
     /// Gets the options of the lease that each run holds. If an instance crashes, another one repeats the run after
-    /// <see cref="LeaseOptions.Ttl"/>.
+    /// <see cref="LeaseOptions.Ttl"/>. Its level is <see cref="Durability.Memory"/> by default, because a commit starts each run.
     /// </summary>
-    public LeaseOptions Lease { get; } = new();
+    public LeaseOptions Lease { get; } = new() { Durability = Coordination.Durability.Memory };
 
     internal CommitPartition? CommitPartition { get; private set; }
 

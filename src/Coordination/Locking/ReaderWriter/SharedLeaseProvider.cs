@@ -12,12 +12,14 @@ internal sealed class SharedLeaseProvider : ISharedLeaseProvider, IAsyncDisposab
 
     /// <summary>Initializes a new instance, which connects to Redis on first use.</summary>
     /// <param name="deployment">The deployment that stores the leases.</param>
+    /// <param name="writer">The writer that waits for the replicas.</param>
     /// <param name="clock">
     /// The clock that measures timeouts and the expiry of leases; null for the system clock.
     /// </param>
     /// <param name="logger">The logger; null to disable logging.</param>
     public SharedLeaseProvider(
         RedisDeployment deployment,
+        LeaseWriter writer,
         TimeProvider? clock = null,
         ILogger<SharedLeaseProvider>? logger = null)
     {
@@ -26,7 +28,7 @@ internal sealed class SharedLeaseProvider : ISharedLeaseProvider, IAsyncDisposab
         _exclusive = Create("x", "exclusive");
 
         LeaseQueue Create(string wanted, string kind) => new(
-            new LeaseScript(deployment, "shared", wanted),
+            new LeaseScript(deployment, "shared", wanted) { Writer = writer },
             clock ?? TimeProvider.System,
             new LeaseTelemetry(kind, logger ?? NullLogger<SharedLeaseProvider>.Instance));
     }

@@ -94,10 +94,10 @@ internal sealed class RedlockNode : IAsyncDisposable
     public IConnectionMultiplexer? Connection => _connection;
 
     /// <summary>
-    /// Requests a lease from the node. Never throws. If <see cref="ReleaseAsync"/> is called later, the node processes
+    /// Runs <c>redlock-grant.lua</c> on the node. Never throws. If <see cref="ReleaseAsync"/> is called later, the node processes
     /// it after this request.
     /// </summary>
-    public async Task<RedlockVote> VoteAsync(LeaseWaiter waiter)
+    public async Task<RedlockVote> VoteAsync(RedisKey[] keys, RedisValue[] arguments)
     {
         if (Volatile.Read(ref _unanswered) == 0)
         {
@@ -113,9 +113,8 @@ internal sealed class RedlockNode : IAsyncDisposable
         Interlocked.Increment(ref _unanswered);
         try
         {
-            RedisValue[] arguments = [waiter.Owner, (long)waiter.Options.Ttl.TotalMilliseconds, waiter.FencingToken];
             var reply = await voter!.Connection.GetDatabase()
-                .ScriptEvaluateAsync(voter.Grant, waiter.Keys, arguments, CommandFlags.DemandMaster)
+                .ScriptEvaluateAsync(voter.Grant, keys, arguments, CommandFlags.DemandMaster)
                 .ConfigureAwait(false);
             EndSilence();
             return RedlockVote.Read(this, reply);

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
@@ -28,19 +29,16 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
     /// Asks every node to grant or renew a lease. Returns the votes so far as soon as the result is clear, the nodes
     /// time out, or the token is cancelled.
     /// </summary>
-    public async Task<RedlockOutcome> VoteAsync(LeaseWaiter waiter, CancellationToken cancellationToken)
+    public Task<RedlockOutcome> VoteAsync(LeaseWaiter waiter, CancellationToken cancellationToken)
     {
-        var replies = Nodes.Select(node => node.VoteAsync(waiter)).ToList();
-        var decision = HasMajorityAsync(replies, vote => vote.IsGranted);
-        var timeout = waiter.Options.Ttl < _nodeTimeout ? waiter.Options.Ttl : _nodeTimeout;
-        var isDecided = await TryWaitAsync(decision, timeout, cancellationToken).ConfigureAwait(false);
-
-        var error = isDecided ? null : new TimeoutException($"no reply within {timeout.TotalMilliseconds:0} ms");
-        return new RedlockOutcome([.. Nodes.Zip(replies, VoteOf)]);
-
-        RedlockVote VoteOf(RedlockNode node, Task<RedlockVote> reply)
-            => reply.IsCompleted ? reply.Result : new RedlockVote(node) { IsUnknown = true, Error = error };
+        var ttl = waiter.Options.Ttl;
+        RedisValue[] arguments = [waiter.Owner, (long)ttl.TotalMilliseconds, waiter.FencingToken];
+        return VoteAsync(waiter.Keys, arguments, ttl < _nodeTimeout ? ttl : _nodeTimeout, cancellationToken);
     }
+
+    /// <summary>Asks every node whether a lease is free, and changes nothing. A node on which it is free counts as granting it.</summary>
+    public Task<RedlockOutcome> ReadAsync(LeaseKeys keys, CancellationToken cancellationToken)
+        => VoteAsync([keys.Lease, keys.Fence], arguments: [], _nodeTimeout, cancellationToken);
 
     /// <returns>true if a majority of the nodes replied; otherwise, false.</returns>
     public async Task<bool> ReleaseAsync(LeaseWaiter holder)
@@ -73,6 +71,23 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
         => await Task.WhenAll(Nodes.Select(node => node.DisposeAsync().AsTask())).ConfigureAwait(false);
+
+    private async Task<RedlockOutcome> VoteAsync(
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        TimeSpan timeout,
+        CancellationToken cancellationToken)
+    {
+        var replies = Nodes.Select(node => node.VoteAsync(keys, arguments)).ToList();
+        var decision = HasMajorityAsync(replies, vote => vote.IsGranted);
+        var isDecided = await TryWaitAsync(decision, timeout, cancellationToken).ConfigureAwait(false);
+
+        var error = isDecided ? null : new TimeoutException($"no reply within {timeout.TotalMilliseconds:0} ms");
+        return new RedlockOutcome([.. Nodes.Zip(replies, VoteOf)]);
+
+        RedlockVote VoteOf(RedlockNode node, Task<RedlockVote> reply)
+            => reply.IsCompleted ? reply.Result : new RedlockVote(node) { IsUnknown = true, Error = error };
+    }
 
     /// <summary>Waits until a majority has agreed, or until a majority is no longer possible.</summary>
     private async Task<bool> HasMajorityAsync<T>(IEnumerable<Task<T>> replies, Func<T, bool> agrees)

@@ -8,6 +8,8 @@ internal sealed class RedlockOutcome(RedlockVote[] votes)
     private readonly RedlockVote[] _failed = Array.FindAll(votes, vote => vote.Error is not null);
     private readonly int _tokenTooLow = votes.Count(vote => vote.LastToken > 0);
 
+    public IReadOnlyList<RedlockVote> Votes => votes;
+
     public int Granted => votes.Count(vote => vote.IsGranted);
 
     /// <summary>Gets the number of nodes on which another client holds the lease.</summary>
@@ -34,7 +36,7 @@ internal sealed class RedlockOutcome(RedlockVote[] votes)
     /// </summary>
     public bool IsHeld => _held.GroupBy(vote => vote.Holder).Any(holder => holder.Count() >= _majority);
 
-    /// <summary>Gets the time until the lease expires on the first node. Requires <see cref="IsHeld"/>.</summary>
+    /// <summary>Gets the time until the lease expires on the first node. Requires a node with a holder.</summary>
     public TimeSpan ExpiresIn => _held.Min(vote => vote.ExpiresIn);
 
     public IEnumerable<RedlockNode> MayHaveGranted

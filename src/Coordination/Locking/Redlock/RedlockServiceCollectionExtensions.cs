@@ -10,8 +10,8 @@ namespace AspireRedis.Coordination;
 public static class RedlockServiceCollectionExtensions
 {
     /// <summary>
-    /// Adds an <see cref="ILeaseProvider"/> that uses Redlock, as a keyed singleton. Inject it with
-    /// <c>[FromKeyedServices("locks")] ILeaseProvider leases</c>.
+    /// Adds an <see cref="ILeaseProvider"/> that uses Redlock, and its <see cref="ILeaseInspector"/>, as keyed singletons. Inject
+    /// them as in <c>[FromKeyedServices("locks")] ILeaseProvider leases</c>.
     /// </summary>
     /// <param name="services">The service collection.</param>
     /// <param name="connectionName">The name of the connection string, which is also the service key.</param>
@@ -39,22 +39,27 @@ public static class RedlockServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(services);
         ArgumentException.ThrowIfNullOrWhiteSpace(connectionName);
         services.TryAddSingleton(TimeProvider.System);
-        services.TryAddKeyedSingleton<ILeaseProvider>(
-            connectionName,
-            (provider, _) => CreateProvider(provider, connectionName, configure));
+        if (DocumentGenerator.IsRunning)
+        {
+            var deployment = RedisDeployment.ForDocumentGenerator();
+            services.TryAddKeyedSingleton<ILeaseProvider>(connectionName, (_, _) => new RedisLeaseProvider(deployment));
+            services.TryAddKeyedSingleton<ILeaseInspector>(connectionName, (_, _) => new LeaseInspector(deployment));
+            return services;
+        }
+
+        services.TryAddKeyedSingleton(connectionName, (provider, _) => CreateProvider(provider, connectionName, configure));
+        services.TryAddKeyedSingleton<ILeaseProvider>(connectionName, (provider, _) => RedlockOf(provider));
+        services.TryAddKeyedSingleton<ILeaseInspector>(connectionName, (provider, _) => new RedlockInspector(RedlockOf(provider).NodeSet));
         return services;
+
+        RedlockProvider RedlockOf(IServiceProvider provider) => provider.GetRequiredKeyedService<RedlockProvider>(connectionName);
     }
 
-    private static ILeaseProvider CreateProvider(
+    private static RedlockProvider CreateProvider(
         IServiceProvider services,
         string connectionName,
         Action<RedlockOptions>? configure)
     {
-        if (DocumentGenerator.IsRunning)
-        {
-            return new RedisLeaseProvider(RedisDeployment.ForDocumentGenerator());
-        }
-
         var options = ReadOptions(services.GetService<IConfiguration>(), connectionName);
         configure?.Invoke(options);
         if (options.Nodes.Count == 0)

@@ -20,16 +20,23 @@ internal sealed record RedlockVote(RedlockNode Node)
     /// </summary>
     public long LastToken { get; private init; }
 
+    /// <summary>Gets the node's last fencing token if the request has only read the lease; otherwise, 0.</summary>
+    public long StoredToken { get; private init; }
+
     public Exception? Error { get; init; }
 
     /// <summary>Gets a value indicating whether no reply has arrived, so the node may have granted the lease.</summary>
     public bool IsUnknown { get; init; }
 
     /// <summary>Parses the reply of <c>redlock-grant.lua</c>.</summary>
-    public static RedlockVote Read(RedlockNode node, RedisResult reply) => (int)reply[0] switch
+    public static RedlockVote Read(RedlockNode node, RedisResult reply)
     {
-        1 => new(node) { IsGranted = true },
-        -1 => new(node) { LastToken = (long)reply[1] },
-        _ => new(node) { Holder = (string?)reply[1], ExpiresIn = AcquireReply.ExpiryOf((long)reply[2]) },
-    };
+        var vote = new RedlockVote(node) { StoredToken = reply.Length > 3 ? (long)reply[3] : 0 };
+        return (int)reply[0] switch
+        {
+            1 => vote with { IsGranted = true },
+            -1 => vote with { LastToken = (long)reply[1] },
+            _ => vote with { Holder = (string?)reply[1], ExpiresIn = AcquireReply.ExpiryOf((long)reply[2]) },
+        };
+    }
 }

@@ -4,7 +4,14 @@
 -- ARGV: owner, TTL in ms, fencing token.
 -- Returns {1} if the lease was granted, {0, holder, ms until the lease expires} if another client holds it, or {-1, last token} if the
 -- token is too low.
+-- Without arguments, it only reads. It then returns {1 if the lease is free or else 0, holder, ms until the lease expires, last token}.
 local lease, fence, owner, token = KEYS[1], KEYS[2], ARGV[1], ARGV[3]
+if not owner then
+  local current = redis.call('GET', lease)
+  local stored = string.match(redis.call('GET', fence) or '', '^%d+')
+  return { current and 0 or 1, current or '', redis.call('PTTL', lease), stored or '0' }
+end
+
 local holder = redis.pcall('SET', lease, owner, 'NX', 'GET', 'PX', ARGV[2])
 if type(holder) == 'table' then
   -- SET failed, for example because memory is full. If the owner already has the lease, renew it anyway: PEXPIRE needs no memory, and after

@@ -14,12 +14,14 @@ internal sealed class SemaphoreProvider : ISemaphoreProvider, IAsyncDisposable
 
     /// <summary>Initializes a new instance, which connects to Redis on first use.</summary>
     /// <param name="deployment">The deployment that stores the permits.</param>
+    /// <param name="writer">The writer that waits for the replicas.</param>
     /// <param name="clock">
     /// The clock that measures timeouts and the expiry of permits; null for the system clock.
     /// </param>
     /// <param name="logger">The logger; null to disable logging.</param>
     public SemaphoreProvider(
         RedisDeployment deployment,
+        LeaseWriter writer,
         TimeProvider? clock = null,
         ILogger<SemaphoreProvider>? logger = null)
     {
@@ -27,7 +29,7 @@ internal sealed class SemaphoreProvider : ISemaphoreProvider, IAsyncDisposable
 
         var telemetry = new LeaseTelemetry("semaphore", logger ?? NullLogger<SemaphoreProvider>.Instance);
         _create = permits => new LeaseQueue(
-            new LeaseScript(deployment, "semaphore", "n", permits),
+            new LeaseScript(deployment, "semaphore", "n", permits) { Writer = writer },
             clock ?? TimeProvider.System,
             telemetry);
     }

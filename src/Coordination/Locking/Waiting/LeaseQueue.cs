@@ -10,12 +10,7 @@ namespace AspireRedis.Coordination;
 /// A caller holds a lease only after Redis has granted its own request. If the lease is held, the caller joins a queue
 /// in Redis. It tries again when a message wakes it or, if the message is lost, when the current lease expires.
 /// </remarks>
-internal sealed class LeaseQueue(
-    LeaseScript script,
-    TimeProvider clock,
-    LeaseTelemetry telemetry,
-    DurableWriter? writer = null)
-    : ILeaseProvider, IAsyncDisposable
+internal sealed class LeaseQueue(LeaseScript script, TimeProvider clock, LeaseTelemetry telemetry) : ILeaseProvider, IAsyncDisposable
 {
     // After a lost message, this many waiters retry one after another. Those further back in the queue all retry at the
     // same time.
@@ -32,7 +27,11 @@ internal sealed class LeaseQueue(
 
     private readonly LeaseWaiters _waiters = new(script.Deployment, telemetry.Logger);
     private readonly LeaseReleaser _releaser = new(script, clock, telemetry);
+    private readonly HeldLeases _held = new();
     private volatile bool _disposed;
+
+    /// <summary>Gets a task that completes when no lease is held. Read it only after <see cref="DisposeAsync"/>.</summary>
+    public Task Drained { get; private set; } = Task.CompletedTask;
 
     public Task<ILease?> TryAcquireAsync(
         string resource,
@@ -54,11 +53,6 @@ internal sealed class LeaseQueue(
         options = LeaseOptions.ValidCopyOf(options);
         LeaseKeys.Validate(resource, options);
         ThrowIfDisposed();
-        if (options.Durability != Durability.Memory && writer is null)
-        {
-            throw new ArgumentException("LeaseOptions.Durability must be Memory for shared leases and semaphores.");
-        }
-
         return telemetry.AcquireAsync(
             resource,
             clock,
@@ -69,10 +63,11 @@ internal sealed class LeaseQueue(
     /// Ends all waits with an <see cref="ObjectDisposedException"/> and removes the waiters from their queues. Leases
     /// that are held remain valid.
     /// </summary>
-    public ValueTask DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         _disposed = true;
-        return _waiters.DisposeAsync();
+        await _waiters.DisposeAsync().ConfigureAwait(false);
+        Drained = _held.DrainAsync();
     }
 
     private async Task<ILease?> AcquireAsync(
@@ -98,11 +93,6 @@ internal sealed class LeaseQueue(
             }
 
             lease.Start();
-            if (options.Durability != Durability.Memory)
-            {
-                await lease.ReplicateAsync(writer!, cancellationToken).ConfigureAwait(false);
-            }
-
             if (lease.IsHeld)
             {
                 return new LeaseHandle(lease);
@@ -193,7 +183,10 @@ internal sealed class LeaseQueue(
         }
 
         waiter.FencingToken = token;
-        return new QueuedLease(script, _releaser, waiter, reply.SentAt, clock, telemetry) { Permit = reply.Permit };
+        var lease = new QueuedLease(script, _releaser, _held, waiter, reply.SentAt, clock, telemetry) { Permit = reply.Permit };
+        _held.Add(lease);
+        _held.Watch(connection);
+        return lease;
     }
 
     /// <summary>Repeats the request of a queued waiter until it is granted or times out. Returns the last reply.</summary>
@@ -234,8 +227,29 @@ internal sealed class LeaseQueue(
         return reply;
     }
 
-    /// <summary>Sends one request for the lease.</summary>
+    /// <summary>Requests the lease. A caller that may wait outlasts the few seconds in which a lost replica still counts.</summary>
     private async Task<AcquireReply> AttemptAsync(
+        LeaseWaiter waiter,
+        bool enqueue,
+        IConnectionMultiplexer connection,
+        CancellationToken cancellationToken)
+    {
+        var retries = new Deadline(script.Deployment.Clock, RedisPrimary.DefaultRetryTimeout);
+        while (true)
+        {
+            try
+            {
+                return await RequestAsync(waiter, enqueue, connection, cancellationToken).ConfigureAwait(false);
+            }
+            catch (NotDurableException) when (!waiter.Deadline.HasPassed && !retries.HasPassed)
+            {
+                // The primary has granted the lease to this owner, so the next request only renews it.
+            }
+        }
+    }
+
+    /// <summary>Sends one request for the lease.</summary>
+    private async Task<AcquireReply> RequestAsync(
         LeaseWaiter waiter,
         bool enqueue,
         IConnectionMultiplexer connection,

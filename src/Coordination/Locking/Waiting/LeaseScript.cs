@@ -44,10 +44,10 @@ internal sealed class LeaseScript
         _limit = limit;
     }
 
-    /// <summary>Gets the script, for callers that send it themselves.</summary>
-    public RedisScript Script => IsExclusive ? s_exclusiveScript : s_permitsScript;
-
     public RedisDeployment Deployment { get; }
+
+    /// <summary>Gets the writer that waits for the replicas; null if the leases are never durable.</summary>
+    public LeaseWriter? Writer { get; init; }
 
     /// <summary>Gets a value indicating whether the script is <c>lease.lua</c>.</summary>
     public bool IsExclusive => _kind is null;
@@ -106,13 +106,14 @@ internal sealed class LeaseScript
 
         // A full Redis accepts no new waiters, but must still serve those in the queue.
         var evenIfFull = waiter.EvenIfFull || operation == "reassign";
+        var level = await LevelOfAsync(operation, waiter).ConfigureAwait(false);
         var guard = Deployment.PrimaryOf(waiter.Keys).Guard;
         var deadline = new Deadline(TimeProvider.System, RedisPrimary.DefaultRetryTimeout);
         while (true)
         {
             try
             {
-                return await SendAsync(waiter.Keys, arguments, evenIfFull).ConfigureAwait(false);
+                return await SendAsync(waiter.Keys, arguments, evenIfFull, level).ConfigureAwait(false);
             }
             catch (RedisServerException e) when (guard is not null && guard.IsHandingOver(e) && !deadline.HasPassed)
             {
@@ -122,13 +123,35 @@ internal sealed class LeaseScript
         }
     }
 
-    private ValueTask<RedisResult> SendAsync(RedisKey[] keys, RedisValue[] arguments, bool evenIfFull)
+    private ValueTask<Durability> LevelOfAsync(string operation, LeaseWaiter waiter)
     {
+        // If a failover loses a release or a hand-off, the next holder only waits longer.
+        if (Writer is null || operation is "release" or "reassign")
+        {
+            return new(Durability.Memory);
+        }
+
+        return Writer.LevelOfAsync(waiter);
+    }
+
+    private ValueTask<RedisResult> SendAsync(RedisKey[] keys, RedisValue[] arguments, bool evenIfFull, Durability level)
+    {
+        var script = IsExclusive ? s_exclusiveScript : s_permitsScript;
+        if (evenIfFull)
+        {
+            script = script.EvenIfFull;
+        }
+
+        if (level != Durability.Memory)
+        {
+            return new(Writer!.SendAsync(script, keys, arguments, level));
+        }
+
         if (_group is not null && !evenIfFull)
         {
             return _group.CallAsync(Deployment, keys, arguments);
         }
 
-        return Deployment.PrimaryOf(keys).EvaluateAsync(evenIfFull ? Script.EvenIfFull : Script, keys, arguments);
+        return Deployment.PrimaryOf(keys).EvaluateAsync(script, keys, arguments);
     }
 }

@@ -4,6 +4,7 @@ namespace AspireRedis.Coordination;
 internal sealed class QueuedLease(
     LeaseScript script,
     LeaseReleaser releaser,
+    HeldLeases held,
     LeaseWaiter waiter,
     long sentAt,
     TimeProvider clock,
@@ -23,34 +24,14 @@ internal sealed class QueuedLease(
     public static QueuedLease? Of(ILease handle, RedisDeployment deployment)
         => handle is ILeaseHandle { Lease: QueuedLease lease } && lease.IsExclusiveOn(deployment) ? lease : null;
 
-    /// <summary>
-    /// Renews the lease, and waits until replicas have received the renewal. Because replicas receive writes in order,
-    /// they then also have the lease. If this fails, the lease is released.
-    /// </summary>
-    /// <exception cref="LeaseLostException">The lease was lost before the replicas acknowledged it.</exception>
-    /// <exception cref="NotDurableException">Too few replicas acknowledged the lease in time.</exception>
-    public async Task ReplicateAsync(DurableWriter writer, CancellationToken cancellationToken)
+    protected override async Task<bool> RenewAsync()
     {
-        try
-        {
-            var arguments = script.Arguments("renew", Waiter);
-            var isRenewed = (bool)await writer
-                .EvaluateAsync(script.Script, Waiter.Keys, arguments, Options.Durability, cancellationToken)
-                .ConfigureAwait(false);
-            if (!isRenewed)
-            {
-                Lose();
-                throw new LeaseLostException(Resource);
-            }
-        }
-        catch
-        {
-            _ = DisposeAsync().AsTask();
-            throw;
-        }
+        // In a cluster, the lease may have moved to another shard.
+        held.Watch(script.Deployment.PrimaryOf(Waiter.Keys).Connection);
+        return (bool)await script.RunAsync("renew", Waiter).ConfigureAwait(false);
     }
 
-    protected override async Task<bool> RenewAsync() => (bool)await script.RunAsync("renew", Waiter).ConfigureAwait(false);
+    protected override void OnEnded() => held.Remove(this);
 
     protected override Task<bool> ReleaseAsync() => releaser.ReleaseAsync(Waiter);
 

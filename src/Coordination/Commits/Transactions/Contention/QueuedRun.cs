@@ -117,6 +117,9 @@ internal sealed class QueuedRun(RedisStore store, LockPlan plan, Commit lastComm
         {
             Ttl = TimeSpan.FromSeconds(LockTtlSeconds),
             WaitTimeout = timeout,
+
+            // The commit checks the lease. Replicas that acknowledge the commit have the lease too.
+            Durability = Durability.Memory,
             OnlyFencedWrites = true,
             EvenIfFull = lastCommit.EvenIfFull,
         };

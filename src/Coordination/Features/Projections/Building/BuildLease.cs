@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 internal static class BuildLease
 {
     // A removal frees memory.
-    private static readonly LeaseOptions s_options = new() { EvenIfFull = true };
+    private static readonly LeaseOptions s_options = new() { EvenIfFull = true, Durability = Durability.Memory };
 
     /// <summary>Runs the work unless another instance holds the lease. Ends early if another instance takes over.</summary>
     public static async Task TryRunAsync(RedisStore store, string name, Func<CancellationToken, Task> workAsync, CancellationToken stopping)
