@@ -8,7 +8,7 @@ public sealed class RelayFaultTests() : SqlTestBase(TestDatabase.Sqlite())
 {
     // https://github.com/MassTransit/MassTransit/issues/6145 and https://github.com/dotnetcore/CAP/issues/1251
     [Fact]
-    public async Task Successor_repeats_undeleted_rows_before_it_publishes_new_ones()
+    public async Task Successor_does_not_repeat_undeleted_rows()
     {
         var crashing = await StartAsync();
         var published = new TestSignal("the relay tries to delete");
@@ -25,12 +25,12 @@ public sealed class RelayFaultTests() : SqlTestBase(TestDatabase.Sqlite())
         await successor.PublishAsync(2);
         await successor.Redis.WaitUntilIdleAsync();
 
-        Assert.Equal([1, 1, 2], successor.Numbers.TakeLast(3));
+        Assert.Equal([1, 2], successor.Numbers);
         Assert.Equal([1, 2], await successor.NotesAsync());
     }
 
     [Fact]
-    public async Task Event_takes_effect_once_if_the_reply_of_Redis_is_lost()
+    public async Task Event_is_published_once_if_the_reply_of_Redis_is_lost()
     {
         var app = await StartAsync(new App { Handle = App.NoteAsync });
         app.Redis.LoseNextReply<Numbered>();
@@ -38,8 +38,61 @@ public sealed class RelayFaultTests() : SqlTestBase(TestDatabase.Sqlite())
         await app.PublishAsync(1);
         await app.Redis.WaitUntilIdleAsync();
 
-        Assert.Equal([1, 1], app.Numbers);
+        Assert.Equal([1], app.Numbers);
         Assert.Equal([1], await app.NotesAsync());
+    }
+
+    [Fact]
+    public async Task Rows_that_outlast_a_restart_are_published_once_and_then_forgotten()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        using var admin = await ConnectionMultiplexer.ConnectAsync(servers.ConnectionString);
+        var redis = admin.GetDatabase();
+        var stream = $"{App.Stream}:{{default}}";
+        var first = await StartAsync(new App { RedisConnection = servers.ConnectionString });
+        await first.ExecuteAsync("CREATE TRIGGER outage BEFORE DELETE ON redis_outbox BEGIN SELECT RAISE(ABORT, 'down'); END");
+        await first.SaveAsync(ledger => Enumerable.Range(1, 20).ToList().ForEach(number => ledger.Publish(new Numbered("a", number))));
+        await Eventually.TrueAsync(() => first.CountLogLines("cannot use the database") > 0, "the relay cannot delete the rows");
+
+        // The next relay meets a new row with a lower id, and one published row only in a later batch.
+        await first.PublishAsync(21, key: "b");
+        await first.ExecuteAsync("UPDATE redis_outbox SET Id = 0 WHERE Id = 21");
+        await first.ExecuteAsync("UPDATE redis_outbox SET Outbox = 'hidden' WHERE Id = 20");
+        await StopAppsAsync();
+        var second = await StartAsync(new App { RedisConnection = servers.ConnectionString });
+        await second.ExecuteAsync("DROP TRIGGER outage");
+        await PublishAndWaitAsync(22, remainingRows: 1);
+        await second.ExecuteAsync("UPDATE redis_outbox SET Outbox = 'ledger'");
+        await PublishAndWaitAsync(23, remainingRows: 0);
+        await PublishAndWaitAsync(24, remainingRows: 0);
+
+        var entries = await redis.StreamRangeAsync(stream);
+        Assert.Equal(Enumerable.Range(1, 24), entries.Select(entry => (int)entry["number"]));
+        byte[] versionAndNote = (await redis.StringGetAsync($"{stream}:queue:ledger:relayed"))!;
+        Assert.Single(RelayedRow.ParseAll(versionAndNote.AsMemory(versionAndNote.IndexOf((byte)' '))));
+        await StopAppsAsync();
+
+        async Task PublishAndWaitAsync(long number, int remainingRows)
+        {
+            await second.PublishAsync(number);
+            await Eventually.TrueAsync(async () => (await second.ReadAsync(ledger => ledger.Outbox)).Count == remainingRows, "it is relayed");
+        }
+    }
+
+    [Fact]
+    public async Task New_row_with_the_id_of_a_published_one_is_published_too()
+    {
+        var first = await StartAsync();
+        await first.PublishAsync(1);
+        await first.OutboxIsEmptyAsync();
+        await first.ExecuteAsync("DELETE FROM sqlite_sequence");
+        await StopAppsAsync();
+
+        var restored = await StartAsync(new App { Redis = first.Redis });
+        await restored.PublishAsync(2);
+        await restored.OutboxIsEmptyAsync();
+
+        Assert.Equal([1, 2], restored.Numbers);
     }
 
     [Fact]
@@ -118,6 +171,7 @@ public sealed class RelayFaultTests() : SqlTestBase(TestDatabase.Sqlite())
         Assert.Equal(2, await admin.GetDatabase().StreamLengthAsync($"{App.Stream}:{{default}}"));
         replica.Thaw();
         await app.OutboxIsEmptyAsync();
+        Assert.Equal(2, await admin.GetDatabase().StreamLengthAsync($"{App.Stream}:{{default}}"));
         await StopAppsAsync();
     }
 

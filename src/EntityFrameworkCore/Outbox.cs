@@ -46,8 +46,10 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     public bool HasRelay { get; set; }
 
     /// <summary>Gets the batches whose outcomes are not in the database yet. Only the relay uses this list.</summary>
-    /// <remarks>It outlives the relay's lease. Otherwise, each new relay would repeat rows that cannot be deleted.</remarks>
     public List<RelayBatch> Batches { get; } = [];
+
+    /// <summary>Gets the rows of each stream that Redis still notes, but the database has deleted. Only the relay uses them.</summary>
+    public Dictionary<string, HashSet<RelayedRow>> DeletedRows { get; } = [];
 
     /// <summary>Gets the contexts that <see cref="SqlCommit.WarnIfSavedOutside"/> has reported.</summary>
     public ConcurrentDictionary<Type, bool> OutsideWriters { get; } = [];

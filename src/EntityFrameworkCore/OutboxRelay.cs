@@ -10,7 +10,7 @@ namespace AspireRedis.EntityFrameworkCore;
 /// <summary>Moves events from the outbox to Redis, and deletes expired inbox rows. Runs as a leader service.</summary>
 /// <remarks>
 /// It does not remember the last id it read, because a row with a lower id can commit later. It deletes a row only
-/// after Redis has stored the event. After a crash, the next relay publishes the row again, with the same event id.
+/// after Redis has stored the event. Until then, a <see cref="RelayedRow"/> keeps the next relay from publishing it again.
 /// </remarks>
 internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease lease)
     : BackgroundService, IChannelHandler<OutboxWake>
@@ -179,6 +179,11 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
             await DeleteAsync(published, stopping).ConfigureAwait(false);
         }
 
+        foreach (var batch in finished.Where(batch => batch.Published.Count > 0))
+        {
+            outbox.DeletedRows[batch.Stream] = await FindDeletedAsync(batch, stopping).ConfigureAwait(false);
+        }
+
         foreach (var failures in finished.SelectMany(batch => batch.Failures).GroupBy(failure => failure.Value.Message))
         {
             outbox.LogFailure(LogLevel.Error, failures.First().Value, "cannot publish some rows (see their column Error)");
@@ -205,6 +210,22 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
             throw new InvalidOperationException(
                 "The outbox still has rows that the relay has deleted. Remove the trigger or policy that keeps them.");
         }
+    }
+
+    /// <summary>Returns the noted rows that no longer exist, after the batch's own rows were deleted.</summary>
+    private async Task<HashSet<RelayedRow>> FindDeletedAsync(RelayBatch batch, CancellationToken stopping)
+    {
+        var others = batch.Noted.Select(row => row.Id).Except(batch.Published.Select(row => row.Id)).ToList();
+        if (others.Count == 0)
+        {
+            return batch.Noted;
+        }
+
+        var existing = await outbox.UseAsync(FindExistingAsync, stopping).ConfigureAwait(false);
+        return [.. batch.Noted.Where(row => !existing.Contains(row.Id))];
+
+        Task<HashSet<long>> FindExistingAsync(DbContext database, CancellationToken token)
+            => database.AllRows<OutboxEvent>().Select(row => row.Id).Where(id => others.Contains(id)).ToHashSetAsync(token);
     }
 
     private Task<int> PostponeAsync(DbContext database, List<OutboxEvent> rows, string error, CancellationToken token)

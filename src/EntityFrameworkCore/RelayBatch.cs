@@ -14,12 +14,17 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
     // For each key, the id of its first row that has failed.
     private readonly Dictionary<long, long> _firstFailures = [];
 
+    private readonly HashSet<RelayedRow> _deleted = outbox.DeletedRows.GetValueOrDefault(stream, []);
+
     public string Stream => stream;
 
     /// <summary>Gets a task that ends when the outcomes are final. A row without an outcome is read again later.</summary>
     public Task Completion { get; private set; } = Task.CompletedTask;
 
     public List<OutboxEvent> Published { get; } = [];
+
+    /// <summary>Gets the rows that the last commit has noted in Redis, including those that an earlier relay has left there.</summary>
+    public HashSet<RelayedRow> Noted { get; private set; } = [];
 
     /// <summary>Gets the rows that have failed after all earlier rows with their key were published.</summary>
     public IEnumerable<KeyValuePair<OutboxEvent, Exception>> Failures
@@ -108,20 +113,11 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
     /// <summary>Returns null if Redis has stored the rows; otherwise, the reason why it refuses them.</summary>
     private async Task<Exception?> CommitWhenAvailableAsync(ParsedRow[] rows)
     {
-        var pauseSeconds = 0;
-        while (true)
+        for (var pauseSeconds = 1; ; pauseSeconds = Math.Min(pauseSeconds * 2, MaxPauseSeconds))
         {
             try
             {
-                if (pauseSeconds > 0)
-                {
-                    // A primary without its replicas still stores the events, so each retry would add a copy of them.
-                    // An empty commit fails in the same way, and adds nothing.
-                    await CommitAsync([]).ConfigureAwait(false);
-                }
-
-                pauseSeconds = Math.Clamp(pauseSeconds * 2, 1, MaxPauseSeconds);
-                await CommitAsync(rows).ConfigureAwait(false);
+                Noted = await outbox.Store.RunAsync(tx => WriteAsync(tx, rows), null, stopping).ConfigureAwait(false);
                 return null;
             }
             catch (Exception e) when (IsRefusal(e))
@@ -137,14 +133,25 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
         }
     }
 
-    private Task CommitAsync(ParsedRow[] rows)
-        => outbox.Store.RunAsync(tx => WriteAsync(tx, rows), null, stopping);
-
-    private Task WriteAsync(Transaction transaction, ParsedRow[] rows)
+    /// <summary>Publishes the rows that Redis has not noted yet, and returns the new note.</summary>
+    private async Task<HashSet<RelayedRow>> WriteAsync(Transaction transaction, ParsedRow[] rows)
     {
+        var key = StreamKeys.RelayedRowsOf(stream, outbox.Name);
         transaction.Use(stream);
+        transaction.Prefetch(key);
+
+        // Otherwise, a relay that was suspended could repeat rows that its successor has already deleted.
+        await transaction.FenceAsync(lease).ConfigureAwait(false);
+
+        var noted = RelayedRow.ParseAll(await transaction.ReadAsync(key).ConfigureAwait(false));
+        noted.ExceptWith(_deleted);
         foreach (var row in rows)
         {
+            if (!noted.Add(RelayedRow.Of(row.Stored)))
+            {
+                continue;
+            }
+
             transaction.Add(row.Change, row.Layout);
             if (row.Cancellation is { } flag)
             {
@@ -152,8 +159,10 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
             }
         }
 
-        // Otherwise, a relay that was suspended could restore a timer that its successor has cancelled.
-        return transaction.FenceAsync(lease);
+        // The note must not make a full Redis refuse the cancellation of timers, which frees memory.
+        transaction.Commit.MayExceedMemory = transaction.Commit.Changes.TrueForAll(change => change is Change.Unschedule);
+        transaction.Write(key, RelayedRow.ToBytes(noted));
+        return noted;
     }
 
     private sealed record ParsedRow(OutboxEvent Stored, Change Change, PartitionLayout Layout, StoredFlag? Cancellation);

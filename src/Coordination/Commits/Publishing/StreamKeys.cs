@@ -32,6 +32,9 @@ internal static class StreamKeys
     /// <summary>The hash with the events that each worker of a group has.</summary>
     public static string RunsOf(string stream, string group) => $"{StemOf(stream)}:queue:{Escape(group)}:runs";
 
+    /// <summary>The string with the rows that a SQL outbox has published last. Each rule for a stream allows this kind of key.</summary>
+    public static string RelayedRowsOf(string stream, string outbox) => $"{StemOf(stream)}:queue:{Escape(outbox)}:relayed";
+
     /// <summary>The prefix of the keys that all streams of a group share.</summary>
     public static string PrefixOfGroup(string group) => $"group:{Escape(group)}:";
 
