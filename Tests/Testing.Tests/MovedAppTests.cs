@@ -76,13 +76,14 @@ public sealed class MovedAppTests : IDisposable
     }
 
     [Fact]
-    public async Task Bus_of_another_module_raises_an_alarm()
+    public async Task Bus_of_another_module_fails_the_request_and_raises_an_alarm()
     {
         Start(services => services.AddScoped<IEventBus<OrdersDb>, WrongBus<StockDb>>());
         using var http = await SignInAsync("north", "ann");
 
-        (await http.PostAsync("/orders?quantity=2", content: null)).EnsureSuccessStatusCode();
+        var failure = await Assert.ThrowsAsync<InvalidOperationException>(() => http.PostAsync("/orders?quantity=2", content: null));
 
+        Assert.Contains("StockDb has an unsaved event", failure.Message);
         var alarm = await Assert.ThrowsAsync<InvalidOperationException>(() => Redis.WaitUntilIdleAsync());
         Assert.Matches("OrdersDb saved data, but StockDb .* bus of its own", alarm.Message);
         Assert.Equal("Degraded", await http.GetStringAsync("/health"));

@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore;
 
-/// <summary>Runs each request inside the <see cref="IWorkObserver"/>, if the application has a SQL outbox.</summary>
+/// <summary>Fails a request that would report a success with an unsaved event, if the application has a SQL outbox.</summary>
 internal sealed class RequestObserver(IWorkObserver? observer = null) : IStartupFilter
 {
     public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) => app =>
@@ -18,9 +18,29 @@ internal sealed class RequestObserver(IWorkObserver? observer = null) : IStartup
         next(app);
     };
 
-    private static async Task<bool> RunAsync(HttpContext context, RequestDelegate rest)
+    private static bool IsSuccess(HttpContext context) => context.Response.StatusCode < StatusCodes.Status400BadRequest;
+
+    private async Task<bool> RunAsync(HttpContext context, RequestDelegate rest)
     {
+        // The server answers 500 if this callback throws.
+        context.Response.OnStarting(CheckAsync);
         await rest(context).ConfigureAwait(false);
-        return context.Response.StatusCode < StatusCodes.Status400BadRequest;
+        if (!context.Response.HasStarted)
+        {
+            // A response without a body starts only after the observed work has ended.
+            await CheckAsync().ConfigureAwait(false);
+        }
+
+        return IsSuccess(context);
+
+        Task CheckAsync()
+        {
+            if (IsSuccess(context))
+            {
+                observer!.ThrowIfEventsAreUnsaved(context.RequestServices);
+            }
+
+            return Task.CompletedTask;
+        }
     }
 }

@@ -93,12 +93,51 @@ internal sealed class ObservedWork
             // The contexts of the scope end with the work. Another one may belong to a background task, which can still save.
             foreach (var unsaved in _unsaved.Values.Where(unsaved => !unsaved.IsDiscarded))
             {
-                unsaved.IsDiscarded = scope.GetService(unsaved.Owner.Outbox.ContextType) == unsaved.Owner.Context;
+                unsaved.IsDiscarded = unsaved.IsIn(scope);
             }
 
             _hasSucceeded = true;
             ReportLostEvents();
         }
+    }
+
+    private void ThrowIfEventsAreUnsaved(IServiceProvider scope)
+    {
+        lock (_lock)
+        {
+            var lost = _unsaved.Where(pair => WouldBeLost(pair.Key, pair.Value, scope)).ToList();
+            if (lost is not [var (row, first), ..])
+            {
+                return;
+            }
+
+            // The failure of the request does not take back the data that it has saved.
+            if (_writers.Count > 0)
+            {
+                Report(lost);
+            }
+
+            throw new InvalidOperationException(
+                $"The request fails, because {first.Owner.Context.GetType().Name} has an unsaved event for {row.Stream}. "
+                + "Call SaveChanges on that context after Publish, and before the response starts. Middleware saves too late, so use a filter. "
+                + "To withdraw the event, call ChangeTracker.Clear() and then SaveChanges.");
+        }
+    }
+
+    private bool WouldBeLost(OutboxEvent row, Unsaved unsaved, IServiceProvider scope)
+    {
+        if (unsaved.Transaction is { IsCommitted: false })
+        {
+            return false;
+        }
+
+        if (unsaved.IsDiscarded)
+        {
+            return true;
+        }
+
+        // Until it saves data, the application may withdraw an event by clearing the change tracker.
+        return unsaved.IsIn(scope) && (_writers.Count > 0 || unsaved.Owner.IsAdded(row));
     }
 
     private void ReportLostEvents()
@@ -108,7 +147,11 @@ internal sealed class ObservedWork
             return;
         }
 
-        var lost = _unsaved.Where(pair => pair.Value is { IsDiscarded: true, Transaction: not { IsCommitted: false } }).ToList();
+        Report([.. _unsaved.Where(pair => pair.Value is { IsDiscarded: true, Transaction: not { IsCommitted: false } })]);
+    }
+
+    private void Report(List<KeyValuePair<OutboxEvent, Unsaved>> lost)
+    {
         foreach (var rows in lost.GroupBy(pair => pair.Value.Owner.Outbox, pair => pair.Key))
         {
             rows.Key.LostEvents.Report([.. rows], _writers);
@@ -135,10 +178,14 @@ internal sealed class ObservedWork
                 work._hasEnded = true;
             }
         }
+
+        public void ThrowIfEventsAreUnsaved(IServiceProvider scope) => Current?.ThrowIfEventsAreUnsaved(scope);
     }
 
     private sealed record Unsaved(PendingEvents Owner, TransactionOutcome? Transaction)
     {
         public bool IsDiscarded { get; set; }
+
+        public bool IsIn(IServiceProvider scope) => scope.GetService(Owner.Outbox.ContextType) == Owner.Context;
     }
 }

@@ -133,6 +133,9 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
         _sharedTransaction = hasTransaction ? _connection.LatestTransaction : null;
     }
 
+    /// <summary>Returns true if the next <c>SaveChanges</c> would insert a row.</summary>
+    public bool IsAdded(OutboxEvent row) => _database.Entry(row).State == EntityState.Added;
+
     public void OnTransactionStarted(Guid id)
     {
         _startedAfterAdding ??= id;
@@ -321,8 +324,6 @@ internal sealed class PendingEvents(ICurrentDbContext current, IDbContextOptions
 
         _guard?.IsSaved = false;
     }
-
-    private bool IsAdded(OutboxEvent row) => _database.Entry(row).State == EntityState.Added;
 
     /// <summary>Forgets the rows that were saved, or that the application has removed from the change tracker.</summary>
     private void RemoveFinishedRows()

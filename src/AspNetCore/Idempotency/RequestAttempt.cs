@@ -1,7 +1,9 @@
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Queue;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Timeouts;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Primitives;
 
@@ -68,6 +70,9 @@ internal sealed class RequestAttempt(
         {
             // The endpoint may have caught the exception of its final commit.
             CommitFailure?.Throw();
+
+            // Otherwise, a repeated request would get the stored success, and the event would stay unsaved.
+            context.RequestServices.GetService<IWorkObserver>()?.ThrowIfEventsAreUnsaved(context.RequestServices);
         }
 
         if (claim is null || KeyClaim.IsTransient(response.Status))
