@@ -76,10 +76,10 @@ public sealed class StoredLayoutTests(RedisFixture redis) : IClassFixture<RedisF
         byArgument.CommitIn(s_tenants);
         byKey.CommitIn(s_tenants, "order-1");
 
-        Assert.Equal("8 partitions 'o'hara by night' by AccountId", byProperty.CommitPartitions[typeof(Credited)].Placement);
-        Assert.Equal("the default partition", inDefault.CommitPartitions[typeof(Credited)].Placement);
-        Assert.Equal("8 partitions 'o'hara by night' by the argument", byArgument.CommitPartition?.Placement);
-        Assert.Equal("{o'hara by night:2}", byKey.CommitPartition?.Placement);
+        Assert.Equal("8 partitions 'o'hara by night' by AccountId", byProperty.CommitPartitions[typeof(Credited)].StoredPlacement);
+        Assert.Equal("the default partition", inDefault.CommitPartitions[typeof(Credited)].StoredPlacement);
+        Assert.Equal("8 partitions 'o'hara by night' by the argument", byArgument.CommitPartition?.StoredPlacement);
+        Assert.Equal("{o'hara by night:2}", byKey.CommitPartition?.StoredPlacement);
         Assert.Equal("the option UseNameAsKey", PartitionLayout.OfStream("orders", partitions: null, usesNameAsKey: true).Text);
     }
 

@@ -30,14 +30,14 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     public string Name => name;
 
     /// <summary>Gets the text, in <see cref="LayoutFormat"/>, that must be the same in all instances.</summary>
-    public string Placement { get; init; } = LayoutFormat.PlacementOf(partitions);
+    public string StoredPlacement { get; init; } = LayoutFormat.PlacementOf(partitions);
 
     /// <summary>Gets the advice in the error about other partitions.</summary>
     public string Remedy { get; init; }
         = "Configure the same partitions in every service. To change them, use a new name.";
 
     /// <summary>Gets the text that Redis stores: the placement, and the class if there is one.</summary>
-    public string Text => LayoutFormat.Join(Placement, type);
+    public string Text => LayoutFormat.Join(StoredPlacement, type);
 
     /// <summary>Gets the error if the last comparison found that the name belongs to another class; otherwise, null.</summary>
     public string? Refusal => _refusal;
@@ -59,7 +59,7 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
             return new PartitionLayout(name, partitions);
         }
 
-        return new PartitionLayout(name, partitions: null) { UsesNameAsKey = true, Placement = LayoutFormat.NameAsKey };
+        return new PartitionLayout(name, partitions: null) { UsesNameAsKey = true, StoredPlacement = LayoutFormat.NameAsKey };
     }
 
     public int NumberOf(string key) => partitions?.NumberOf(key) ?? 0;
@@ -123,11 +123,11 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
         }
 
         var placement = LayoutFormat.PlacementIn(stored);
-        if (placement != Placement)
+        if (placement != StoredPlacement)
         {
             throw new PartitionException(
                 $"'{name}' has {LayoutWording.OfPlacement(placement)} in Redis, "
-                + $"but this process uses {LayoutWording.OfPlacement(Placement)}. {Remedy}");
+                + $"but this process uses {LayoutWording.OfPlacement(StoredPlacement)}. {Remedy}");
         }
     }
 

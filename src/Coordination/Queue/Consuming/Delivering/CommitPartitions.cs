@@ -3,9 +3,9 @@ using System.Collections.Concurrent;
 namespace AspireRedis.Coordination.Queue;
 
 /// <summary>A handler's declaration of the partition of its final commit.</summary>
-/// <param name="Placement">The text, in <see cref="LayoutFormat"/>, that must be the same in all instances.</param>
+/// <param name="StoredPlacement">The text, in <see cref="LayoutFormat"/>, that must be the same in all instances.</param>
 /// <param name="TagOf">Returns the hash tag for a delivery.</param>
-internal sealed record CommitPartition(string Placement, Func<Delivery, string> TagOf);
+internal sealed record CommitPartition(string StoredPlacement, Func<Delivery, string> TagOf);
 
 /// <summary>
 /// Refuses a changed <see cref="CommitPartition"/>, because the instance would look for earlier marks in the wrong place. The
@@ -39,7 +39,7 @@ internal sealed class CommitPartitions(RedisStore store, ConsumerGroupOptions op
         var name = $"{key.Stream}:commits:{StreamKeys.Escape(options.Group)}:{key.Generation}:{key.Type.Name}";
         return new PartitionLayout(name, partitions: null)
         {
-            Placement = declared?.Placement ?? LayoutFormat.PartitionOfEvent,
+            StoredPlacement = declared?.StoredPlacement ?? LayoutFormat.PartitionOfEvent,
             Remedy = Remedy,
         };
     }
