@@ -2,7 +2,9 @@ using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
+using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.DependencyInjection;
 using static AspireRedis.Pages.Tests.Support.PageHost;
 
 namespace AspireRedis.Pages.Tests;
@@ -16,6 +18,48 @@ public sealed class PageAccessTests
     public async Task Operator_page_requires_an_authorization_policy_outside_development()
         => Assert.Contains("ViewPolicy", (await Assert.ThrowsAsync<InvalidOperationException>(
             () => StartAsync(environment: "Staging", map: app => app.MapOperatorPage()))).Message, StringComparison.Ordinal);
+
+    [Theory]
+    [InlineData("default")]
+    [InlineData("scheme")]
+    [InlineData("named")]
+    [InlineData("built")]
+    [InlineData("view")]
+    public async Task Policy_that_only_demands_a_sign_in_does_not_open_the_page(string kind)
+    {
+        var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(configure: AddPolicy, map: app => Map(app)));
+        await using var host = await StartAsync(environment: "Development", configure: AddPolicy, map: app => Map(app));
+        using var customer = host.ClientOf("eve");
+        customer.DefaultRequestHeaders.Host = "shop.example";
+
+        Assert.Contains("more than a sign-in", refusal.Message, StringComparison.Ordinal);
+        Assert.Equal((403, 403, 403), await StatusesAsync(customer));
+
+        static void AddPolicy(IServiceCollection services)
+            => services.AddAuthorizationBuilder().AddPolicy("members", policy => policy.RequireAuthenticatedUser());
+
+        IEndpointConventionBuilder Map(WebApplication app) => kind switch
+        {
+            "default" => app.MapOperatorPage().RequireAuthorization(),
+            "scheme" => app.MapOperatorPage().RequireAuthorization(new AuthorizeAttribute { AuthenticationSchemes = "name" }),
+            "named" => app.MapOperatorPage().RequireAuthorization("members"),
+            "built" => app.MapOperatorPage().RequireAuthorization(policy => policy.RequireAuthenticatedUser()),
+            _ => app.MapOperatorPage(configure: page => page.ViewPolicy = "members"),
+        };
+    }
+
+    [Fact]
+    public async Task Policy_for_operators_protects_the_page_in_a_group_that_demands_a_sign_in()
+    {
+        await using var host = await StartAsync(map: app => app
+            .MapGroup("").RequireAuthorization()
+            .MapOperatorPage().RequireAuthorization(policy => policy.RequireUserName("ann")));
+        using var customer = host.ClientOf("eve");
+        using var staff = host.ClientOf("ann");
+
+        Assert.Equal((403, 403, 403), await StatusesAsync(customer));
+        Assert.Equal((200, 200, 403), await StatusesAsync(staff));
+    }
 
     [Fact]
     public async Task Page_for_an_unknown_deployment_refuses_to_start()
@@ -74,7 +118,8 @@ public sealed class PageAccessTests
     [InlineData(true, 403)]
     public async Task Default_policy_of_a_route_group_applies_even_with_AllowAnonymous(bool allowsAnonymous, int status)
     {
-        await using var host = await StartAsync(map: app =>
+        var staff = new AuthorizationPolicyBuilder().RequireUserName("eve").Build();
+        await using var host = await StartAsync(configure: services => services.AddAuthorizationBuilder().SetDefaultPolicy(staff), map: app =>
         {
             var group = app.MapGroup("").RequireAuthorization();
             (allowsAnonymous ? group.AllowAnonymous() : group).MapOperatorPage();

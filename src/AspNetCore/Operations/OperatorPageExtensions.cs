@@ -19,8 +19,8 @@ public static class OperatorPageExtensions
     /// <remarks>
     /// The page covers the streams, jobs and health checks of all services on the deployment. It logs actions, reads of
     /// data and refusals in the category <c>AspireRedis.Audit</c>. <c>RequireAuthorization</c> applies in addition to the
-    /// page's policies. Without either, the application starts only in the environment Development, and the page accepts
-    /// only direct requests to <c>localhost</c> from the same machine.
+    /// page's policies. Unless one of them demands more than a sign-in, the application starts only in the environment
+    /// Development, and the page accepts only direct requests to <c>localhost</c> from the same machine.
     /// </remarks>
     /// <param name="routes">The application or a route group.</param>
     /// <param name="path">The path of the page.</param>
@@ -60,11 +60,8 @@ public static class OperatorPageExtensions
         configure?.Invoke(options);
         options.ViewPolicy ??= options.ActionPolicy;
 
-        if (options.NeedsApplicationPolicy)
-        {
-            var check = services.GetService<PageStartCheck>() ?? throw PageStartCheck.CreateException();
-            check.IsNeeded = true;
-        }
+        // Without this check, the page still refuses each request that lacks a policy.
+        services.GetService<PageStartCheck>()?.IsNeeded = !options.IsDevelopment;
 
         var registrations = services.GetRequiredService<IServiceProviderIsKeyedService>();
         if (!registrations.IsKeyedService(typeof(IDeadLetters), options.ConnectionName))

@@ -43,9 +43,6 @@ public sealed class OperatorPageOptions
 
     internal bool IsDevelopment { get; init; }
 
-    /// <summary>Gets a value indicating whether the application must call <c>RequireAuthorization</c>.</summary>
-    internal bool NeedsApplicationPolicy => ViewPolicy is null && !IsDevelopment;
-
     /// <summary>
     /// Gets or sets the connection name of the deployment to show. If null (the default), the page shows the first
     /// deployment that <c>AddRedisCoordination</c> has added.

@@ -27,9 +27,10 @@ internal sealed class PageAccess(OperatorPageOptions options, HttpContext contex
     public async Task EnsureMayViewAsync()
     {
         var application = context.GetEndpoint()!.Metadata.GetRequiredMetadata<ApplicationPolicy>();
-        if (options.ViewPolicy is null && !application.Exists && !IsLocal())
+        if (!application.SelectsUsers && !(options.IsDevelopment && IsLocal()))
         {
-            throw PageProblem.Forbidden("Without an authorization policy, this page is available only at localhost, without a proxy.");
+            throw PageProblem.Forbidden(
+                "Without a policy that demands more than a sign-in, this page is available only in development, at localhost, without a proxy.");
         }
 
         var meetsViewPolicy = options.ViewPolicy is null || await IsAuthorizedAsync(options.ViewPolicy).ConfigureAwait(false);

@@ -136,7 +136,7 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
         // The conventions of route groups run before those of an endpoint.
         endpoint.Add(builder =>
         {
-            var application = new ApplicationPolicy(builder.Metadata, options.NeedsApplicationPolicy);
+            var application = new ApplicationPolicy(builder, options);
             builder.Metadata.Add(application);
             if (application.Exists || policy is not null)
             {

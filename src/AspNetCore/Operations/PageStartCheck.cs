@@ -10,12 +10,8 @@ namespace AspireRedis.AspNetCore.Operations;
 /// <remarks><c>MapOperatorPage</c> cannot check this, because <c>RequireAuthorization</c> is called after it.</remarks>
 internal sealed class PageStartCheck : IStartupFilter
 {
-    /// <summary>Gets or sets a value indicating whether a page has no policy of its own.</summary>
+    /// <summary>Gets or sets a value indicating whether the application has mapped a page outside development.</summary>
     public bool IsNeeded { get; set; }
-
-    public static InvalidOperationException CreateException() => new(
-        "The page for operators shows and changes events. "
-        + "Outside development, set its ViewPolicy or ActionPolicy, or call RequireAuthorization on it.");
 
     public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) => app =>
     {
@@ -31,7 +27,9 @@ internal sealed class PageStartCheck : IStartupFilter
         var endpoints = app.ApplicationServices.GetRequiredService<EndpointDataSource>().Endpoints;
         if (endpoints.Any(endpoint => endpoint.Metadata.GetMetadata<ApplicationPolicy>() is { IsMissing: true }))
         {
-            throw CreateException();
+            throw new InvalidOperationException(
+                "The page for operators shows the events of all users. Outside development, it needs a policy that demands more than a "
+                + "sign-in, such as a role or a claim. Set that as its ViewPolicy or ActionPolicy, or pass it to RequireAuthorization.");
         }
     };
 }
