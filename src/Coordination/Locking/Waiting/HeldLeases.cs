@@ -9,23 +9,24 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal sealed class HeldLeases
 {
-    private readonly ConcurrentDictionary<Lease, TaskCompletionSource> _leases = new();
+    private readonly ConcurrentDictionary<Lease, bool> _leases = new();
     private readonly ConcurrentDictionary<IConnectionMultiplexer, bool> _connections = new();
+    private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile bool _isDraining;
 
-    public void Add(Lease lease) => _leases[lease] = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    public void Add(Lease lease) => _leases[lease] = true;
 
     public void Remove(Lease lease)
     {
-        if (_leases.TryRemove(lease, out var ended))
-        {
-            ended.SetResult();
-        }
+        _leases.TryRemove(lease, out _);
+        CompleteIfDrained();
     }
 
     /// <summary>Renews all leases whenever a connection may have moved to another primary.</summary>
     public void Watch(IConnectionMultiplexer connection)
     {
-        if (_connections.TryAdd(connection, true))
+        // Unlike TryAdd, ContainsKey takes no lock.
+        if (!_connections.ContainsKey(connection) && _connections.TryAdd(connection, true))
         {
             connection.ConnectionRestored += RenewAll;
             connection.ConfigurationChanged += RenewAll;
@@ -35,11 +36,21 @@ internal sealed class HeldLeases
     /// <summary>Waits until each lease is released or lost, and then stops watching the connections.</summary>
     public async Task DrainAsync()
     {
-        await Task.WhenAll(_leases.Values.Select(ended => ended.Task)).ConfigureAwait(false);
+        _isDraining = true;
+        CompleteIfDrained();
+        await _drained.Task.ConfigureAwait(false);
         foreach (var connection in _connections.Keys)
         {
             connection.ConnectionRestored -= RenewAll;
             connection.ConfigurationChanged -= RenewAll;
+        }
+    }
+
+    private void CompleteIfDrained()
+    {
+        if (_isDraining && _leases.IsEmpty)
+        {
+            _drained.TrySetResult();
         }
     }
 
