@@ -119,7 +119,8 @@ public sealed class PageAccessTests
     public async Task Default_policy_of_a_route_group_applies_even_with_AllowAnonymous(bool allowsAnonymous, int status)
     {
         var staff = new AuthorizationPolicyBuilder().RequireUserName("eve").Build();
-        await using var host = await StartAsync(configure: services => services.AddAuthorizationBuilder().SetDefaultPolicy(staff), map: app =>
+        void Configure(IServiceCollection services) => services.AddAuthorizationBuilder().SetDefaultPolicy(staff);
+        await using var host = await StartAsync(configure: Configure, map: app =>
         {
             var group = app.MapGroup("").RequireAuthorization();
             (allowsAnonymous ? group.AllowAnonymous() : group).MapOperatorPage();

@@ -70,7 +70,7 @@ internal sealed class SagaRecord
     /// <summary>Gets or sets the number of times that middleware or a <see cref="SagaObstacle"/> has stopped the current step.</summary>
     public int Obstacles { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether the application had stored the state itself, so that it outlives the saga.</summary>
+    /// <summary>Gets or sets a value indicating whether the application had stored the state, so that it outlives the saga.</summary>
     public bool KeepsState { get; set; }
 
     /// <summary>Gets or sets the headers of the start; null if it had none.</summary>

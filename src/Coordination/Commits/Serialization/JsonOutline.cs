@@ -2,7 +2,7 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Describes the JSON of a type without the name of any class, in one line for each value: <c>$.lines[].sku (string)</c>.</summary>
+/// <summary>Describes the JSON of a type without names of classes, one line for each value: <c>$.lines[].sku (string)</c>.</summary>
 /// <remarks>Projections store these lines. A change of their text would make each stored projection seem outdated.</remarks>
 internal sealed class JsonOutline
 {
