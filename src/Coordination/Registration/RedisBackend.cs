@@ -29,8 +29,10 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
         _semaphores = new SemaphoreProvider(deployment, leaseWriter, clock, loggers.CreateSafeLogger<SemaphoreProvider>());
         _rateLimiters = new RedisRateLimiters(deployment, clock, loggers.CreateSafeLogger<RedisRateLimiters>());
 
-        var channels = new RedisChannels(deployment, types.Channels, clock, loggers.CreateSafeLogger<RedisChannels>());
-        types.Channels.OnFirstUse(channels.WarnIfSharedWithOtherDatabases);
+        if (deployment.ChannelPrefix.Length == 0)
+        {
+            types.Channels.Database = deployment.Topology.Any.Options.DefaultDatabase ?? 0;
+        }
 
         Deployment = deployment;
         Instances = new InstanceReports(deployment);
@@ -39,7 +41,7 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
         JobClock = new RedisJobClock(deployment);
         LeaseInspector = new LeaseInspector(deployment, Instances.CountWaitersAsync);
         Inspector = new DeploymentInspector(deployment);
-        Channels = channels;
+        Channels = new RedisChannels(deployment, types.Channels, clock, loggers.CreateSafeLogger<RedisChannels>());
         Commands = new RedisCommands(deployment, Writer, Durability, _leases);
         GroupMonitor = new GroupMonitor(deployment, loggers.CreateSafeLogger<GroupMonitor>());
         ConsumerGroups = CreateConsumerGroups(types.Events);

@@ -1,5 +1,5 @@
 using AspireRedis.Harness;
-using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Features.Channels;
 
@@ -8,43 +8,39 @@ namespace AspireRedis.Coordination.Tests.Features.Channels;
 public sealed class ChannelDatabaseTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Theory]
-    [InlineData(",defaultDatabase=1", 1)]
-    [InlineData(",defaultDatabase=1,channelPrefix=staging:", 0)]
-    [InlineData("", 0)]
-    public async Task Channel_handler_in_another_database_warns_at_the_start_without_a_prefix(string options, int warnings)
+    [InlineData(",defaultDatabase=1", "", false)]
+    [InlineData("", ",defaultDatabase=1", false)]
+    [InlineData(",defaultDatabase=12", ",defaultDatabase=1", false)]
+    [InlineData(",defaultDatabase=0", "", true)]
+    [InlineData(",defaultDatabase=1", ",defaultDatabase=1", true)]
+    [InlineData(",defaultDatabase=1,channelPrefix=shop:", ",defaultDatabase=2,channelPrefix=shop:", true)]
+    public async Task Message_reaches_another_database_only_with_a_shared_prefix(string from, string to, bool arrives)
     {
-        await using var host = await TestHost.StartAsync(redis.ConnectionString + options, app => app.AddChannelHandler<Audited, Idle>());
+        await using var sender = await TestHost.StartAsync(redis.ConnectionString + from);
+        await using var receiver = await TestHost.StartAsync(redis.ConnectionString + to);
+        var listener = new Listener();
+        await using var subscription = await receiver.Get<IChannels>().SubscribeAsync(listener);
 
-        Assert.Equal(warnings, CountWarnings(host));
+        await sender.Get<IChannels>().BroadcastAsync(new Said("by command"));
+        await sender.Store.WriteAsync(tx => tx.Broadcast(new Said("by transaction")));
+        await receiver.Get<IChannels>().BroadcastAsync(new Said("last"));
+
+        await Eventually.TrueAsync(() => listener.Texts.Contains("last"), "the receiver's own message arrives");
+        string[] expected = arrives ? ["by command", "by transaction", "last"] : ["last"];
+        Assert.Equal(expected, listener.Texts);
     }
 
     [Fact]
-    public async Task Configured_channel_in_another_database_warns_at_the_start()
+    public async Task Message_of_a_release_that_names_no_database_arrives()
     {
-        await using var host = await TestHost.StartAsync(
-            $"{redis.ConnectionString},defaultDatabase=1", app => app.ConfigureChannel<Audited>(channel => channel.Name = "audit"));
+        await using var receiver = await TestHost.StartAsync(
+            $"{redis.ConnectionString},defaultDatabase=1", app => app.ConfigureChannel<Said>(channel => channel.Name = "earlier"));
+        var listener = new Listener();
+        await using var subscription = await receiver.Get<IChannels>().SubscribeAsync(listener);
 
-        Assert.Equal(1, CountWarnings(host));
-    }
+        await receiver.Database.PublishAsync(
+            RedisChannel.Literal("earlier"), """{"event_id":"1","event_type":"earlier","data":{"text":"hello"}}""");
 
-    [Fact]
-    public async Task Sender_in_another_database_warns_once_when_it_first_sends()
-    {
-        await using var host = await TestHost.StartAsync($"{redis.ConnectionString},defaultDatabase=2");
-        Assert.Equal(0, CountWarnings(host));
-
-        await host.Store.WriteAsync(tx => tx.Broadcast(new Audited("first")));
-        Assert.Equal(1, CountWarnings(host));
-
-        await host.Get<IChannels>().BroadcastAsync(new Credited("second"));
-        Assert.Equal(1, CountWarnings(host));
-    }
-
-    private static int CountWarnings(TestHost host)
-        => host.Log.Lines.Count(line => line.Level == LogLevel.Warning && line.Text.Contains("channelPrefix", StringComparison.Ordinal));
-
-    private sealed class Idle : IChannelHandler<Audited>
-    {
-        public Task HandleAsync(Audited message, CancellationToken cancellationToken) => Task.CompletedTask;
+        await Eventually.TrueAsync(() => listener.Texts is ["hello"], "the message arrives");
     }
 }

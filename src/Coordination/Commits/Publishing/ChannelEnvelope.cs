@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Buffers.Text;
 using System.Diagnostics;
 using System.Text.Json;
 
@@ -12,12 +13,20 @@ internal static class ChannelEnvelope
 {
     private const string Data = "data";
 
+    // The database comes first, so that a subscriber can drop a message without parsing it.
+    private static ReadOnlySpan<byte> DatabasePrefix => """{"database":"""u8;
+
     public static byte[] Write(ChannelType channel, object value, string id, Activity? context)
     {
         var buffer = new ArrayBufferWriter<byte>(256);
         using (var writer = new Utf8JsonWriter(buffer))
         {
             writer.WriteStartObject();
+            if (channel.Database is { } database)
+            {
+                writer.WriteNumber("database", database);
+            }
+
             writer.WriteString(StreamFields.EventId, id);
             writer.WriteString(StreamFields.EventType, channel.Name);
             context.InjectTraceContext(writer.WriteString);
@@ -27,6 +36,17 @@ internal static class ChannelEnvelope
         }
 
         return buffer.WrittenSpan.ToArray();
+    }
+
+    /// <summary>Returns whether a service in another database has sent a message. Redis shares its channels among all databases.</summary>
+    public static bool IsOfOtherDatabase(ChannelType channel, ReadOnlyMemory<byte> payload)
+    {
+        if (channel.Database is not { } own || !payload.Span.StartsWith(DatabasePrefix))
+        {
+            return false;
+        }
+
+        return Utf8Parser.TryParse(payload.Span[DatabasePrefix.Length..], out int database, out _) && database != own;
     }
 
     /// <exception cref="StreamDecodeException">The payload is not a valid message for this channel.</exception>

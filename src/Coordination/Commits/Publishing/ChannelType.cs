@@ -15,6 +15,9 @@ internal sealed record ChannelType(string Name, int Capacity, JsonTypeInfo Json)
     /// <summary>Gets the channel in Redis, without the connection's prefix.</summary>
     public RedisChannel Channel { get; } = RedisChannel.Literal(Name);
 
+    /// <summary>Gets the database whose services share the channel; null if a <c>channelPrefix</c> selects them.</summary>
+    public int? Database { get; init; }
+
     /// <summary>Gets the time since which each busy subscriber of this instance cannot take the next message.</summary>
     public ConcurrentDictionary<object, DateTimeOffset> BusySince { get; } = new();
 
@@ -42,21 +45,11 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, RedisChannelOptions
 {
     private readonly ConcurrentDictionary<Type, ChannelType> _types = new();
     private readonly ConcurrentDictionary<string, Type> _names = new(StringComparer.Ordinal);
-    private Action? _onFirstUse;
 
     public IEnumerable<ChannelType> All => _types.Values;
 
-    /// <summary>Runs an action once: now if the application has configured a channel, and otherwise when it first uses one.</summary>
-    public void OnFirstUse(Action action)
-    {
-        if (configured.Count > 0)
-        {
-            action();
-            return;
-        }
-
-        _onFirstUse = action;
-    }
+    /// <summary>Gets or sets the <see cref="ChannelType.Database"/> of all types. The backend sets it before their first use.</summary>
+    public int? Database { get; set; }
 
     /// <exception cref="InvalidOperationException">The type has no valid and unique name.</exception>
     public ChannelType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);
@@ -72,7 +65,6 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, RedisChannelOptions
             throw TypeName.Clash(name, owner, type);
         }
 
-        Interlocked.Exchange(ref _onFirstUse, null)?.Invoke();
-        return new ChannelType(name, options.Capacity, json.GetTypeInfo(type));
+        return new ChannelType(name, options.Capacity, json.GetTypeInfo(type)) { Database = Database };
     }
 }

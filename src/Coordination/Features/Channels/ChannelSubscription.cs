@@ -82,14 +82,21 @@ internal sealed class ChannelSubscription<T>(
             _buffer.AddGap(ChannelGapReason.Interrupted, 0);
         }
 
-        queue.OnMessage(message =>
-        {
-            if (!_buffer.Add(message.Message))
-            {
-                ChannelMetrics.Received.AddSafely(1, ChannelMetrics.Outcome(channel.Name, "dropped"));
-            }
-        });
+        queue.OnMessage(Receive);
         _queue = queue;
+    }
+
+    private void Receive(ChannelMessage message)
+    {
+        if (ChannelEnvelope.IsOfOtherDatabase(channel, message.Message))
+        {
+            return;
+        }
+
+        if (!_buffer.Add(message.Message))
+        {
+            ChannelMetrics.Received.AddSafely(1, ChannelMetrics.Outcome(channel.Name, "dropped"));
+        }
     }
 
     /// <summary>

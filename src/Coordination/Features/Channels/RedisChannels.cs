@@ -76,21 +76,6 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
         }
     }
 
-    /// <summary>Logs a warning if the connection string separates the keys of an environment, but not its channels.</summary>
-    public void WarnIfSharedWithOtherDatabases()
-    {
-        var database = deployment.Topology.Any.Options.DefaultDatabase ?? 0;
-        if (database == 0 || deployment.ChannelPrefix.Length > 0)
-        {
-            return;
-        }
-
-        logger.LogWarning(
-            "This service uses channels in database {Database}, but Redis shares its channels among all databases. "
-            + "To keep the messages apart, add the same channelPrefix to the connection string of each service in this database.",
-            database);
-    }
-
     // StackExchange.Redis adds the channel prefix, so the slot depends on the prefix too.
     private RedisKey SlotKeyOf(ChannelType type) => deployment.ChannelPrefix + type.Channel;
 }
