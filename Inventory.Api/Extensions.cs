@@ -31,6 +31,7 @@ internal static class Extensions
             .Record<StockChange>()
             .Record<ReservedItems>(Reminders.DeclareIndex)
             .Record<UsedQuota>()
+            .Record<EarlierSales>(EarlierSales.Declare)
             .Record<MonthlySales>(MonthlySales.Declare)
             .Record<ProductSales>(ProductSales.Declare);
 

@@ -1,4 +1,5 @@
 using System.ComponentModel.DataAnnotations;
+using System.Runtime.CompilerServices;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 
@@ -32,6 +33,7 @@ public sealed record StockRequest(
 /// <param name="Reserved">The number of items that are reserved for orders that have not been paid yet.</param>
 /// <param name="SaleCount">The number of times that items were sold, so that each sale changes the product's ETag.</param>
 /// <param name="IsWithdrawn">true if the product is no longer offered. It stays stored, because its open orders can still be paid.</param>
+/// <param name="LastSale">The number of sales in stored format 1. It no longer changes.</param>
 internal sealed record Product(
     string Sku,
     string Name,
@@ -39,7 +41,8 @@ internal sealed record Product(
     long OnHand = 0,
     long Reserved = 0,
     long SaleCount = 0,
-    bool IsWithdrawn = false)
+    bool IsWithdrawn = false,
+    long LastSale = 0)
 {
     public long Available => Math.Max(0, OnHand - Reserved);
 
@@ -92,6 +95,27 @@ internal static class ProductExtensions
             IsOffered, value: true, cursor, limit, cancellationToken: cancellationToken);
         var views = page.Items.Select(item => item.Value.ToView()).ToList();
         return new ProductPage(views, page.Next);
+    }
+
+    /// <summary>Returns the SKUs of all products, including withdrawn ones.</summary>
+    public static async IAsyncEnumerable<string> ListAllSkusAsync(
+        this IRedisStore store,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        foreach (var isOffered in new[] { true, false })
+        {
+            string? cursor = null;
+            do
+            {
+                var page = await store.ListAsync<Product>(IsOffered, isOffered, cursor, cancellationToken: cancellationToken);
+                foreach (var (sku, _) in page.Items)
+                {
+                    yield return sku;
+                }
+                cursor = page.Next;
+            }
+            while (cursor is not null);
+        }
     }
 
     /// <summary>Stores a product, and announces the change to the browsers.</summary>

@@ -39,8 +39,14 @@ internal static class SalesEndpoints
         return TypedResults.Ok(new SalesView(sku, sales.CountRecentUnits(clock.GetUtcNow())));
     }
 
-    private static async Task<Accepted> RebuildAsync(IProjections projections, CancellationToken cancellationToken)
+    private static async Task<Accepted> RebuildAsync(
+        IRedisStore store,
+        IConsumerGroups groups,
+        IProjections projections,
+        TimeProvider clock,
+        CancellationToken cancellationToken)
     {
+        await EarlierSales.MigrateAsync(store, groups, Months.Of(clock.GetUtcNow()), cancellationToken);
         await projections.RebuildAsync<ProductSales>(cancellationToken);
         return TypedResults.Accepted((string?)null);
     }

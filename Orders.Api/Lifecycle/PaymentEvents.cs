@@ -1,7 +1,14 @@
+using AspireRedis.Coordination;
+
 namespace AspireRedis.Orders;
 
 /// <summary>The payment gateway has authorized or declined a payment that was pending.</summary>
-internal sealed record PaymentResult(string OrderId, bool IsAuthorized, DateTimeOffset RequestedAt);
+internal sealed record PaymentResult(string OrderId, [property: DefaultIfMissing] bool IsAuthorized, DateTimeOffset RequestedAt)
+{
+    /// <summary>Gets <see cref="IsAuthorized"/> under its name in stored format 1.</summary>
+    [DefaultIfMissing]
+    public bool IsAuthorised { get => IsAuthorized; init => IsAuthorized = value; }
+}
 
 /// <summary>The time for an order's payment has passed.</summary>
 internal sealed record PaymentOverdue(string OrderId);

@@ -4,7 +4,12 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.Orders.Payments;
 
 /// <summary>A pending payment, and the time at which the simulated provider reports its result.</summary>
-internal sealed record SimulatedPayment(bool IsAuthorized, DateTimeOffset DueAt);
+internal sealed record SimulatedPayment([property: DefaultIfMissing] bool IsAuthorized, DateTimeOffset DueAt)
+{
+    /// <inheritdoc cref="PaymentResult.IsAuthorised"/>
+    [DefaultIfMissing]
+    public bool IsAuthorised { get => IsAuthorized; init => IsAuthorized = value; }
+}
 
 /// <summary>Authorizes payments up to <see cref="OrderOptions.DeclineAbove"/>, after <see cref="OrderOptions.PaymentDelay"/>.</summary>
 internal sealed class SimulatedPaymentGateway(IRedisStore store, IOptions<OrderOptions> options, TimeProvider clock)

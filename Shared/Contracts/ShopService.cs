@@ -17,7 +17,10 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
         .Handles("stock", "events:order-paid", "events:order-ended")
         .Jobs("reminders", "delete-old-sales")
         .Publishes("events:reservation-overdue", "events:items-sold")
-        .Channels("product-changed"));
+        .Channels("product-changed")
+        // POST /sales/rebuild moves the sales figures of stored format 1, and deletes the group that has counted them.
+        .Records("product-sales")
+        .Handles("sales", "events:items-sold"));
 
     /// <summary>Gets the service that owns the orders and serves the pages for customers and operators.</summary>
     public static ShopService Orders { get; } = new("Orders.Api", new RedisAccessRules("orders")

@@ -24,13 +24,16 @@ internal sealed class RegionSite : IAsyncDisposable
     /// <param name="isChecked">
     /// Whether the services receive the region configuration. Without it, they do not check the write permit.
     /// </param>
+    /// <param name="checkout">The checkout whose builds run, or null for this one.</param>
     public RegionSite(LocalRegions regions, string name, string directory, string mailDirectory,
-        IReadOnlyDictionary<string, string?> settings, IReadOnlyDictionary<string, string?> agentSettings, bool isChecked)
+        IReadOnlyDictionary<string, string?> settings, IReadOnlyDictionary<string, string?> agentSettings, bool isChecked,
+        string? checkout = null)
     {
         _regions = regions;
         Name = name;
         var options = new LaunchOptions
         {
+            Checkout = checkout,
             MailDirectory = mailDirectory,
             LogDirectory = Directory.CreateDirectory(Path.Combine(directory, $"logs-{name}")).FullName,
         };

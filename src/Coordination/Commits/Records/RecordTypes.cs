@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 internal sealed class RecordTypes
 {
     private readonly ConcurrentDictionary<Type, RecordType> _types = new();
-    private readonly ConcurrentDictionary<string, Type> _names = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<(string Name, bool IsProjection), Type> _names = new();
     private readonly IReadOnlyDictionary<Type, RecordDeclaration> _configured;
 
     // The keys of these begin like those of a record type with the same name. The id 'dead' would select the dead letters.
@@ -71,7 +71,8 @@ internal sealed class RecordTypes
                 + "Configure another Name.");
         }
 
-        var owner = _names.GetOrAdd(created.NameWithoutVersion, type);
+        // The keys of a projection contain its version, so it can take the name of the records that it replaces.
+        var owner = _names.GetOrAdd((created.NameWithoutVersion, created.IsProjection), type);
         if (owner != type)
         {
             throw TypeName.Clash(created.NameWithoutVersion, owner, type);
