@@ -51,7 +51,7 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
         await StoreAsync(s_sofa, token);
         var url = $"{shop.UrlOf(ShopService.Orders)}/products/sofa/flash-sale?buyers=50";
         var purchases = await SendAsync(HttpMethod.Post, url, body: null, token);
-        var winners = purchases!.AsArray().Count(purchase => purchase!["orderId"] is not null);
+        var winners = purchases!.AsArray().Count(purchase => (string?)purchase!["status"] == "confirmed");
         return $"{winners} of 50 buyers got one of the 3 sofas.";
     }
 
@@ -106,7 +106,9 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
         var buyers = 5 * seconds;
         await StoreAsync(s_lamp with { Stock = s_lamp.Stock + buyers }, token);
         var results = await Task.WhenAll(Enumerable.Range(0, buyers).Select(buyer => OrderLampAsync(buyer, token)));
-        return $"{results.Count(isPlaced => isPlaced)} of {buyers} orders were placed.";
+        var summary = $"{results.Count(isPlaced => isPlaced == true)} of {buyers} orders were placed.";
+        var unknown = results.Count(isPlaced => isPlaced is null);
+        return unknown == 0 ? summary : $"{summary} The outcome of {unknown} is unknown.";
     }
 
     private async Task StoreAsync(Product product, CancellationToken token)
@@ -115,7 +117,7 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
         await SendAsync(HttpMethod.Put, $"{Products}/{product.Sku}/counts/{Guid.NewGuid():N}", new { quantity = product.Stock }, token);
     }
 
-    private async Task<bool> OrderLampAsync(int buyer, CancellationToken token)
+    private async Task<bool?> OrderLampAsync(int buyer, CancellationToken token)
     {
         await Task.Delay(TimeSpan.FromMilliseconds(200 * buyer), token);
         var order = new
@@ -124,8 +126,7 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
             email = $"buyer-{buyer}@example.org",
             lines = new[] { new ReservationLine(s_lamp.Sku, Quantity: 1) },
         };
-        using var response = await s_http.PostAsJsonAsync($"{shop.UrlOf(ShopService.Orders)}/orders", order, token);
-        return response.IsSuccessStatusCode;
+        return await RepeatedOrder.PlaceAsync(s_http, $"{shop.UrlOf(ShopService.Orders)}/orders", order, token);
     }
 
     private async Task<JsonNode?> SendAsync(HttpMethod method, string url, object? body, CancellationToken token)

@@ -14,11 +14,14 @@ internal static class ProductEndpoints
         var products = routes.MapGroup("").WithTags("Products");
         products.MapPut("/products/{sku}", PutAsync)
             .RequireAuthorization(Policies.Operators)
+            .ProducesProblem(StatusCodes.Status412PreconditionFailed)
             .WithSummary("Creates a product, or replaces its name and price.")
             .WithDescription("With 'If-None-Match: *', it only creates. With If-Match, it only replaces that version. "
                 + "Otherwise, the status is 412.");
         products.MapDelete("/products/{sku}", WithdrawAsync)
             .RequireAuthorization(Policies.Operators)
+            .ProducesProblem(StatusCodes.Status404NotFound)
+            .ProducesProblem(StatusCodes.Status412PreconditionFailed)
             .WithSummary("Withdraws a product. Its open orders can still be paid.")
             .WithDescription("To offer the product again, create it again. It then has its former stock.");
         products.MapGet("/products", ListAsync)
@@ -31,6 +34,8 @@ internal static class ProductEndpoints
             .WithSummary("Sends all products first, and then each product that changes or is withdrawn.");
         products.MapGet("/products/{sku}", GetAsync)
             .AllowAnonymous()
+            .ProducesProblem(StatusCodes.Status404NotFound)
+            .ProducesProblem(StatusCodes.Status412PreconditionFailed)
             .WithSummary("Returns a product and its stock.");
     }
 

@@ -23,16 +23,23 @@ internal static class StockEndpoints
         stock.MapPut("/products/{sku}/deliveries/{id}", ChangeStockAsync)
             .RequireAuthorization(Policies.Operators)
             .WithMetadata(new StockChangeKind("delivery", (onHand, quantity) => onHand + quantity))
+            .ProducesProblem(StatusCodes.Status404NotFound)
+            .ProducesProblem(StatusCodes.Status409Conflict)
+            .ProducesProblem(StatusCodes.Status412PreconditionFailed)
             .WithSummary("Adds delivered items to the stock.")
             .WithDescription(AboutIds);
         stock.MapPut("/products/{sku}/counts/{id}", ChangeStockAsync)
             .RequireAuthorization(Policies.Operators)
             .WithMetadata(new StockChangeKind("count", (_, quantity) => quantity))
+            .ProducesProblem(StatusCodes.Status404NotFound)
+            .ProducesProblem(StatusCodes.Status409Conflict)
+            .ProducesProblem(StatusCodes.Status412PreconditionFailed)
             .WithSummary("Sets the stock to the number of counted items, including reserved ones.")
             .WithDescription($"{AboutIds} Send the product's ETag from before the count as If-Match. The status is then 412 "
                 + "if the product has changed, for example through a sale.");
         stock.MapPost("/products/{sku}/stocktake", TakeStockAsync)
             .RequireAuthorization(Policies.Services)
+            .ProducesProblem(StatusCodes.Status404NotFound)
             .WithSummary("Holds a product's lock for 5 seconds, as if its items were being counted. Orders for the product must wait.");
         if (routes.ServiceProvider.GetRequiredService<IHostEnvironment>().IsDevelopment())
         {

@@ -16,6 +16,8 @@ internal static class ReservationEndpoints
         routes.MapPut("/reservations/{orderId}", PutAsync)
             .RequireAuthorization(Policies.Services)
             .WithTags("Reservations")
+            .ProducesProblem(StatusCodes.Status404NotFound)
+            .ProducesProblem(StatusCodes.Status409Conflict)
             .WithSummary("Reserves either all items of an order or none. It is safe to repeat the request.");
     }
 

@@ -1,4 +1,6 @@
+using System.Net;
 using AspireRedis.Orders.Placing;
+using Microsoft.AspNetCore.Mvc;
 
 namespace AspireRedis.Orders.Demo;
 
@@ -7,7 +9,18 @@ internal sealed class DemoInventoryClient(IHttpClientFactory clients)
 {
     private readonly HttpClient _http = clients.CreateClient(InventoryClient.Service);
 
-    /// <summary>Holds a product's lock for a few seconds. Ignores a refusal, such as that of an unknown SKU.</summary>
+    /// <summary>Returns the problem with which Inventory.Api answers for an unknown SKU; null for any other SKU.</summary>
+    public async Task<ProblemDetails?> FindRefusalAsync(string sku, CancellationToken cancellationToken)
+    {
+        using var response = await _http.GetAsync(new Uri($"/products/{sku}", UriKind.Relative), cancellationToken);
+        if (response.StatusCode != HttpStatusCode.NotFound)
+        {
+            return null;
+        }
+        return await response.Content.ReadFromJsonAsync<ProblemDetails>(cancellationToken);
+    }
+
+    /// <summary>Holds a product's lock for a few seconds. Ignores a refusal.</summary>
     public async Task TakeStockAsync(string sku, CancellationToken cancellationToken)
     {
         var url = new Uri($"/products/{sku}/stocktake", UriKind.Relative);

@@ -44,7 +44,8 @@ internal sealed class SystemView(
             system.AllowAnonymous();
         }
         system.MapGet("/system", (SystemView view) => view._snapshots.GetAsync(view.ReadAsync))
-            .WithSummary("Returns the leases of the first 20 products, the consumer groups, and the servers.");
+            .WithSummary("Returns the leases of the first 20 products, the consumer groups, and the servers.")
+            .DisableHttpMetrics();
         system.MapGet("/system/stream", (SystemView view, LiveStreams streams, HttpResponse response)
                 => streams.Answer(response, view.StreamAsync))
             .WithSummary("Sends the same data whenever it changes.")

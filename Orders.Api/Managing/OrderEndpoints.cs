@@ -1,6 +1,8 @@
 using System.ComponentModel.DataAnnotations;
 using System.Security.Claims;
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
+using AspireRedis.Orders.Payments;
 using AspireRedis.WebDefaults;
 using Microsoft.AspNetCore.Http.HttpResults;
 using Microsoft.AspNetCore.Mvc;
@@ -23,16 +25,26 @@ internal static class OrderEndpoints
         orders.MapGet("/orders/{orderId}", GetAsync)
             .AllowAnonymous()
             .HasPersonalData()
+            .ProducesProblem(StatusCodes.Status404NotFound)
             .WithSummary("Returns an order.");
+        orders.MapGet("/orders/{orderId}/progress", GetProgressAsync)
+            .AllowAnonymous()
+            .ProducesProblem(StatusCodes.Status404NotFound)
+            .WithSummary("Returns the status of an order, with the times of its payment and its email.");
         orders.MapGet("/orders/{orderId}/stream", StreamAsync)
             .AllowAnonymous()
             .DisableRequestTimeout()
+            .ProducesProblem(StatusCodes.Status404NotFound)
             .WithSummary("Sends each step of an order, such as placed, confirmed and mailed.");
         orders.MapPost("/orders/{orderId}/cancel", CancelAsync)
             .RequireAuthorization(Policies.Operators)
+            .ProducesProblem(StatusCodes.Status404NotFound)
+            .ProducesProblem(StatusCodes.Status409Conflict)
             .WithSummary("Cancels an order that has not been paid. Its items return to stock, and a later payment is refunded.");
         orders.MapDelete("/orders/{orderId}", DeleteAsync)
             .RequireAuthorization(Policies.Operators)
+            .ProducesProblem(StatusCodes.Status404NotFound)
+            .ProducesProblem(StatusCodes.Status409Conflict)
             .WithSummary("Deletes a settled order.");
     }
 
@@ -63,6 +75,22 @@ internal static class OrderEndpoints
         // Viewers of the page for operators know the IDs of orders, but must not learn their customers.
         var view = order.ToView();
         return TypedResults.Ok(user.IsOperatorOr(order.UserId) ? view : view with { UserId = null });
+    }
+
+    private static async Task<Results<Ok<OrderProgress>, ProblemHttpResult>> GetProgressAsync(
+        string orderId,
+        OrderStore orders,
+        IRedisStore store,
+        IPaymentGateway gateway,
+        TimeProvider clock,
+        CancellationToken cancellationToken)
+    {
+        var order = await orders.FindAsync(orderId, cancellationToken);
+        if (order is null)
+        {
+            return Unknown(orderId);
+        }
+        return TypedResults.Ok(await OrderProgress.ReadAsync(order, store, gateway, clock.GetUtcNow(), cancellationToken));
     }
 
     private static async Task<IResult> StreamAsync(

@@ -15,7 +15,7 @@ internal sealed class OrderFeed(OrderStore orders, IRedisStore store, IChannels 
     : LiveView<OrderChanged, List<OrderUpdate>>(channels)
 {
     // Some orders never reach their last step: the mailbox does not exist, or no late payment arrives for a cancelled order.
-    private static readonly TimeSpan s_maxDelay = TimeSpan.FromMinutes(10);
+    public static readonly TimeSpan MaxDelay = TimeSpan.FromMinutes(10);
 
     /// <summary>Returns the steps of an order so far; none if the order does not exist.</summary>
     public override async Task<List<OrderUpdate>> ReadAsync(string key)
@@ -51,7 +51,7 @@ internal sealed class OrderFeed(OrderStore orders, IRedisStore store, IChannels 
         var last = steps[^1];
         if (last.Status is "confirmed" or "cancelled")
         {
-            return clock.GetUtcNow() - last.At > s_maxDelay;
+            return clock.GetUtcNow() - last.At > MaxDelay;
         }
         return last.Status is "rejected" or "refunded" or "mailed";
     }
@@ -62,7 +62,7 @@ internal sealed class OrderFeed(OrderStore orders, IRedisStore store, IChannels 
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        ending.CancelAfter(s_maxDelay);
+        ending.CancelAfter(MaxDelay);
         await foreach (var steps in WatchAsync(orderId, ending.Token))
         {
             // If a failover has undone the step that the browser received last, the browser gets all steps again.

@@ -15,5 +15,8 @@ internal interface IPaymentGateway
     /// <summary>Returns whether a payment is authorized, without starting it. Returns null if it is pending or has not started.</summary>
     Task<bool?> GetResultAsync(string orderId, CancellationToken cancellationToken);
 
+    /// <summary>Returns a sentence for a customer whose payment was declined.</summary>
+    string ExplainDecline(decimal amount) => "The payment was declined.";
+
     Task RefundAsync(string orderId, CancellationToken cancellationToken);
 }

@@ -42,6 +42,9 @@ internal sealed class SimulatedPaymentGateway(IRedisStore store, IOptions<OrderO
         return payment is null ? null : ResultOf(payment);
     }
 
+    public string ExplainDecline(decimal amount) => FormattableString.Invariant(
+        $"The payment of {amount:N2} was declined, because this shop accepts at most {options.Value.DeclineAbove:N2}.");
+
     public Task RefundAsync(string orderId, CancellationToken cancellationToken) => Task.CompletedTask;
 
     private bool? ResultOf(SimulatedPayment payment)

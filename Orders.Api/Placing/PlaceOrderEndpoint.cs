@@ -49,7 +49,12 @@ internal static class PlaceOrderEndpoint
             .Accepts<PlaceOrderRequest>("application/json")
             .Produces<PlacedOrder>(StatusCodes.Status201Created)
             .Produces<PlacedOrder>(StatusCodes.Status200OK)
+            .ProducesProblem(StatusCodes.Status401Unauthorized)
+            .ProducesProblem(StatusCodes.Status403Forbidden)
+            .ProducesProblem(StatusCodes.Status404NotFound)
             .ProducesProblem(StatusCodes.Status410Gone)
+            .ProducesProblem(StatusCodes.Status429TooManyRequests)
+            .WithRequestExample(new { userId = "88", email = "anna@example.org", lines = new[] { new { sku = "chair", quantity = 1 } } })
             .WithTags("Orders")
             .WithSummary("Places an order.")
             .WithDescription("After a 503 or 504, repeat the request with the same Idempotency-Key. A key creates only one order. "

@@ -43,37 +43,30 @@ export async function request(path, options = {}) {
 }
 
 /** Returns the seconds in the header Retry-After, or null if the response does not contain it. */
-export function retryAfterOf(response) {
+function retryAfterOf(response) {
   const seconds = Number.parseInt(response.headers.get("Retry-After") ?? "", 10);
   return Number.isFinite(seconds) ? seconds : null;
 }
 
-// The idempotency keys of the orders whose outcome is unknown, by their JSON.
-const unresolved = new Map();
+/** Sends one of many similar requests. The flags 00 turn off tracing, so that these displace no traces of orders. */
+export const poll = path => request(path, { headers: { traceparent: `00-${randomHex(16)}-${randomHex(8)}-00` } });
 
 /**
  * Places an order. Retries if the service is busy or the response is lost. The idempotency key prevents a second order.
  * onWait is called before each retry, with the reason and the delay in seconds.
  */
-export async function placeOrder(order, onWait) {
-  // If the customer tries again after the last retry, that must not become a second order either.
-  const body = JSON.stringify(order);
-  const key = unresolved.get(body) ?? randomHex(16);
-  unresolved.delete(body);
+export async function placeOrder({ key, order }, onWait) {
   const headers = { "Content-Type": "application/json", "Idempotency-Key": key };
   for (let attempt = 1; ; attempt++) {
     try {
-      return await request("/orders", { method: "POST", headers, body });
+      return await request("/orders", { method: "POST", headers, body: JSON.stringify(order) });
     } catch (problem) {
-      if (!problem.isTransient) {
+      if (!problem.isTransient || attempt === maxAttempts) {
         throw problem;
       }
-      if (attempt === maxAttempts) {
-        unresolved.set(body, key);
-        throw problem;
-      }
+
       const seconds = Math.min(problem.retryAfter ?? attempt, 60);
-      onWait?.(problem, seconds);
+      onWait(problem, seconds);
       await new Promise(resolve => setTimeout(resolve, seconds * 1000));
     }
   }

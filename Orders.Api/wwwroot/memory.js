@@ -1,38 +1,82 @@
+// Keeps what a reload must not lose. All windows share it, so each change reads the latest value first.
 import { randomHex } from "./api.js";
+
+export const maxOrders = 12;
 
 const customerKey = "shop-customer";
 const ordersKey = "shop-orders";
+const requestsKey = "shop-requests";
+const saleKey = "shop-sale";
+// Repeating a request can place its order, which nobody would expect after this time.
+const maxRequestMilliseconds = 60 * 60_000;
 
 /** Returns the guest who uses this browser. */
 export function currentCustomer() {
-  let userId = `guest-${randomHex(4)}`;
-  try {
-    const stored = localStorage.getItem(customerKey) ?? "";
-    if (/^guest-[0-9a-f]{8}$/.test(stored)) {
-      userId = stored;
-    }
-    localStorage.setItem(customerKey, userId);
-  } catch {
-    // Without local storage, each visit has a new guest.
-  }
-
+  const stored = read(customerKey) ?? "";
+  const userId = /^guest-[0-9a-f]{8}$/.test(stored) ? stored : `guest-${randomHex(4)}`;
+  write(customerKey, userId);
   return { userId, email: `${userId}@example.org` };
 }
 
-/** Returns the IDs of the orders that were placed from this browser, newest first. */
-export function remembered() {
+/** Returns the orders that were placed from this browser, newest first. Each has at least its orderId. */
+export function rememberedOrders() {
+  // The page once stored only the IDs.
+  return readList(ordersKey)
+    .map(order => typeof order === "string" ? { orderId: order } : order)
+    .filter(order => /^[0-9a-f]{32}$/.test(order?.orderId));
+}
+
+export function rememberOrder(order) {
+  const orders = rememberedOrders();
+  const index = orders.findIndex(other => other.orderId === order.orderId);
+  const changed = index < 0 ? [order, ...orders] : orders.with(index, order);
+  write(ordersKey, JSON.stringify(changed.slice(0, maxOrders)));
+}
+
+export function forgetOrder(orderId) {
+  write(ordersKey, JSON.stringify(rememberedOrders().filter(order => order.orderId !== orderId)));
+}
+
+/** Returns the requests for orders whose outcome is unknown, each with its idempotency key. */
+export function rememberedRequests() {
+  return readList(requestsKey).filter(request => Date.now() - request?.at < maxRequestMilliseconds);
+}
+
+export function rememberRequest(request) {
+  forgetRequest(request);
+  write(requestsKey, JSON.stringify([...rememberedRequests(), { ...request, at: Date.now() }]));
+}
+
+export function forgetRequest({ key }) {
+  write(requestsKey, JSON.stringify(rememberedRequests().filter(request => request.key !== key)));
+}
+
+/** Returns the SKU that was last chosen for a sale, or null. */
+export const rememberedSale = () => read(saleKey);
+
+export const rememberSale = sku => write(saleKey, sku);
+
+function readList(key) {
   try {
-    const ids = JSON.parse(localStorage.getItem(ordersKey) ?? "[]");
-    return Array.isArray(ids) ? ids.filter(id => /^[0-9a-f]{32}$/.test(id)) : [];
+    const list = JSON.parse(read(key));
+    return Array.isArray(list) ? list : [];
   } catch {
     return [];
   }
 }
 
-export function remember(ids) {
+function read(key) {
   try {
-    localStorage.setItem(ordersKey, JSON.stringify(ids));
+    return localStorage.getItem(key);
   } catch {
-    // Without local storage, the page shows the orders only until it is closed.
+    return null;
+  }
+}
+
+function write(key, text) {
+  try {
+    localStorage.setItem(key, text);
+  } catch {
+    // Without local storage, each visit has a new guest, and the page shows the orders only until it is closed.
   }
 }

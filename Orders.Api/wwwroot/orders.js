@@ -1,197 +1,168 @@
 import { announce } from "./announce.js";
-import { request } from "./api.js";
+import { poll } from "./api.js";
 import { byId, h, render } from "./dom.js";
 import { asDuration, asMoney, asTime } from "./format.js";
-import { remember, remembered } from "./memory.js";
-import { follow } from "./stream.js";
+import { forgetOrder, maxOrders, rememberedOrders, rememberOrder } from "./memory.js";
 
-const maxOrders = 12;
-// Browsers open at most six connections per host, and the product and system streams already use two of them.
-const maxStreams = 2;
-// Orders that were placed longer ago than this are not followed.
-const maxAgeMilliseconds = 10 * 60_000;
-// After this time without an update, the connection is used for the next order that needs one.
-const turnMilliseconds = 10_000;
+// The pause between two questions about the orders doubles while nothing changes.
+const minPauseMilliseconds = 100;
+const maxPauseMilliseconds = 2000;
 
-const steps = ["placed", "paid", "mailed"];
-
-// The statuses, from earliest to latest. Each has the last completed step, and the label of the payment step.
-const statuses = {
-  placed: { step: "placed", payment: "Paid" },
-  awaitingPayment: { step: "placed", payment: "Awaiting payment" },
-  confirmed: { step: "paid", payment: "Paid" },
-  rejected: { step: "paid", payment: "Declined", isUnpaid: true, isLast: true },
-  cancelled: { step: "paid", payment: "Cancelled", isUnpaid: true },
-  refunded: { step: "paid", payment: "Refunded", isUnpaid: true, isLast: true },
-  mailed: { step: "mailed", payment: "Paid", isLast: true },
+// Each status has the label and the state of the payment step.
+const payments = {
+  placed: { title: "Paid", state: "next" },
+  awaitingPayment: { title: "Awaiting payment", state: "next" },
+  confirmed: { title: "Paid", state: "done" },
+  rejected: { title: "Declined", state: "bad" },
+  cancelled: { title: "Cancelled", state: "bad" },
+  refunded: { title: "Refunded", state: "bad" },
 };
-const ranks = Object.keys(statuses);
 
-/** Shows the progress of the orders from this browser. */
+/**
+ * Shows the progress of the orders from this browser. It polls, because all windows share six connections, and the
+ * products need the only stream of this window.
+ */
 export class Orders {
-  // Newest first.
-  #orders = [];
-  // The orders that wait for a connection.
-  #waiting = [];
-  // The orders that have a connection, each with the function that closes it.
-  #followed = new Map();
+  // Newest first. Each has the order as it is stored, whether the service may know more, and a listener.
+  #cards = [];
+  #isOpen = false;
+  #isPolling = false;
+  #timer = null;
+  #pause = minPauseMilliseconds;
 
-  /** Adds a new order. `by` names a simulated buyer. */
-  add({ orderId, total, what, by }) {
-    if (!by) {
-      const ids = new Set([orderId, ...remembered()]);
-      remember([...ids].slice(0, maxOrders));
-    }
-    this.#show({ orderId, total, what, by }, "placed");
+  /** Adds a new order. `by` names a simulated buyer. onUnpaid gets the reason if the order ends without a payment. */
+  add({ orderId, total, what, by }, onUnpaid) {
+    const card = this.#show({ orderId, total, what, by, status: "placed" });
+    card.onUnpaid = onUnpaid;
+    remember(card.order);
+    this.#pollSoon();
   }
 
-  /** Adds earlier orders from this browser. Reads each one by its ID, because the list of orders requires a token. */
-  async restore() {
-    const answers = await Promise.all(remembered().map(readOrder));
-    // Adds the newest order last, because each one is inserted at the top.
-    const orders = answers.filter(Boolean).sort((a, b) => Date.parse(a.placedAt) - Date.parse(b.placedAt));
-    for (const { orderId, total, status, lines, placedAt } of orders) {
-      const items = lines?.map(line => `${line.quantity} × ${line.sku}`).join(", ");
-      const isOld = status !== "awaitingPayment" && Date.now() - Date.parse(placedAt) > maxAgeMilliseconds;
-      this.#show({ orderId, total, what: items || "An order", isOld }, status);
+  /** Shows the orders of all windows, and follows them until close is called. */
+  open() {
+    for (const order of rememberedOrders().toReversed()) {
+      this.#show(order);
+    }
+
+    this.#isOpen = true;
+    this.#pollSoon();
+  }
+
+  close() {
+    this.#isOpen = false;
+    clearTimeout(this.#timer);
+  }
+
+  #show(order) {
+    const known = this.#cards.find(card => card.order.orderId === order.orderId);
+    if (known) {
+      return known;
+    }
+
+    const card = { order, isFollowed: true };
+    this.#cards = [card, ...this.#cards].slice(0, maxOrders);
+    this.#draw();
+    return card;
+  }
+
+  #pollSoon() {
+    this.#pause = minPauseMilliseconds;
+    this.#schedule();
+  }
+
+  #schedule() {
+    clearTimeout(this.#timer);
+    if (this.#isOpen && !this.#isPolling && this.#cards.some(card => card.isFollowed)) {
+      this.#timer = setTimeout(() => this.#pollAll(), this.#pause);
     }
   }
 
-  #show(details, status) {
-    if (this.#orders.some(known => known.orderId === details.orderId)) {
+  /** Sends one request at a time, so that the other connections stay free for new orders. */
+  async #pollAll() {
+    this.#isPolling = true;
+    this.#pause = Math.min(2 * this.#pause, maxPauseMilliseconds);
+    for (const card of this.#cards.filter(({ isFollowed }) => isFollowed)) {
+      if (this.#isOpen) {
+        await this.#poll(card);
+      }
+    }
+
+    this.#isPolling = false;
+    this.#schedule();
+  }
+
+  async #poll(card) {
+    const { orderId } = card.order;
+    try {
+      this.#update(card, await poll(`/orders/${orderId}/progress`));
+    } catch (problem) {
+      // After any other error, the next round asks again.
+      if (problem.status === 404) {
+        forgetOrder(orderId);
+        this.#cards = this.#cards.filter(other => other !== card);
+      }
+    }
+
+    this.#draw();
+  }
+
+  #update(card, { lines, isOver, ...progress }) {
+    const before = card.order;
+    const what = before.what ?? lines.map(line => `${line.quantity} × ${line.sku}`).join(", ");
+    // The service forgets the time of an email after a day.
+    const earlierMail = progress.status === before.status ? before.mailedAt : null;
+    const order = { ...before, ...progress, what, mailedAt: progress.mailedAt ?? earlierMail };
+    card.order = order;
+    card.isFollowed = !isOver;
+    remember(order);
+    if (stageOf(order) === stageOf(before)) {
       return;
     }
 
-    const order = { ...details, status: "", stepTimes: {} };
-    this.#orders.unshift(order);
-    if (this.#orders.length > maxOrders) {
-      this.#leave(this.#orders.pop());
+    this.#pause = minPauseMilliseconds;
+    const news = order.mailedAt ? "mailed" : payments[order.status].title.toLowerCase();
+    if (order.status !== "placed") {
+      announce(order.orderId, `${what}: ${news}.`);
     }
-    if (!order.isOld) {
-      this.#waiting.push(order);
+    if (order.reason) {
+      card.onUnpaid?.(order.reason);
     }
-
-    advance(order, status);
-    this.#draw();
-    this.#followWaiting();
-  }
-
-  #followWaiting() {
-    while (this.#followed.size < maxStreams && this.#waiting.length > 0) {
-      const order = this.#waiting.shift();
-      const path = `/orders/${encodeURIComponent(order.orderId)}/stream`;
-      const close = follow(path, { on: { order: change => this.#onChange(order, change) } });
-      this.#followed.set(order, close);
-      this.#restartTurn(order);
-    }
-  }
-
-  #onChange(order, { status, at }) {
-    this.#restartTurn(order);
-    advance(order, status, Date.parse(at));
-    this.#draw();
-    if (statuses[order.status].isLast) {
-      this.#leave(order);
-      this.#followWaiting();
-    }
-  }
-
-  #restartTurn(order) {
-    clearInterval(order.turnTimer);
-    order.turnTimer = setInterval(() => this.#endTurn(order), turnMilliseconds);
-  }
-
-  #endTurn(order) {
-    if (this.#waiting.length > 0) {
-      this.#leave(order);
-      this.#waiting.push(order);
-      this.#followWaiting();
-    }
-  }
-
-  #leave(order) {
-    clearInterval(order.turnTimer);
-    const close = this.#followed.get(order);
-    close?.();
-    this.#followed.delete(order);
-    this.#waiting = this.#waiting.filter(other => other !== order);
   }
 
   #draw() {
-    byId("orders-state").hidden = true;
-    render(byId("order-list"), this.#orders.map(cardOf));
+    byId("orders-state").hidden = this.#cards.length > 0;
+    render(byId("order-list"), this.#cards.map(cardOf));
   }
 }
 
-/** Forgets an order that was deleted. Ignores other errors, because the user will see them when placing an order. */
-async function readOrder(orderId) {
-  try {
-    return await request(`/orders/${encodeURIComponent(orderId)}`);
-  } catch (problem) {
-    if (problem.status === 404) {
-      remember(remembered().filter(other => other !== orderId));
-    }
-    return null;
+function remember(order) {
+  if (!order.by) {
+    rememberOrder(order);
   }
 }
 
-/** Applies a status, unless it is out of date. `at` is the time of the change in ms, if it is known. */
-function advance(order, status, at) {
-  const { step, payment } = statuses[status];
-  if (at !== undefined && status !== "awaitingPayment") {
-    order.stepTimes[step] = at;
-  }
-
-  // A failover can undo a step. A later step then replaces it, whatever its rank.
-  const isLater = at > order.changedAt;
-  if (!isLater && ranks.indexOf(status) < ranks.indexOf(order.status)) {
-    return;
-  }
-
-  if (status !== order.status && status !== "placed") {
-    const progress = step === "mailed" ? "mailed" : payment.toLowerCase();
-    announce(order.orderId, `${order.what}: ${progress}.`);
-  }
-  order.changedAt = at;
-  order.status = status;
+function stageOf({ status, mailedAt }) {
+  return status === "confirmed" && mailedAt ? "mailed" : status;
 }
 
-function cardOf(order) {
-  const { orderId, status, what, total, by } = order;
-  return h("li.order", { "data-key": orderId, "data-status": status },
-    h("div.order-head", h("h3", what), h("p.price", asMoney(total))),
+function cardOf({ order, isFollowed }) {
+  const { orderId, status, what, total, by, reason, placedAt, changedAt, mailedAt } = order;
+  const payment = payments[status] ?? payments.placed;
+  const isSettled = payment.state !== "next";
+  const nextMail = status === "confirmed" && isFollowed ? "next" : "";
+  const after = at => at && `after ${asDuration(Math.max(0, Date.parse(at) - Date.parse(placedAt)))}`;
+  return h("li.order", { "data-key": orderId, "data-status": stageOf(order) },
+    h("div.order-head", h("h3", what ?? "An order"), h("p.price", total != null && asMoney(total))),
     h("p.code", by && `${by} · `, orderId),
     h("ol.way",
-      stepOf(order, "placed", "Placed"),
-      stepOf(order, "paid", statuses[status].payment),
-      stepOf(order, "mailed", "Mailed")));
+      stepOf("placed", "Placed", "done", placedAt && asTime(placedAt)),
+      stepOf("paid", payment.title, payment.state, isSettled && after(changedAt)),
+      stepOf("mailed", "Mailed", mailedAt ? "done" : nextMail, after(mailedAt))),
+    reason && h("p.answer", { "data-kind": "bad" }, reason));
 }
 
-function stepOf(order, step, title) {
-  const { step: lastStep, isUnpaid } = statuses[order.status];
-  const stepsAhead = steps.indexOf(step) - steps.indexOf(lastStep);
-  const isNext = stepsAhead === 1;
-  let state = "";
-  if (step === "paid" && isUnpaid) {
-    state = "bad";
-  } else if (stepsAhead <= 0) {
-    state = "done";
-  } else if (isNext && !order.isOld && !isUnpaid) {
-    state = "next";
-  }
-
-  return h("li", { "data-step": step, "data-state": state, "aria-current": isNext && "step" },
+function stepOf(step, title, state, time) {
+  return h("li", { "data-step": step, "data-state": state, "aria-current": state === "next" && "step" },
     h("span", title),
-    h("small", describeTime(order.stepTimes, step)));
-}
-
-function describeTime(times, step) {
-  if (times.placed === undefined || times[step] === undefined) {
-    return null;
-  }
-  if (step === "placed") {
-    return asTime(times.placed);
-  }
-
-  return `after ${asDuration(Math.max(0, times[step] - times.placed))}`;
+    h("small", time));
 }

@@ -7,8 +7,7 @@ import { System } from "./system.js";
 
 // Reports a lost connection only after this time, because most reconnections are faster.
 const lostMilliseconds = 1500;
-// After this time, a hidden page closes its connections, because all tabs share six connections per host.
-const hiddenMilliseconds = 30_000;
+const labels = { connecting: "Connecting…", live: "Live", lost: "Connection lost, trying again" };
 
 const customer = currentCustomer();
 const orders = new Orders();
@@ -17,17 +16,18 @@ const products = new Products({ customer, orders, onChange: all => sale.update(a
 const system = new System({ onSnapshot });
 
 const states = {};
+let connection = "connecting";
 let isRedisReached = true;
 // The state of this region while another one is active; otherwise, null.
 let standby = null;
 let lostTimer = null;
-let hiddenTimer = null;
 let leaveSystem = null;
 let leaveProducts = null;
 
 function show() {
   if (states.products === "lost" || states.system === "lost") {
-    lostTimer ??= setTimeout(() => draw("lost"), lostMilliseconds);
+    lostTimer ??= setTimeout(showLost, lostMilliseconds);
+    draw();
     return;
   }
 
@@ -35,29 +35,33 @@ function show() {
   lostTimer = null;
   const hasProducts = states.products === "live" || standby !== null;
   const hasSystem = states.system === "live" || states.system === "closed";
-  if (hasProducts && hasSystem) {
-    draw("live");
-  }
+  connection = hasProducts && hasSystem ? "live" : "connecting";
+  draw();
 }
 
-function draw(state) {
+function showLost() {
+  connection = "lost";
+  draw();
+}
+
+function draw() {
   const pill = byId("connection");
-  pill.dataset.state = state;
-  render(pill, state === "live" ? "Live" : "Connection lost, trying again");
+  pill.dataset.state = connection;
+  render(pill, labels[connection]);
 
   const main = document.querySelector("main");
-  main.classList.toggle("stale", state === "lost");
+  main.classList.toggle("stale", connection === "lost");
   main.hidden = standby !== null;
 
   const notice = byId("notice");
-  const text = noticeFor(state);
+  const text = noticeText();
   notice.hidden = text === "";
-  notice.dataset.kind = standby !== null && state === "live" ? "info" : "";
+  notice.dataset.kind = standby !== null && connection === "live" ? "info" : "";
   render(notice, text);
 }
 
-function noticeFor(state) {
-  if (state === "lost") {
+function noticeText() {
+  if (connection === "lost") {
     return "The connection is lost and is tried again. What is below may be old.";
   }
   if (standby !== null) {
@@ -85,15 +89,15 @@ function openShop() {
     return;
   }
 
-  products.load();
-  orders.restore();
-  leaveProducts = products.follow(state => {
+  orders.open();
+  leaveProducts = products.open(state => {
     states.products = state;
     show();
   });
 }
 
 function closeShop() {
+  orders.close();
   leaveProducts?.();
   leaveProducts = null;
   states.products = undefined;
@@ -115,14 +119,15 @@ function disconnect() {
   closeShop();
 }
 
-document.addEventListener("visibilitychange", () => {
-  clearTimeout(hiddenTimer);
+/** All windows share six connections for a host, so a hidden one uses none. */
+function followIfVisible() {
   if (document.hidden) {
-    hiddenTimer = setTimeout(disconnect, hiddenMilliseconds);
+    disconnect();
   } else {
     connect();
   }
-});
+}
 
+document.addEventListener("visibilitychange", followIfVisible);
 render(byId("customer"), `You are ${customer.userId}.`);
-connect();
+followIfVisible();

@@ -1,5 +1,6 @@
 import { announce } from "./announce.js";
-import { placeOrder, request } from "./api.js";
+import { request } from "./api.js";
+import { Checkout } from "./checkout.js";
 import { byId, h, render } from "./dom.js";
 import { asCount, asMoney } from "./format.js";
 import { follow } from "./stream.js";
@@ -7,29 +8,42 @@ import { follow } from "./stream.js";
 const pageSize = 20;
 const maxStreamed = 1000;
 const retryMilliseconds = 5000;
-const waitReasons = { 0: "No answer", 429: "Too many orders at the moment" };
 
 /** Shows the products with their current stock. */
 export class Products {
-  // By SKU. Each product also has the state of its card, such as the answer to the last order.
+  // By SKU.
   #products = new Map();
   #shown = pageSize;
   #next = null;
   #isDrawPending = false;
-  #customer;
-  #orders;
+  #checkout;
   #onChange;
 
   /** onChange is called with all products when one of them has changed. */
   constructor({ customer, orders, onChange }) {
-    this.#customer = customer;
-    this.#orders = orders;
+    this.#checkout = new Checkout({ customer, orders, onChange: () => this.#drawAnswers() });
     this.#onChange = onChange;
     byId("products-more").addEventListener("click", () => this.#showMore());
   }
 
+  /** Loads the products, and follows their stock until the returned function is called. */
+  open(onState) {
+    const visit = new AbortController();
+    this.#load(visit.signal);
+    this.#checkout.resume();
+    const close = this.#follow(onState);
+    return () => {
+      visit.abort();
+      close();
+    };
+  }
+
   /** Loads the first page of products. Retries until this succeeds. */
-  async load() {
+  async #load(signal) {
+    if (signal.aborted) {
+      return;
+    }
+
     try {
       await this.#readPage(`/products?limit=${pageSize}`);
       this.#draw();
@@ -38,11 +52,11 @@ export class Products {
         render(byId("products-state"), `The products cannot be loaded: ${problem.message} Trying again.`);
       }
       const requestedPause = 1000 * (problem.retryAfter ?? 0);
-      setTimeout(() => this.load(), Math.max(retryMilliseconds, requestedPause));
+      setTimeout(() => this.#load(signal), Math.max(retryMilliseconds, requestedPause));
     }
   }
 
-  follow(onState) {
+  #follow(onState) {
     const streamed = new Set();
     return follow("/product-stream", {
       onState: state => {
@@ -90,6 +104,9 @@ export class Products {
 
   #put(latest) {
     const product = this.#products.get(latest.sku) ?? { ...latest, maxAvailable: 1 };
+    if (latest.available > product.available) {
+      this.#checkout.noteRestock(product.sku);
+    }
     if (latest.available !== product.available) {
       product.hasChanged = true;
       if (latest.available === 0) {
@@ -123,10 +140,16 @@ export class Products {
     }
   }
 
+  #drawAnswers() {
+    if (this.#products.size > 0) {
+      this.#draw();
+    }
+  }
+
   #draw() {
     this.#isDrawPending = false;
     const all = [...this.#products.values()].sort((a, b) => a.sku < b.sku ? -1 : 1);
-    const cards = all.slice(0, this.#shown).map(product => cardOf(product, () => this.#buy(product)));
+    const cards = all.slice(0, this.#shown).map(product => cardOf(product, this.#checkout));
     render(byId("product-list"), cards);
     byId("products-more").hidden = all.length <= this.#shown && this.#next === null;
     byId("products").ariaBusy = "false";
@@ -136,47 +159,11 @@ export class Products {
     render(state, "There are no products yet. The dashboard has “Seed products” in the menu of inventory-api.");
     this.#onChange(all);
   }
-
-  /** Orders one item at the price that the page shows. */
-  async #buy(product) {
-    product.isOrdering = true;
-    product.answer = null;
-    this.#draw();
-
-    const line = { sku: product.sku, quantity: 1, expectedPrice: product.price };
-    const onWait = (problem, seconds) => this.#countDown(product, problem, seconds);
-    try {
-      const { orderId, total } = await placeOrder({ ...this.#customer, lines: [line] }, onWait);
-      this.#orders.add({ orderId, total, what: product.name });
-      setAnswer(product, "Order placed. Follow it below.", "good");
-    } catch (problem) {
-      const isExpected = problem.status === 409 || problem.isTransient;
-      setAnswer(product, explain(problem), isExpected ? "warn" : "bad");
-    }
-
-    clearInterval(product.countdown);
-    product.isOrdering = false;
-    this.#draw();
-  }
-
-  #countDown(product, problem, seconds) {
-    const reason = waitReasons[problem.status] ?? "Not safely stored yet";
-    let remaining = seconds;
-    const describe = () => remaining > 0 ? `${reason}: trying again in ${remaining} s.` : `${reason}: trying again.`;
-    setAnswer(product, describe(), "warn");
-    this.#draw();
-
-    clearInterval(product.countdown);
-    product.countdown = setInterval(() => {
-      remaining--;
-      product.answer.text = describe();
-      this.#draw();
-    }, 1000);
-  }
 }
 
-function cardOf(product, buy) {
-  const { sku, name, price, available, onHand, reserved, answer } = product;
+function cardOf(product, checkout) {
+  const { sku, name, price, available, onHand, reserved } = product;
+  const { answer, isOrdering } = checkout.stateOf(sku);
   // A new key replaces the element, which restarts its animation.
   const stock = h("strong", { "data-key": available, class: product.hasChanged && "changed" }, asCount(available));
   const reservations = reserved > 0 && `(${asCount(onHand)} on hand, ${asCount(reserved)} reserved)`;
@@ -186,12 +173,12 @@ function cardOf(product, buy) {
     h("p.code", sku),
     h("p.stock", stock, " ", h("span", "in stock"), " ", h("span", reservations)),
     h("svg.level", { "aria-hidden": "true" }, h("rect", { width: `${percent}%`, height: "100%" })),
-    buttonOf(product, buy),
+    buttonOf(product, isOrdering, () => checkout.buy(product)),
     h("p.answer", { "data-kind": answer?.kind }, answer?.text));
 }
 
 /** Uses aria-disabled, because the attribute disabled would remove the focus from the button. */
-function buttonOf({ name, available, isOrdering }, buy) {
+function buttonOf({ name, available }, isOrdering, buy) {
   if (isOrdering) {
     return h("button", { "aria-label": `Ordering ${name}`, "aria-disabled": "true" }, "Ordering…");
   }
@@ -200,23 +187,4 @@ function buttonOf({ name, available, isOrdering }, buy) {
   }
 
   return h("button", { "aria-label": `Buy one: ${name}`, onclick: buy }, "Buy one");
-}
-
-function setAnswer(product, text, kind) {
-  product.answer = { text, kind };
-  announce(product.sku, `${product.name}: ${text}`);
-}
-
-function explain(problem) {
-  if (problem.isOutOfStock) {
-    return "Somebody else was faster: sold out.";
-  }
-  if (problem.status === 429) {
-    return "Still too many orders. Please try again later.";
-  }
-  if (problem.isTransient) {
-    return "We cannot confirm your order yet. Please try again on this page; you will not get it twice.";
-  }
-
-  return problem.message;
 }

@@ -1,12 +1,15 @@
 import { request } from "./api.js";
 import { byId, h, render } from "./dom.js";
 import { asCount, asDuration } from "./format.js";
+import { rememberedSale, rememberSale } from "./memory.js";
 
 const maxShownOrders = 6;
 
 const outcomes = {
   waits: { name: "waits", symbol: "…", text: "waits for the lock" },
   got: { name: "got", symbol: "✓", text: "got one" },
+  unpaid: { name: "waits", symbol: "…", text: "waits for the payment" },
+  declined: { name: "declined", symbol: "×", text: "could not pay" },
   late: { name: "late", symbol: "–", text: "came too late" },
   failed: { name: "failed", symbol: "!" },
 };
@@ -15,7 +18,7 @@ const outcomes = {
 export class Sale {
   #orders;
   #products = [];
-  #hasUserChosen = false;
+  #chosen = rememberedSale();
   #isRunning = false;
   #isCounting = false;
 
@@ -25,9 +28,7 @@ export class Sale {
       event.preventDefault();
       this.#run();
     });
-    byId("sale-product").addEventListener("change", () => {
-      this.#hasUserChosen = true;
-    });
+    byId("sale-product").addEventListener("change", () => this.#keepChoice());
     byId("count").addEventListener("click", () => this.#count());
   }
 
@@ -42,18 +43,24 @@ export class Sale {
     const select = byId("sale-product");
     render(select, products.map(({ sku, name }) => h("option", { "data-key": sku, value: sku }, name)));
 
-    const inStock = products.filter(product => product.available > 0);
-    const scarcest = inStock.sort((a, b) => a.available - b.available)[0];
-    if (scarcest && hasListChanged && !this.#hasUserChosen) {
-      select.value = scarcest.sku;
+    // A product that is sold out gets new items for a sale, so it is a choice too.
+    const scarcest = products.toSorted((a, b) => a.available - b.available)[0];
+    const preferred = products.find(product => product.sku === this.#chosen) ?? scarcest;
+    if (preferred && hasListChanged) {
+      select.value = preferred.sku;
     }
     this.#drawButtons();
+  }
+
+  #keepChoice() {
+    this.#chosen = byId("sale-product").value;
+    rememberSale(this.#chosen);
   }
 
   /** Uses aria-disabled, because the attribute disabled would remove the focus from a button. */
   #drawButtons() {
     byId("sale-start").ariaDisabled = String(this.#isRunning || this.#products.length === 0);
-    byId("count").ariaDisabled = String(this.#isCounting);
+    byId("count").ariaDisabled = String(this.#isCounting || this.#products.length === 0);
   }
 
   /** Holds the selected product's lock for a few seconds, so that orders for the product have to wait. */
@@ -84,6 +91,7 @@ export class Sale {
     }
 
     this.#isRunning = true;
+    this.#keepChoice();
     this.#drawButtons();
     const { sku, name, available } = this.#selected;
     const count = byId("sale-buyers").valueAsNumber;
@@ -118,18 +126,27 @@ async function sell(sku, buyers) {
   }
 }
 
-function outcomeOf({ orderId, isOutOfStock, refusal }) {
-  if (orderId) {
+function outcomeOf({ orderId, status, isOutOfStock, refusal }) {
+  if (status === "confirmed") {
     return outcomes.got;
+  }
+  if (orderId) {
+    return ["placed", "awaitingPayment"].includes(status) ? outcomes.unpaid : outcomes.declined;
   }
 
   return isOutOfStock ? outcomes.late : { ...outcomes.failed, text: refusal };
 }
 
 function summarize(purchases, productName) {
-  const { got = [], late = [], failed = [] } = Object.groupBy(purchases.map(outcomeOf), outcome => outcome.name);
-  const errors = failed.length > 0 ? ` ${failed.length} had an error: ${failed.at(-1).text}` : "";
-  return `${got.length} of ${purchases.length} buyers got ${productName}, ${late.length} came too late.${errors}`;
+  const byName = Object.groupBy(purchases.map(outcomeOf), outcome => outcome.name);
+  const { got = [], late = [], declined = [], waits = [], failed = [] } = byName;
+  const sentences = [
+    `${got.length} of ${purchases.length} buyers got ${productName}, ${late.length} came too late.`,
+    declined.length > 0 && `${declined.length} could not pay.`,
+    waits.length > 0 && `${waits.length} had not paid yet.`,
+    failed.length > 0 && `${failed.length} had an error: ${failed.at(-1).text}`,
+  ];
+  return sentences.filter(Boolean).join(" ");
 }
 
 function buyerOf(outcome, index) {

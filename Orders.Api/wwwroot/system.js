@@ -1,10 +1,10 @@
 import { announce } from "./announce.js";
+import { poll } from "./api.js";
 import { byId, h, render } from "./dom.js";
 import { asBytes, asCount, asTime, asTimeSpan } from "./format.js";
-import { follow } from "./stream.js";
 
-// Longer than the interval between heartbeats, which is 15 seconds.
-const silenceMilliseconds = 25_000;
+const pollMilliseconds = 200;
+const retryMilliseconds = 2000;
 // Shows the peak value for this time, because a flash sale ends before anyone can read the number of waiting buyers.
 const peakMilliseconds = 10_000;
 
@@ -31,18 +31,38 @@ export class System {
     this.#onSnapshot = onSnapshot;
   }
 
+  /**
+   * Polls until the returned function is called, because the products need the only stream of this window.
+   * onState gets "live", "lost" or, if only operators may see the system, "closed".
+   */
   follow(onState) {
-    return follow("/system/stream", {
-      onState: state => {
-        const isOnlyForOperators = state === "closed";
-        byId("inside").hidden = isOnlyForOperators;
-        byId("inside-link").hidden = isOnlyForOperators;
-        byId("sale").closest("section").hidden = isOnlyForOperators;
-        onState(state);
-      },
-      silenceMilliseconds,
-      on: { system: snapshot => this.#draw(snapshot), heartbeat: () => {} },
-    });
+    const following = new AbortController();
+    this.#poll(onState, following.signal);
+    return () => following.abort();
+  }
+
+  async #poll(onState, signal) {
+    let shown = null;
+    while (!signal.aborted) {
+      const { snapshot, problem } = await readSystem();
+      if (signal.aborted) {
+        return;
+      }
+      if ([401, 403].includes(problem?.status)) {
+        hideSystem();
+        onState("closed");
+        return;
+      }
+
+      const json = JSON.stringify(snapshot);
+      if (snapshot && json !== shown) {
+        this.#draw(snapshot);
+      }
+
+      shown = json;
+      onState(snapshot ? "live" : "lost");
+      await new Promise(resolve => setTimeout(resolve, snapshot ? pollMilliseconds : retryMilliseconds));
+    }
   }
 
   #draw(snapshot) {
@@ -108,6 +128,20 @@ export class System {
 
     drawTable("servers", servers.map(serverRow), "No server has answered yet.");
   }
+}
+
+async function readSystem() {
+  try {
+    return { snapshot: await poll("/system") };
+  } catch (problem) {
+    return { problem };
+  }
+}
+
+function hideSystem() {
+  byId("inside").hidden = true;
+  byId("inside-link").hidden = true;
+  byId("sale").closest("section").hidden = true;
 }
 
 function drawTable(id, rows, emptyText) {

@@ -1,6 +1,9 @@
+using System.Globalization;
 using System.Net.Mime;
+using System.Text.Json;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.OpenApi;
+using Microsoft.AspNetCore.WebUtilities;
 using Microsoft.OpenApi;
 using Scalar.AspNetCore;
 
@@ -28,11 +31,13 @@ public static class ApiReference
         }
     }
 
-    /// <summary>Marks the endpoints that require an API key or a token.</summary>
+    /// <summary>Adds the errors that all endpoints share, and marks the endpoints that require an API key or a token.</summary>
     public static void Configure(OpenApiOptions options)
     {
         options.AddDocumentTransformer((document, _, _) =>
         {
+            // The service does not know the address at which a caller reaches it, for example through a proxy.
+            document.Servers = [new OpenApiServer { Url = "/" }];
             document.AddComponent(Scheme, new OpenApiSecurityScheme
             {
                 Type = SecuritySchemeType.Http,
@@ -43,13 +48,47 @@ public static class ApiReference
         });
         options.AddOperationTransformer((operation, context, _) =>
         {
-            if (!context.Description.ActionDescriptor.EndpointMetadata.OfType<IAllowAnonymous>().Any())
-            {
-                var scheme = new OpenApiSecuritySchemeReference(Scheme, context.Document);
-                operation.Security = [new OpenApiSecurityRequirement { [scheme] = [] }];
-            }
+            DescribeCommonRules(operation, context);
             return Task.CompletedTask;
         });
+    }
+
+    /// <summary>Sets the body with which the API reference fills in a request.</summary>
+    public static RouteHandlerBuilder WithRequestExample(this RouteHandlerBuilder endpoint, object body)
+    {
+        return endpoint.AddOpenApiOperationTransformer((operation, _, _) =>
+        {
+            operation.RequestBody!.Content![MediaTypeNames.Application.Json].Example = JsonSerializer.SerializeToNode(body);
+            return Task.CompletedTask;
+        });
+    }
+
+    private static void DescribeCommonRules(OpenApiOperation operation, OpenApiOperationTransformerContext context)
+    {
+        if (operation.RequestBody is not null || operation.Parameters?.Any(parameter => parameter.In == ParameterLocation.Query) == true)
+        {
+            AddProblem(StatusCodes.Status400BadRequest);
+        }
+        if (!context.Description.ActionDescriptor.EndpointMetadata.OfType<IAllowAnonymous>().Any())
+        {
+            var scheme = new OpenApiSecuritySchemeReference(Scheme, context.Document);
+            operation.Security = [new OpenApiSecurityRequirement { [scheme] = [] }];
+            AddProblem(StatusCodes.Status401Unauthorized);
+            AddProblem(StatusCodes.Status403Forbidden);
+        }
+        AddProblem(StatusCodes.Status503ServiceUnavailable);
+        AddProblem(StatusCodes.Status504GatewayTimeout);
+
+        void AddProblem(int status)
+        {
+            var problem = new OpenApiMediaType { Schema = new OpenApiSchemaReference("ProblemDetails", context.Document) };
+            var response = new OpenApiResponse
+            {
+                Description = ReasonPhrases.GetReasonPhrase(status),
+                Content = new Dictionary<string, OpenApiMediaType> { [MediaTypeNames.Application.ProblemJson] = problem },
+            };
+            operation.Responses!.TryAdd(status.ToString(CultureInfo.InvariantCulture), response);
+        }
     }
 
     private static async Task<string> CreateDocumentAsync(IServiceProvider services)

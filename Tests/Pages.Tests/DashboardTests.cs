@@ -97,6 +97,20 @@ public sealed class DashboardTests(StartedAppHost host, Chromium chromium) : ICl
         await SavePictureAsync(dashboard, "trace.png", top: "POST /orders", height: 780);
     }
 
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Dashboard_shows_the_result_of_a_command_under_the_bell()
+    {
+        await using var browser = await chromium.NewContextAsync(width: 1440, height: 1400);
+        var dashboard = await browser.NewPageAsync();
+        await dashboard.GotoAsync($"{host.Dashboard.BaseAddress}");
+
+        await Tour.Visitor.RunCommandAsync(dashboard, "inventory-api", "Seed products");
+
+        // Aspire's toast only says that the command has succeeded.
+        await dashboard.GetByLabel("Notifications", new() { Exact = true }).First.ClickAsync();
+        await Expect(dashboard.GetByText("In stock: ").First).ToBeVisibleAsync();
+    }
+
     /// <summary>Saves the part of a page that starts at a text. This leaves out Aspire's banners.</summary>
     private static async Task SavePictureAsync(IPage page, string name, string top, int height)
     {

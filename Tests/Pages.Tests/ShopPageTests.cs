@@ -5,6 +5,7 @@ using System.Text.RegularExpressions;
 using AspireRedis.Harness;
 using Deque.AxeCore.Playwright;
 using Microsoft.Playwright;
+using static AspireRedis.Pages.Tests.Support.ShopLocators;
 using static Microsoft.Playwright.Assertions;
 
 namespace AspireRedis.Pages.Tests;
@@ -153,10 +154,9 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
         {
             await page.RouteAsync("**/products?*", route => route.AbortAsync());
             await page.RouteAsync("**/product-stream", route => route.AbortAsync());
-            await page.RouteAsync("**/system/stream", route => route.FulfillAsync(new()
+            await page.RouteAsync("**/system", route => route.FulfillAsync(new()
             {
-                ContentType = "text/event-stream",
-                Body = "event: system\ndata: " + JsonSerializer.Serialize(new
+                Json = new
                 {
                     isRedisReached = true,
                     leases = Array.Empty<object>(),
@@ -166,7 +166,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
                     failover = new { isPlanned = false, from = "a:1", to = "b:2", at = DateTimeOffset.UtcNow, isOver = true,
                         blackout = TimeSpan.FromMilliseconds(3211) },
                     region = new { region = "eu", isActive = false, activeRegion = "us", epoch = 3 },
-                }) + "\n\n",
+                },
             }));
         });
         var page = opened.Page;
@@ -229,23 +229,22 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
     public async Task Order_view_shows_pending_cancelled_and_refunded_payments()
     {
         await host.PutAsync("page-desk", 1);
-        string[] statuses = ["placed", "awaitingPayment"];
-        await using var opened = await OpenAsync(prepareAsync: page => page.RouteAsync("**/orders/*/stream", route => route.FulfillAsync(new()
+        var status = "awaitingPayment";
+        var minutes = 15;
+        await using var opened = await OpenAsync(prepareAsync: page => page.RouteAsync("**/orders/*/progress", route => route.FulfillAsync(new()
         {
-            ContentType = "text/event-stream",
-            // The browser reconnects after the end of each response, and then receives the new status.
-            Body = "retry: 100\n\n" + string.Concat(statuses.Select((status, i) => "event: order\ndata: "
-                + JsonSerializer.Serialize(new { status, at = DateTimeOffset.UnixEpoch.AddMinutes(15 * i) }) + "\n\n")),
+            Json = new { status, total = 1, placedAt = DateTimeOffset.UnixEpoch, changedAt = DateTimeOffset.UnixEpoch.AddMinutes(minutes) },
         })));
         await Product(opened.Page, "page-desk").GetByRole(AriaRole.Button).ClickAsync();
         var payment = opened.Page.Locator("#order-list [data-step=paid]");
 
         await Expect(payment).ToHaveTextAsync("Awaiting payment");
         await Expect(payment).ToHaveAttributeAsync("data-state", "next");
-        statuses = ["placed", "cancelled"];
+        status = "cancelled";
         await Expect(payment).ToHaveTextAsync("Cancelledafter 15 min");
         await Expect(payment).ToHaveAttributeAsync("data-state", "bad");
-        statuses = ["placed", "cancelled", "refunded"];
+        minutes = 30;
+        status = "refunded";
         await Expect(payment).ToHaveTextAsync("Refundedafter 30 min");
         opened.AssertQuiet();
     }
@@ -255,7 +254,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
     {
         await host.PutAsync("page-stool", 2);
         var asked = 0;
-        await using var opened = await OpenAsync(prepareAsync: page => page.RouteAsync("**/system/stream", route =>
+        await using var opened = await OpenAsync(prepareAsync: page => page.RouteAsync("**/system", route =>
         {
             Interlocked.Increment(ref asked);
             return route.FulfillAsync(new() { Status = 401, ContentType = "application/problem+json", Body = "{}" });
@@ -267,8 +266,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
         await Product(page, "page-stool").GetByRole(AriaRole.Button).ClickAsync();
         await Expect(page.Locator("#order-list > [data-status=mailed]")).ToHaveCountAsync(1);
         await Expect(page.Locator("#notice")).ToBeHiddenAsync();
-        // The page requests the stream, repeats the request to find out why it was rejected, and then stops.
-        Assert.Equal(2, asked);
+        Assert.Equal(1, asked);
         opened.AssertQuiet(allowed: "status of 401");
     }
 
@@ -282,6 +280,26 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
         Assert.StartsWith("default-src 'none'; script-src 'self'; style-src 'self'; ", policy, StringComparison.Ordinal);
         Assert.DoesNotContain("unsafe", policy, StringComparison.Ordinal);
         Assert.Equal("nosniff", answer.Headers.GetValues("X-Content-Type-Options").Single());
+    }
+
+    [ProgramTheory(RequiredProgram.Chromium)]
+    [InlineData("orders-api", "orders/POST/orders", 201)]
+    [InlineData("inventory-api", "products/GET/products", 200)]
+    public async Task API_reference_sends_its_example_through_the_address_at_which_it_was_opened(
+        string service, string operation, int status)
+    {
+        await host.CommandAsync("inventory-api", "seed");
+        var address = service == "orders-api" ? Page : host.Inventory.BaseAddress!;
+        await using var browser = await chromium.NewContextAsync();
+        var page = await browser.NewPageAsync();
+        await page.GotoAsync($"{address}scalar/#tag/{operation}");
+        await page.Locator($"[id$='tag/{operation}']").GetByRole(AriaRole.Button, new() { Name = "Test Request" }).ClickAsync();
+
+        var response = await page.RunAndWaitForResponseAsync(
+            () => page.GetByRole(AriaRole.Button, new() { NameRegex = new Regex("^Send") }).First.ClickAsync(),
+            answer => new Uri(answer.Url).AbsolutePath == $"/{operation.Split('/')[^1]}");
+
+        Assert.Equal((address.Authority, status), (new Uri(response.Url).Authority, response.Status));
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
@@ -319,12 +337,6 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ICla
             opened.AssertQuiet();
         }
     }
-
-    private static ILocator Stock(IPage page, string sku) => Product(page, sku).Locator(".stock strong");
-
-    private static ILocator Product(IPage page, string sku)
-        => page.Locator("#product-list > li",
-            new() { Has = page.Locator(".code", new() { HasTextRegex = new Regex($"^{sku}$") }) });
 
     private async Task<Opened> OpenAsync(
         ColorScheme colours = ColorScheme.Light, int width = 1280, int height = 900, Func<IPage, Task>? prepareAsync = null)

@@ -2,7 +2,6 @@ using System.Net.Http.Json;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using AspireRedis.Harness;
-using Microsoft.Playwright;
 using Xunit.Abstractions;
 using static Microsoft.Playwright.Assertions;
 
@@ -97,33 +96,8 @@ public sealed class TourTests(Chromium chromium, ITestOutputHelper output) : ICl
     {
         // On a page of its own, the messages of an earlier command cannot match.
         var dashboard = await visitor.OpenAsync(shop["DASHBOARD_URL"]);
-        var item = dashboard.GetByText(command).Filter(new() { Visible = true });
-        await Eventually.HoldsAsync(OpenMenuAsync, $"the menu of {service} shows its commands", TimeSpan.FromMinutes(2));
-        await item.ClickAsync();
-        var outcome = dashboard.GetByText(new Regex($"{command}.* (succeeded|failed)")).First;
-        await Expect(outcome).ToBeVisibleAsync();
-        Assert.Contains("succeeded", await outcome.InnerTextAsync(), StringComparison.Ordinal);
+        await Visitor.RunCommandAsync(dashboard, service, command);
         await dashboard.CloseAsync();
-
-        // Aspire's dashboard loses a click on a row that it is drawing again, and has no signal for that. Only the opening of its menu
-        // is repeated. Our command runs once, and must succeed.
-        async Task OpenMenuAsync()
-        {
-            const int Patience = 5000;
-            await dashboard.Keyboard.PressAsync("Escape");
-            var row = dashboard.GetByText(service, new() { Exact = true }).First;
-            await row.ClickAsync(new() { Button = MouseButton.Right, Timeout = Patience });
-            var commands = dashboard.GetByRole(AriaRole.Menuitem, new() { NameRegex = new Regex("^Commands") });
-            await item.Or(commands).First.WaitForAsync(new() { Timeout = Patience });
-
-            // The dashboard moves the commands into a submenu only if a resource has many of them.
-            if (await commands.IsVisibleAsync())
-            {
-                await commands.ClickAsync(new() { Timeout = Patience });
-            }
-
-            await item.WaitForAsync(new() { Timeout = Patience });
-        }
     }
 
     private static async Task AssertNoProblemAsync(Visitor visitor, RunningShop shop, string? expectedWarning = null)

@@ -29,7 +29,19 @@ public sealed class OpenApiTests(MemoryShopFixture fixture)
 
         var headers = placing.GetProperty("parameters").EnumerateArray().Select(header => header.GetProperty("name").GetString());
         Assert.Equal(["Durability", "Idempotency-Key"], headers.Order());
-        Assert.Equal(["200", "201", "400", "409", "410", "422"], placing.GetProperty("responses").EnumerateObject().Select(r => r.Name).Order());
+        Assert.Equal("200 201 400 401 403 404 409 410 422 429 503 504", StatusesOf(placing));
+    }
+
+    [Theory]
+    [InlineData("/products", "get", "200 400 503 504")]
+    [InlineData("/products/{sku}", "get", "200 404 412 503 504")]
+    [InlineData("/products/{sku}/counts/{id}", "put", "200 400 401 403 404 409 412 503 504")]
+    public async Task OpenAPI_document_lists_the_error_statuses_of_an_endpoint(string path, string method, string statuses)
+    {
+        var document = await DocumentAsync(_shop.Inventory);
+
+        Assert.Equal(statuses, StatusesOf(document.GetProperty("paths").GetProperty(path).GetProperty(method)));
+        Assert.True(document.GetProperty("components").GetProperty("schemas").TryGetProperty("ProblemDetails", out _));
     }
 
     [Fact]
@@ -75,6 +87,9 @@ public sealed class OpenApiTests(MemoryShopFixture fixture)
             }
         }
     }
+
+    private static string StatusesOf(JsonElement operation)
+        => string.Join(' ', operation.GetProperty("responses").EnumerateObject().Select(response => response.Name).Order());
 
     private static Task<JsonElement> DocumentAsync(HttpClient api) => api.GetFromJsonAsync<JsonElement>("/openapi/v1.json");
 }

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text.RegularExpressions;
+using AspireRedis.Harness;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
@@ -115,6 +116,37 @@ internal sealed class Visitor : IAsyncDisposable
         }
 
         return ofServices;
+    }
+
+    /// <summary>Chooses a command from the menu of a row on the dashboard, and waits until it has succeeded.</summary>
+    public static async Task RunCommandAsync(IPage dashboard, string service, string command)
+    {
+        var item = dashboard.GetByText(command).Filter(new() { Visible = true });
+        await Eventually.HoldsAsync(OpenMenuAsync, $"the menu of {service} shows its commands", TimeSpan.FromMinutes(2));
+        await item.ClickAsync();
+        var outcome = dashboard.GetByText(new Regex($"{command}.* (succeeded|failed)")).First;
+        await Expect(outcome).ToBeVisibleAsync();
+        Assert.Contains("succeeded", await outcome.InnerTextAsync(), StringComparison.Ordinal);
+
+        // Aspire's dashboard loses a click on a row that it is drawing again, and has no signal for that. Only the opening of its menu
+        // is repeated. Our command runs once, and must succeed.
+        async Task OpenMenuAsync()
+        {
+            const int Patience = 5000;
+            await dashboard.Keyboard.PressAsync("Escape");
+            var row = dashboard.GetByText(service, new() { Exact = true }).First;
+            await row.ClickAsync(new() { Button = MouseButton.Right, Timeout = Patience });
+            var commands = dashboard.GetByRole(AriaRole.Menuitem, new() { NameRegex = new Regex("^Commands") });
+            await item.Or(commands).First.WaitForAsync(new() { Timeout = Patience });
+
+            // The dashboard moves the commands into a submenu only if a resource has many of them.
+            if (await commands.IsVisibleAsync())
+            {
+                await commands.ClickAsync(new() { Timeout = Patience });
+            }
+
+            await item.WaitForAsync(new() { Timeout = Patience });
+        }
     }
 
     /// <summary>Waits until the text from the name of a dashboard row to the name of the next Redis resource matches a pattern.</summary>
