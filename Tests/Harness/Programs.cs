@@ -37,6 +37,7 @@ public static class Programs
             RequiredProgram.NodeJs when Find("npm") is null => Missing("Node.js", "--node"),
             RequiredProgram.Fuzzer when Find("afl-fuzz") is null => Missing("AFL++", "--fuzzer"),
             RequiredProgram.Spin when Find("spin") is null || Find("gcc") is null => Missing("Spin and gcc", "--spin"),
+            RequiredProgram.CCompiler when Find("gcc") is null => Missing("gcc", "--spin"),
             _ => null,
         };
     }

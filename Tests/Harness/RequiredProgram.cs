@@ -9,4 +9,5 @@ public enum RequiredProgram
     NodeJs,
     Fuzzer,
     Spin,
+    CCompiler,
 }

@@ -3,7 +3,6 @@ using AspireRedis.Coordination;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
-using StackExchange.Redis;
 
 namespace AspireRedis.Puppet.Holding;
 
@@ -82,7 +81,7 @@ internal static class HoldingCommands
     }
 
     private static Task<RedisDeployment> ConnectAsync(string connectionString)
-        => RedisDeployment.ConnectAsync(ConfigurationOptions.Parse(connectionString));
+        => RedisDeployment.ConnectAsync(connectionString);
 
     private static RedisLeaseProvider Leases(RedisDeployment deployment)
         => new(deployment, TimeProvider.System, NullLogger<RedisLeaseProvider>.Instance);

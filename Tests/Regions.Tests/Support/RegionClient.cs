@@ -57,7 +57,6 @@ internal sealed class RegionClient : IAsyncDisposable
         var monitor = new RegionMonitor(regions.OptionsFor(region), logger: log?.CreateLogger<RegionMonitor>());
         var options = ConfigurationOptions.Parse(regions[region].Topology.ConnectionString);
         options.AbortOnConnectFail = false;
-        options.ConnectTimeout = 500;
         return new RegionClient(region, monitor, await RedisDeployment.ConnectAsync(options, guard: monitor));
     }
 

@@ -98,8 +98,9 @@ public sealed class RegionDefinition
     }
 
     /// <summary>Returns a client for a node in this region.</summary>
+    /// <remarks>An agent must renew its lease while names hang. A look-up outlasts the timeout, so a later call can still use it.</remarks>
     internal NodeLink LinkTo(EndPoint node, bool fromOutside, TimeSpan timeout)
-        => new(node, ReachedAt(node, fromOutside), Connection, timeout);
+        => new(node, ReachedAt(node, fromOutside), Connection, timeout) { LookUpTimeout = timeout };
 
     /// <summary>Returns true if a server in this region has the address, either as its own or in <see cref="Links"/>.</summary>
     internal bool HasServer(EndPoint node) => ServerNodes.Any(s => s.Equals(node) || FromOutside(s).Equals(node));

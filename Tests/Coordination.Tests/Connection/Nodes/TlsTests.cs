@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
@@ -71,6 +73,44 @@ public sealed class TlsTests
             $"{own.Redis.Topology.Primary.Address},sslCaFile={TestRunTls.Certificates.CaFile}");
         var refusal = await Assert.ThrowsAsync<RedisUnavailableException>(() => nobody.RunAsync("key", d => d.PingAsync(), repeatable: true));
         Assert.Contains("sslCertificateFile", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Client_certificate_file_may_contain_its_chain()
+    {
+        using var directory = new TemporaryDirectory();
+        using var root = Issue("root", issuer: null, isAuthority: true);
+        using var intermediate = Issue("intermediate", root, isAuthority: true);
+        using var certificate = Issue("client", intermediate, isAuthority: false);
+        var authorities = Path.Combine(directory.Path, "authorities.pem");
+        var chain = Path.Combine(directory.Path, "client.pem");
+        var key = certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem();
+        var serverAuthority = await File.ReadAllTextAsync(TestRunTls.Certificates.CaFile);
+        await File.WriteAllLinesAsync(authorities, [serverAuthority, root.ExportCertificatePem()]);
+        await File.WriteAllLinesAsync(chain, [certificate.ExportCertificatePem(), intermediate.ExportCertificatePem(), key]);
+        await using var own = await OwnServers.StartAsync(new()
+        {
+            Replicas = 0, Sentinels = 0, Tls = TestRunTls.Certificates with { RequiresClientCertificate = true, CaFile = authorities },
+        });
+
+        await using var client = await RedisDeployment.ConnectAsync(
+            $"{own.Redis.Topology.Primary.Address},sslCaFile={authorities},sslCertificateFile={chain}");
+
+        Assert.Equal(1, (int)await client.EvaluateAsync(s_count, ["count"], []));
+
+        static X509Certificate2 Issue(string name, X509Certificate2? issuer, bool isAuthority)
+        {
+            using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+            var request = new CertificateRequest($"CN={name}", key, HashAlgorithmName.SHA256);
+            request.CertificateExtensions.Add(new X509BasicConstraintsExtension(isAuthority, false, 0, true));
+            if (issuer is null)
+            {
+                return request.CreateSelfSigned(DateTimeOffset.UtcNow.AddHours(-1), DateTimeOffset.UtcNow.AddHours(1));
+            }
+
+            using var issued = request.Create(issuer, issuer.NotBefore, issuer.NotAfter, RandomNumberGenerator.GetBytes(16));
+            return issued.CopyWithPrivateKey(key);
+        }
     }
 
     /// <summary>

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Net;
 using System.Security.Authentication;
 using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Configuration;
@@ -12,7 +11,8 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// The additional options are <c>topology=cluster</c> for a Redis Cluster, and
 /// <c>sslCaFile</c>, <c>sslCertificateFile</c> and <c>sslKeyFile</c> for TLS. A server can also be a URL:
-/// <c>redis://user:password@host:port/database</c>, or <c>rediss://</c> for TLS.
+/// <c>redis://user:password@host:port/database</c>, or <c>rediss://</c> for TLS. <c>valkey://</c> and <c>valkeys://</c>
+/// mean the same.
 /// </remarks>
 public static class RedisConnectionString
 {
@@ -20,8 +20,6 @@ public static class RedisConnectionString
     private const string CaFile = "sslCaFile";
     private const string CertificateFile = "sslCertificateFile";
     private const string KeyFile = "sslKeyFile";
-
-    private const string Separator = "://";
 
     // NAME is replaced with the name of the connection string in upper case.
     private const string MapVariable = "NAME_ENDPOINTMAP";
@@ -32,8 +30,8 @@ public static class RedisConnectionString
     /// <remarks>
     /// <c>sslCaFile=PATH</c> enables TLS. The PEM file contains the certificate authorities that the client trusts. A
     /// server's certificate must be valid for the server's address, or for the value of <c>sslHost</c>. Use
-    /// <c>sslCertificateFile</c> and <c>sslKeyFile</c> if the servers require a client certificate. The files are read
-    /// for each new connection, so you can replace them at any time.
+    /// <c>sslCertificateFile</c> and <c>sslKeyFile</c> if the servers require a client certificate. Intermediate
+    /// certificates can follow it in its file. The files are read for each new connection, so you can replace them at any time.
     /// </remarks>
     /// <param name="connectionString">The connection string.</param>
     /// <exception cref="ArgumentException">
@@ -41,20 +39,12 @@ public static class RedisConnectionString
     /// </exception>
     public static ConfigurationOptions Parse(string connectionString)
     {
+        ArgumentNullException.ThrowIfNull(connectionString);
+        CheckSyntax(connectionString);
         IsOfCluster(connectionString, out var others);
         var tls = TakeTls(others, out var rest);
         var url = TakeUrls(rest, out rest);
-        var options = ParseOptions(rest);
-
-        // Without this check, the client would try to resolve the name until a command times out.
-        var hostNames = options.EndPoints.OfType<DnsEndPoint>();
-        if (hostNames.Any(name => Uri.CheckHostName(name.Host) == UriHostNameType.Unknown))
-        {
-            throw new ArgumentException(
-                "The connection string has an invalid host name. Use 'host:port', "
-                + "or 'redis://user:password@host:port'.");
-        }
-
+        var options = ConfigurationOptions.Parse(rest);
         if (url is not null)
         {
             options.User = url.User ?? options.User;
@@ -103,24 +93,11 @@ public static class RedisConnectionString
         return options;
     }
 
-    private static ConfigurationOptions ParseOptions(string text)
+    /// <inheritdoc cref="ConnectionStringSyntax.Check" path="/exception"/>
+    internal static void CheckSyntax(string connectionString)
     {
-        try
-        {
-            return ConfigurationOptions.Parse(text);
-        }
-        catch (ArgumentException e) when (FollowsPassword(text, e.ParamName))
-        {
-            throw new ArgumentException(
-                "The option after the password is invalid. If the password has a comma, use a URL, and write the comma as %2C.");
-        }
-    }
-
-    private static bool FollowsPassword(string text, string? option)
-    {
-        var names = text.Split(',').Where(part => part.Contains('=', StringComparison.Ordinal)).Select(part => part.Split('=')[0].Trim());
-        var previous = names.TakeWhile(name => !name.Equals(option, StringComparison.OrdinalIgnoreCase)).LastOrDefault();
-        return option is not null && previous?.EndsWith("password", StringComparison.OrdinalIgnoreCase) == true;
+        var parts = connectionString.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+        ConnectionStringSyntax.Check(parts, [Topology, CaFile, CertificateFile, KeyFile]);
     }
 
     /// <summary>
@@ -195,18 +172,15 @@ public static class RedisConnectionString
         var parts = connectionString.Split(',', StringSplitOptions.TrimEntries);
         for (var i = 0; i < parts.Length; i++)
         {
-            var scheme = parts[i].Split(Separator)[0];
-
-            // The separator can also occur in the value of an option.
-            if (scheme.Length == parts[i].Length || scheme.Contains('='))
+            if (ConnectionStringSyntax.SchemeOf(parts[i]) is not { } scheme)
             {
                 continue;
             }
 
-            if (scheme.ToUpperInvariant() is not ("REDIS" or "REDISS"))
+            if (scheme.ToUpperInvariant() is not ("REDIS" or "REDISS" or "VALKEY" or "VALKEYS"))
             {
                 throw new ArgumentException(
-                    "The connection string has a URL with an unsupported scheme. Use 'redis://' or 'rediss://'.");
+                    "The connection string has a URL with an unsupported scheme. Use 'redis://', 'rediss://', 'valkey://' or 'valkeys://'.");
             }
 
             if (!Uri.TryCreate(parts[i], UriKind.Absolute, out var url) || url.Host.Length == 0)
@@ -353,7 +327,7 @@ public static class RedisConnectionString
 
             var user = Unescape(login[0]);
             var password = Unescape(login.ElementAtOrDefault(1));
-            return new UrlSettings(user, password, database, IsTls: url.Scheme == "rediss");
+            return new UrlSettings(user, password, database, IsTls: url.Scheme is "rediss" or "valkeys");
         }
 
         private static string? Unescape(string? text)

@@ -9,8 +9,8 @@ namespace AspireRedis.Coordination.Connection;
 /// Lets a client reconnect immediately after the primary has changed, and otherwise every half second.
 /// </summary>
 /// <remarks>
-/// The client calls this policy at each heartbeat, even while a connection attempt is in progress. If the policy allows
-/// a retry, the client abandons that attempt. With a shorter interval, no attempt would succeed on a slow network.
+/// The client calls this policy at each heartbeat, also while an attempt has outlasted the connect timeout. If the policy
+/// allows a retry, the client abandons that attempt.
 /// <para>
 /// A TLS handshake gets up to 5 seconds, because it can be slow on a busy machine. Also, a client that abandons its
 /// first handshake never reports why later ones fail.

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
+using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 using StackExchange.Redis.Configuration;
 
@@ -16,7 +17,10 @@ namespace AspireRedis.Coordination.Connection;
 internal sealed class PrimaryTunnel(PrimaryRoute route, Tunnel? inner, Func<CancellationToken, Task> waitForPrimaryAsync)
     : DelegatingTunnel(inner)
 {
+    private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(500);
+
     private readonly ConcurrentDictionary<EndPoint, EndPoint> _nodes = new();
+    private int _connectTimeout;
 
     /// <summary>
     /// Makes clients with these options connect through this tunnel. Their only endpoint is <paramref name="name"/>,
@@ -24,6 +28,7 @@ internal sealed class PrimaryTunnel(PrimaryRoute route, Tunnel? inner, Func<Canc
     /// </summary>
     public void ApplyTo(ConfigurationOptions options, string name)
     {
+        _connectTimeout = options.ConnectTimeout;
         options.SslClientAuthenticationOptions = NodeTls.Following(options, () => route.Primary);
         options.ServiceName = null;
         options.EndPoints.Clear();
@@ -40,15 +45,24 @@ internal sealed class PrimaryTunnel(PrimaryRoute route, Tunnel? inner, Func<Canc
         EndPoint endpoint,
         CancellationToken cancellationToken)
     {
-        await waitForPrimaryAsync(cancellationToken).ConfigureAwait(false);
-        var node = route.Primary!;
-        var address = await NodeAddress.ResolveAsync(node, Inner, cancellationToken).ConfigureAwait(false);
-        if (address is not null)
+        // After an exception, the client waits for the rest of its connect timeout. So keep trying until then.
+        using var attempt = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        attempt.CancelAfter(_connectTimeout);
+        await waitForPrimaryAsync(attempt.Token).ConfigureAwait(false);
+        while (true)
         {
-            _nodes[address] = node;
-        }
+            var changed = route.Changed;
+            var node = route.Primary!;
+            var resolving = NodeAddress.ResolveAsync(node, Inner, attempt.Token).AsTask().Observed();
+            await Task.WhenAny(resolving, changed).ConfigureAwait(false);
+            if (resolving.IsCompletedSuccessfully && !changed.IsCompleted)
+            {
+                return Remember(node, await resolving.ConfigureAwait(false));
+            }
 
-        return address;
+            await changed.WaitAsync(s_retryInterval, route.Clock, attempt.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            attempt.Token.ThrowIfCancellationRequested();
+        }
     }
 
     protected override void OnConnected(Socket socket)
@@ -57,5 +71,15 @@ internal sealed class PrimaryTunnel(PrimaryRoute route, Tunnel? inner, Func<Canc
         {
             route.Register(socket, node, dedicated: false);
         }
+    }
+
+    private EndPoint? Remember(EndPoint node, EndPoint? address)
+    {
+        if (address is not null)
+        {
+            _nodes[address] = node;
+        }
+
+        return address;
     }
 }

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using AspireRedis.Coordination.Common;
 using StackExchange.Redis.Configuration;
 
 namespace AspireRedis.Coordination.Connection;
@@ -10,8 +11,10 @@ namespace AspireRedis.Coordination.Connection;
 /// </summary>
 internal static class NodeAddress
 {
-    // Half of the client's connect timeout.
+    // Half of the default connect timeout.
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(1);
+
+    private static readonly Dictionary<(string Host, AddressFamily Family), Task<IPAddress[]>> s_lookUps = [];
 
     public static EndPoint? Parse(string? host, string? port)
     {
@@ -86,8 +89,7 @@ internal static class NodeAddress
             return node;
         }
 
-        var addresses = await Dns.GetHostAddressesAsync(name.Host, name.AddressFamily, cancellationToken)
-            .ConfigureAwait(false);
+        var addresses = await LookUpAsync(name).WaitAsync(cancellationToken).ConfigureAwait(false);
         return await FindListeningAsync(addresses, name.Port, cancellationToken).ConfigureAwait(false);
     }
 
@@ -117,6 +119,25 @@ internal static class NodeAddress
         }
 
         return new IPEndPoint(addresses[0], port);
+    }
+
+    /// <summary>
+    /// Joins a running look-up of the name, or starts one. .NET runs the look-ups of one name in turn, so each caller would otherwise
+    /// wait for all earlier ones.
+    /// </summary>
+    private static Task<IPAddress[]> LookUpAsync(DnsEndPoint name)
+    {
+        var key = (name.Host, name.AddressFamily);
+        lock (s_lookUps)
+        {
+            if (!s_lookUps.TryGetValue(key, out var lookUp) || lookUp.IsCompleted)
+            {
+                lookUp = Background.Start(() => Dns.GetHostAddressesAsync(name.Host, name.AddressFamily)).Observed();
+                s_lookUps[key] = lookUp;
+            }
+
+            return lookUp;
+        }
     }
 
     private static async Task<IPEndPoint?> TryConnectAsync(IPEndPoint address, CancellationToken cancellationToken)

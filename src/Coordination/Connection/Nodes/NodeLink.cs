@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Text;
 using StackExchange.Redis;
+using StackExchange.Redis.Configuration;
 
 namespace AspireRedis.Coordination.Connection;
 
@@ -17,7 +18,7 @@ namespace AspireRedis.Coordination.Connection;
 /// <param name="node">The node's own address, which its certificate must name.</param>
 /// <param name="reachedAt">The address to connect to; null to let the tunnel in the options choose it.</param>
 /// <param name="options">The credentials and TLS settings.</param>
-/// <param name="bound">The timeout for connecting and for each command.</param>
+/// <param name="bound">The timeout for connecting and for each command. It does not include the look-up of a name.</param>
 internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, ConfigurationOptions options, TimeSpan bound)
     : IAsyncDisposable
 {
@@ -36,6 +37,9 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
     public EndPoint Node => node;
 
     public string Name { get; } = EndPointCollection.ToString(node);
+
+    /// <summary>Gets the timeout for the look-up of the node's name. The default is the connect timeout of the options.</summary>
+    public TimeSpan LookUpTimeout { get; init; } = TimeSpan.FromMilliseconds(options.ConnectTimeout);
 
     /// <summary>
     /// Connects to a node, and returns the error if the TLS handshake fails or the node rejects the credentials.
@@ -142,20 +146,17 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
 
     private async Task<Stream> ConnectAsync(CancellationToken cancellationToken)
     {
+        var tunnel = reachedAt is null ? options.Tunnel : null;
+        var address = await LookUpAsync(tunnel, cancellationToken).ConfigureAwait(false);
+        _address = address;
+
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         var timeout = NodeTls.ConnectTimeout(options, bound);
         deadline.CancelAfter(timeout);
-        var tunnel = reachedAt is null ? options.Tunnel : null;
         var socket = CreateSocket();
         var isInHandshake = false;
         try
         {
-            var address = await NodeAddress.ResolveAsync(
-                reachedAt ?? node,
-                tunnel,
-                deadline.Token).ConfigureAwait(false)
-                ?? node;
-            _address = address;
             options.BeforeSocketConnect?.Invoke(address, ConnectionType.None, socket);
             await socket.ConnectAsync(address, deadline.Token).ConfigureAwait(false);
 
@@ -186,6 +187,24 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
             }
 
             throw Translate(e, timeout, cancellationToken);
+        }
+    }
+
+    private async Task<EndPoint> LookUpAsync(Tunnel? tunnel, CancellationToken cancellationToken)
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        deadline.CancelAfter(LookUpTimeout);
+        try
+        {
+            return await NodeAddress.ResolveAsync(reachedAt ?? node, tunnel, deadline.Token).ConfigureAwait(false) ?? node;
+        }
+        catch (OperationCanceledException e) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new TimeoutException($"The look-up of {Name} took longer than {LookUpTimeout.TotalMilliseconds:0} ms.", e);
+        }
+        catch (SocketException e)
+        {
+            throw Translate(e, LookUpTimeout, cancellationToken);
         }
     }
 

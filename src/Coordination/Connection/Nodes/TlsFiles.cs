@@ -13,7 +13,7 @@ namespace AspireRedis.Coordination.Connection;
 /// The file with the certificate authorities to trust instead of the machine's; null to trust the machine's.
 /// </param>
 /// <param name="Certificate">
-/// The file with the client's certificate, for servers that require one; null for none.
+/// The file with the client's certificate and then its chain, for servers that require one; null for none.
 /// </param>
 /// <param name="Key">The file with the private key; null if the certificate file contains the key too.</param>
 internal sealed record TlsFiles(string? Ca, string? Certificate = null, string? Key = null)
@@ -34,23 +34,23 @@ internal sealed record TlsFiles(string? Ca, string? Certificate = null, string? 
                 // Private certificate authorities rarely publish revocation lists.
                 RevocationMode = X509RevocationMode.NoCheck,
             };
-            options.CertificateChainPolicy.CustomTrustStore.AddRange(Read(Ca, ReadAuthorities));
+            options.CertificateChainPolicy.CustomTrustStore.AddRange(Read(Ca, ReadAll));
         }
 
         if (Certificate is not null)
         {
             options.ClientCertificateContext = Read(Certificate, path =>
-                SslStreamCertificateContext.Create(ReadCertificate(path), additionalCertificates: null, offline: true));
+                SslStreamCertificateContext.Create(ReadCertificate(path), ReadAll(path), offline: true));
         }
 
         return options;
     }
 
-    private static X509Certificate2Collection ReadAuthorities(string path)
+    private static X509Certificate2Collection ReadAll(string path)
     {
-        var authorities = new X509Certificate2Collection();
-        authorities.ImportFromPemFile(path);
-        return authorities.Count > 0 ? authorities : throw new CryptographicException("it contains no certificate");
+        var certificates = new X509Certificate2Collection();
+        certificates.ImportFromPemFile(path);
+        return certificates.Count > 0 ? certificates : throw new CryptographicException("it contains no certificate");
     }
 
     private X509Certificate2 ReadCertificate(string path)

@@ -44,9 +44,6 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
     private static readonly TimeSpan s_promotionPollInterval = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan s_settlePeriod = TimeSpan.FromSeconds(10);
 
-    // The client abandons a connection attempt that takes too long, but does not cancel it. This timeout ends the attempt.
-    private static readonly TimeSpan s_primaryTimeout = TimeSpan.FromSeconds(1);
-
     private readonly ILogger<SentinelFollower> _logger;
     private readonly BackgroundWork _watching;
     private readonly SemaphoreSlim _switchLock = new(1);
@@ -167,7 +164,7 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
     private Task WaitForPrimaryAsync(CancellationToken cancellationToken)
     {
         _watching.Start();
-        return _primaryKnown.Task.WaitAsync(s_primaryTimeout, cancellationToken);
+        return _primaryKnown.Task.WaitAsync(cancellationToken);
     }
 
     private NodeLink ProbeOf(EndPoint node) => new(node, reachedAt: null, _options, s_probeTimeout);
@@ -211,7 +208,19 @@ internal sealed class SentinelFollower : IPrimarySource, IAsyncDisposable
             _logger.LogDebug("Monitoring Sentinel {Sentinel}.", EndPointCollection.ToString(sentinel));
         }
 
-        await RefreshAsync(monitor, stopping).ConfigureAwait(false);
+        if (monitor.Poll.IsCompleted)
+        {
+            monitor.Poll = RefreshAsync(monitor, stopping);
+        }
+
+        try
+        {
+            await monitor.Poll.WaitAsync(s_pollInterval, Route.Clock, stopping).ConfigureAwait(false);
+        }
+        catch (TimeoutException)
+        {
+            // The poll continues. The slow look-up of one name must not let the reports of the other Sentinels become old.
+        }
     }
 
     private async Task RemoveStaleSentinelsAsync()

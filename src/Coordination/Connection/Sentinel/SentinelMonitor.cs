@@ -39,6 +39,9 @@ internal sealed class SentinelMonitor : IAsyncDisposable
 
     public EndPoint Node => Link.Node;
 
+    /// <summary>Gets or sets the latest regular poll of this Sentinel.</summary>
+    public Task Poll { get; set; } = Task.CompletedTask;
+
     /// <summary>Gets the Sentinel's last report; null if the last request failed.</summary>
     public SentinelView? View { get; private set; }
 

@@ -48,6 +48,8 @@ public sealed class RedlockOptions
     /// <summary>Adds the nodes from one or more connection strings, separated by semicolons.</summary>
     internal void AddNodes(string connectionString)
     {
+        // The rest of a password with a semicolon must not become a node.
+        RedisConnectionString.CheckSyntax(connectionString.Replace(';', ','));
         foreach (var part in Split(connectionString))
         {
             Nodes.Add(part);
