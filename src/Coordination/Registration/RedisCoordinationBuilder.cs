@@ -186,7 +186,7 @@ public sealed class RedisCoordinationBuilder
     /// <exception cref="ArgumentException">
     /// The name is invalid or already used by another job, or an option is out of range.
     /// </exception>
-    /// <exception cref="FormatException">The cron expression is invalid.</exception>
+    /// <exception cref="FormatException">The cron expression is invalid, or other tools would read it differently.</exception>
     public RedisCoordinationBuilder AddRecurringJob<TJob>(
         string name,
         string? cron,
@@ -207,8 +207,7 @@ public sealed class RedisCoordinationBuilder
         options.Validate();
         if (cron is not null)
         {
-            // The constructor validates the expression.
-            _ = new CronSchedule(cron, options.TimeZone.Id, name);
+            CronSchedule.Check(cron, options.TimeZone.Id);
         }
 
         Reserve($"job:{name}");

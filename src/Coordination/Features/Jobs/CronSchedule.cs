@@ -28,18 +28,33 @@ internal sealed class CronSchedule
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(cron);
 
-        var fields = cron.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
+        var fields = FieldsOf(cron);
         _isInterval = IsInterval(fields);
         _cron = Parse(cron, fields.Length, jobId);
         if (!TimeZoneInfo.TryFindSystemTimeZoneById(timeZone, out var zone))
         {
-            throw new ArgumentException(
-                $"This system has no time zone '{timeZone}'. Use an id such as Europe/Berlin. "
-                + "Linux needs the package tzdata for it, and on Windows, InvariantGlobalization must be off.",
-                nameof(timeZone));
+            throw new ArgumentException(DescribeUnknownZone(timeZone), nameof(timeZone));
         }
 
         _zone = zone;
+    }
+
+    public static string DescribeUnknownZone(string timeZone)
+        => $"This system has no time zone '{timeZone}'. Use an id such as Europe/Berlin. "
+            + "Linux needs the package tzdata for it, and on Windows, InvariantGlobalization must be off.";
+
+    /// <summary>Checks a schedule that is declared or set. Unlike a stored one, it must mean the same in other tools.</summary>
+    /// <exception cref="ArgumentException">The expression is empty, or the time zone is unknown.</exception>
+    /// <exception cref="FormatException">The expression is invalid or ambiguous.</exception>
+    public static void Check(string cron, string timeZone)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(cron);
+        if (FindAmbiguity(FieldsOf(cron)) is { } ambiguity)
+        {
+            throw new FormatException($"The cron expression '{cron}' {ambiguity}");
+        }
+
+        _ = new CronSchedule(cron, timeZone, jobId: "");
     }
 
     public DateTimeOffset InZone(DateTimeOffset time) => TimeZoneInfo.ConvertTime(time, _zone);
@@ -83,6 +98,36 @@ internal sealed class CronSchedule
         }
 
         return latest;
+    }
+
+    private static string[] FieldsOf(string cron) => cron.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
+
+    private static string? FindAmbiguity(string[] fields)
+    {
+        const string WithoutYear = "Leave out the year, and write weekdays as names: '0 2 * * MON', or '0 0 2 * * MON' with seconds.";
+        if (fields.Length == 7)
+        {
+            return $"has seven fields. {WithoutYear}";
+        }
+
+        if (fields.Length is not (5 or 6))
+        {
+            return null;
+        }
+
+        // In EventBridge, the sixth field is the year. Here, the first one would be the second, so its ? would be an hour or a month.
+        if (fields.AsSpan(..^3).Contains("?") || fields[^2] == "?")
+        {
+            return $"has '?' in a field that is not a day. With six fields, the first is the second. {WithoutYear}";
+        }
+
+        if (fields[^3] is not ("*" or "?") && fields[^1] is not ("*" or "?"))
+        {
+            return "has both a day of the month and a day of the week. Some tools run it when either matches, and others when both do. "
+                + "Use * for one of them, as in '0 2 13 * *', '0 2 * * FRI', or '0 2 * * FRI#1' for the first Friday.";
+        }
+
+        return null;
     }
 
     private static bool IsInterval(string[] fields)

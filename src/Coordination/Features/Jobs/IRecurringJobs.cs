@@ -27,7 +27,7 @@ public interface IRecurringJobs
     /// <exception cref="ArgumentException">
     /// The name or the time zone is unknown, or the argument is empty or too long.
     /// </exception>
-    /// <exception cref="FormatException">The cron expression is invalid.</exception>
+    /// <exception cref="FormatException">The cron expression is invalid, or other tools would read it differently.</exception>
     Task SetAsync(
         string name,
         string argument,

@@ -71,8 +71,8 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
     public async Task<bool> CheckOverdueAsync(CancellationToken cancellationToken)
     {
         var ids = await environment.Store.ListOverdueAsync(job, cancellationToken).ConfigureAwait(false);
-        var problem = "These jobs are overdue, keep being interrupted, or have not succeeded since an occurrence was "
-            + $"skipped or given up: {string.Join(", ", ids)}.";
+        var problem = "These jobs are overdue, have an unknown time zone, keep being interrupted, or have not succeeded since an "
+            + $"occurrence was skipped or given up: {string.Join(", ", ids)}.";
         _overdue.Set(ids.Length > 0 ? problem : null);
         return ids.Length > 0;
     }
@@ -112,13 +112,17 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
         }
 
         _nextPage = page.Next;
-        foreach (var due in page.Items.Where(state => state.Open is not null || state.DueAt() <= now))
+        foreach (var due in page.Items.Where(NeedsEvent))
         {
             await environment.Store.ChangeAsync(job, due.Argument, ReplaceIfUnchanged, leases: [], stopping).ConfigureAwait(false);
 
             void ReplaceIfUnchanged(RecurringJobState state, DateTimeOffset _)
                 => state.HasLostEvent = state.EventTag == due.EventTag && state.Open?.StartedAt == due.Open?.StartedAt;
         }
+
+        // An instance that lacks the time zone of a job leaves it without an event, even before it is due.
+        bool NeedsEvent(RecurringJobState state)
+            => state.Open is not null || (state.DueAt() is { } dueAt && (dueAt <= now || state.EventTag is null));
     }
 
     private string? DescribeConflict(string? storedClass)

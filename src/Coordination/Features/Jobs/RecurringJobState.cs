@@ -77,12 +77,16 @@ internal sealed class RecurringJobState
     [JsonIgnore]
     public bool Exists => Cron.Length > 0;
 
+    /// <summary>Gets a value indicating whether this system lacks the job's time zone, for example after a new base image.</summary>
+    /// <remarks>The job then has no due time here. An instance that has the zone gives it a new event.</remarks>
+    private bool LacksTimeZone => Exists && !TimeZoneInfo.TryFindSystemTimeZoneById(TimeZone, out _);
+
     public static string IdOf(string name, string? argument) => argument is null ? name : $"{name}:{argument}";
 
-    public DateTimeOffset? NextRun() => IsPaused || !Exists ? null : Schedule().Next(HandledUntil);
+    public DateTimeOffset? NextRun() => IsPaused || !Exists || LacksTimeZone ? null : Schedule().Next(HandledUntil);
 
     /// <summary>Returns the time of the next occurrence that has not started; null if there is none.</summary>
-    public DateTimeOffset? DueAt() => RequestedAt ?? NextRun();
+    public DateTimeOffset? DueAt() => LacksTimeZone ? null : RequestedAt ?? NextRun();
 
     /// <summary>Returns true if the current event is still the right one after a change.</summary>
     public bool KeepsEvent(DateTimeOffset? formerDueAt) => Open is not null || (EventTag is not null && DueAt() == formerDueAt);
@@ -92,7 +96,8 @@ internal sealed class RecurringJobState
     /// </summary>
     public DateTimeOffset? AlarmAt(RedisJobOptions options)
     {
-        if ((HasDropped && !IsPaused) || Open?.Interruptions >= AlarmingInterruptions)
+        var missesOccurrences = HasDropped || LacksTimeZone;
+        if ((missesOccurrences && !IsPaused) || Open?.Interruptions >= AlarmingInterruptions)
         {
             return DateTimeOffset.UnixEpoch;
         }
@@ -117,6 +122,12 @@ internal sealed class RecurringJobState
         if (cron == Cron && timeZone == TimeZone)
         {
             return;
+        }
+
+        if (LacksTimeZone)
+        {
+            // The missed occurrences can only be calculated in the new zone.
+            TimeZone = timeZone;
         }
 
         if (Exists)
@@ -270,6 +281,12 @@ internal sealed class RecurringJobState
 
     private OpenOccurrence? TakeNext(RedisJobOptions options, DateTimeOffset now)
     {
+        if (LacksTimeZone)
+        {
+            Add(new(now, now, RecurringJobOutcome.Failed, Error: CronSchedule.DescribeUnknownZone(TimeZone)));
+            return null;
+        }
+
         if (RequestedAt is { } requested)
         {
             RequestedAt = null;

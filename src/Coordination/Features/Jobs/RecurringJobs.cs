@@ -25,9 +25,8 @@ internal sealed class RecurringJobs(JobService service, JobStore store) : IRecur
                 nameof(name));
         }
 
-        // The constructor validates the expression and the time zone.
         var zone = (timeZone ?? job.Options.TimeZone).Id;
-        _ = new CronSchedule(cron, zone, name);
+        CronSchedule.Check(cron, zone);
 
         await store.ChangeAsync(job, argument, (state, now) => state.Reschedule(cron, zone, now), leases: [], cancellationToken)
             .ConfigureAwait(false);
