@@ -13,6 +13,7 @@ public sealed class PlainValueTests
     };
 
     private static readonly TestTopic<Node> s_topic = new("nodes", options => options.AcceptsPlainEntries = true, s_json);
+    private static readonly TestTopic<Sale> s_sales = new("sales", options => options.AcceptsPlainEntries = true, s_json);
 
     [Theory]
     [InlineData("day", "7", "is not a value of DayOfWeek")]
@@ -86,6 +87,60 @@ public sealed class PlainValueTests
     }
 
     [Theory]
+    [InlineData("gift-note")]
+    [InlineData("Gift Note")]
+    [InlineData("GIFT_NOTE")]
+    [InlineData(" giftnote\t")]
+    public void Case_and_separators_do_not_matter_in_the_name_of_a_field(string field)
+        => Assert.Equal(new Sale(1, GiftNote: "for Ann"), s_sales.Decode([new("Order-ID", "1"), new(field, "for Ann")]));
+
+    [Theory]
+    [InlineData("2027-01-02T10:00:00Z", true)]
+    [InlineData(" 2027-01-02T10:00:00.000000000Z\n", true)]
+    [InlineData("2027-01-02T11:00:00+01:00", true)]
+    [InlineData("2027-01-02T11:00:00,0+0100", true)]
+    [InlineData("2027-01-02 11:00:00+01", true)]
+    [InlineData("2027-01-02T10:00", true)]
+    [InlineData("02.01.2027 10:00", false)]
+    [InlineData("02/01/2027 10:00", false)]
+    [InlineData("27-01-02 10:00", false)]
+    [InlineData("10:00", false)]
+    [InlineData("1.5", false)]
+    [InlineData("1798884000", false)]
+    [InlineData("2027-13-02T10:00:00Z", false)]
+    public void Time_of_an_event_is_in_ISO_8601_or_comes_from_the_entry_id(string text, bool isIso)
+    {
+        var expected = isIso ? new DateTimeOffset(2027, 1, 2, 10, 0, 0, TimeSpan.Zero) : DateTimeOffset.FromUnixTimeMilliseconds(1000);
+
+        Assert.Equal(expected, StreamFields.OccurredAtOf("1000-0", [new("occurred_at", text)]));
+    }
+
+    [Fact]
+    public void Two_spellings_of_one_field_are_rejected()
+    {
+        var failure = Assert.Throws<StreamDecodeException>(() => s_sales.Decode([new("order_id", "1"), new("order-id", "2")]));
+
+        Assert.Contains("'order-id' of 'sale' repeats the field 'order_id'", failure.Message, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("order_id", "1.5", "of the type Int64, such as 42")]
+    [InlineData("total", "1,5", "of the type Decimal, such as 159.99")]
+    [InlineData("is-gift", "True", "of the type Boolean, such as true or false")]
+    [InlineData("paid at", "02.01.2027", "of the type DateTimeOffset, such as 2027-01-02T10:00:00Z")]
+    [InlineData("delay", "30", "of the type TimeSpan, such as 00:05:00")]
+    [InlineData("day", "Montag", "a name or number of DayOfWeek")]
+    [InlineData("skus", "sofa,chair", "a JSON array")]
+    public void Wrong_value_is_rejected_with_the_type_and_form_of_its_field(string field, string text, string form)
+    {
+        NameValueEntry[] fields = [new(field, text), new("order_id", "1")];
+
+        var failure = Assert.Throws<StreamDecodeException>(() => s_sales.Decode([.. fields.DistinctBy(entry => entry.Name)]));
+
+        Assert.Contains($"the field '{field}' of 'sale' must be {form}", failure.Message, StringComparison.Ordinal);
+    }
+
+    [Theory]
     [InlineData("name")]
     [InlineData("tags")]
     [InlineData("event_json")]
@@ -109,6 +164,16 @@ public sealed class PlainValueTests
     }
 
     private sealed record Cancelled(string EventId);
+
+    private sealed record Sale(
+        [property: JsonRequired] long OrderId,
+        string? GiftNote = null,
+        decimal Total = 0,
+        bool IsGift = false,
+        DateTimeOffset? PaidAt = null,
+        TimeSpan? Delay = null,
+        DayOfWeek? Day = null,
+        string[]? Skus = null);
 
     private sealed record Node(
         string? Name = null,

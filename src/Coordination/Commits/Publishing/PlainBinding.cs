@@ -10,7 +10,7 @@ internal sealed class PlainBinding(string eventType, JsonTypeInfo json)
 {
     private readonly ILookup<string, JsonPropertyInfo> _properties = json.Properties
         .Where(property => !property.IsExtensionData)
-        .ToLookup(property => WithoutUnderscores(property.Name), StringComparer.OrdinalIgnoreCase);
+        .ToLookup(property => WithoutSeparators(property.Name), StringComparer.OrdinalIgnoreCase);
 
     /// <summary>Maps the JSON names of the properties to the matching fields of an entry.</summary>
     /// <param name="fields">The fields of the entry.</param>
@@ -23,7 +23,7 @@ internal sealed class PlainBinding(string eventType, JsonTypeInfo json)
         {
             if (FindProperty(field.Name!) is { } property && !bound.TryAdd(property.Name, field))
             {
-                throw Invalid(field, $"it repeats the field '{bound[property.Name].Name}'");
+                throw new StreamDecodeException($"the field '{field.Name}' of '{eventType}' repeats the field '{bound[property.Name].Name}'");
             }
         }
 
@@ -50,14 +50,50 @@ internal sealed class PlainBinding(string eventType, JsonTypeInfo json)
     public StreamDecodeException Invalid(NameValueEntry field, string reason)
     {
         var kind = StreamFields.IsMetadata(field.Name!) ? "reserved field" : "field";
-        return new StreamDecodeException($"the {kind} '{field.Name}' of '{eventType}' is invalid: {reason}");
+        var form = FormOf(FindProperty(field.Name!)!);
+        return new StreamDecodeException($"the {kind} '{field.Name}' of '{eventType}' must be {form}, but is invalid: {reason}");
     }
 
-    private static string WithoutUnderscores(string name) => name.Replace("_", "", StringComparison.Ordinal);
+    private static string FormOf(JsonPropertyInfo property)
+    {
+        var type = Nullable.GetUnderlyingType(property.PropertyType) ?? property.PropertyType;
+        if (type.IsEnum)
+        {
+            return $"a name or number of {type.Name}";
+        }
+
+        if (property.CustomConverter is not null || property.Options.Converters.Any(converter => converter.CanConvert(type)))
+        {
+            return $"of the type {type.Name}, as its JSON converter writes it";
+        }
+
+        return property.Options.GetTypeInfo(type).Kind switch
+        {
+            JsonTypeInfoKind.Enumerable => "a JSON array",
+            JsonTypeInfoKind.Dictionary => "a JSON object",
+            JsonTypeInfoKind.Object => $"of the type {type.Name}, as a JSON object",
+            _ => $"of the type {type.Name}{ExampleOf(type)}",
+        };
+    }
+
+    private static string ExampleOf(Type type) => Type.GetTypeCode(type) switch
+    {
+        TypeCode.Boolean => ", such as true or false",
+        >= TypeCode.SByte and <= TypeCode.UInt64 => ", such as 42",
+        >= TypeCode.Single and <= TypeCode.Decimal => ", such as 159.99",
+        _ when type == typeof(DateTime) || type == typeof(DateTimeOffset) => ", such as 2027-01-02T10:00:00Z",
+        _ when type == typeof(DateOnly) => ", such as 2027-01-02",
+        _ when type == typeof(TimeSpan) || type == typeof(TimeOnly) => ", such as 00:05:00",
+        _ when type == typeof(Guid) => ", such as 0f8fad5b-d9cb-469f-a165-70867728950e",
+        _ when type == typeof(byte[]) => ", in Base64",
+        _ => "",
+    };
+
+    private static string WithoutSeparators(string name) => string.Concat(name.Trim().Split('_', '-', ' '));
 
     private JsonPropertyInfo? FindProperty(string field)
     {
-        var candidates = _properties[WithoutUnderscores(field)];
+        var candidates = _properties[WithoutSeparators(field)];
         return candidates.FirstOrDefault(property => property.Name == field) ?? candidates.FirstOrDefault();
     }
 
@@ -71,6 +107,7 @@ internal sealed class PlainBinding(string eventType, JsonTypeInfo json)
         }
 
         return new StreamDecodeException(
-            $"'{eventType}' lacks the field '{snakeCase}'. If it is optional, give its parameter a default value, such as '= null'");
+            $"'{eventType}' lacks the field '{snakeCase}', which must be {FormOf(property)}. "
+            + "If it is optional, give its parameter a default value, such as '= null'");
     }
 }

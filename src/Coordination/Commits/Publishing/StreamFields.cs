@@ -5,13 +5,14 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using System.Text.RegularExpressions;
 using System.Text.Unicode;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>The metadata fields that each entry has besides the fields of the event.</summary>
-internal static class StreamFields
+internal static partial class StreamFields
 {
     /// <summary>The id of the event, which stays the same when the event is delivered or appended again.</summary>
     public const string EventId = "event_id";
@@ -241,11 +242,14 @@ internal static class StreamFields
     /// </summary>
     internal static DateTimeOffset OccurredAtOf(string entryId, NameValueEntry[] fields)
     {
-        string? text = Find(fields, RawOccurredAt);
-        var isKnown = DateTimeOffset.TryParse(
-            text, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var at);
-        return isKnown ? at : AppendedAt(entryId);
+        // On its own, TryParse would read 02.01.2027 as 1 February.
+        var text = Find(fields, RawOccurredAt).ToString().Trim();
+        var isKnown = DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var at);
+        return isKnown && IsoTime().IsMatch(text) ? at : AppendedAt(entryId);
     }
+
+    [GeneratedRegex(@"^\d{4}-\d\d-\d\d([Tt ]\d\d:\d\d(:\d\d([.,]\d+)?)?([Zz]|[+-]\d\d(:?\d\d)?)?)?$", RegexOptions.ExplicitCapture)]
+    private static partial Regex IsoTime();
 
     /// <summary>Returns the time that an entry id contains, or 1970 if a client has chosen an id without a valid time.</summary>
     internal static DateTimeOffset AppendedAt(string entryId)
