@@ -1,4 +1,5 @@
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 using AspireRedis.Inventory.Products;
 using AspireRedis.Inventory.Reservations;
 using AspireRedis.Inventory.Sales;
@@ -12,7 +13,7 @@ internal static class Extensions
     {
         builder.Services.AddLiveStreams();
         builder.Services.AddOptions<ReservationOptions>()
-            .BindConfiguration("Reservations")
+            .BindSettings("Reservations")
             .ValidateDataAnnotations()
             .ValidateOnStart();
         builder.Services.AddSingleton<Stock>();

@@ -1,4 +1,5 @@
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 using AspireRedis.WebDefaults;
 using OpenTelemetry.Trace;
 
@@ -9,7 +10,7 @@ internal static class Extensions
     public static void AddApplicationServices(this IHostApplicationBuilder builder)
     {
         builder.Services.AddOptions<MailOptions>()
-            .BindConfiguration("Mail")
+            .BindSettings("Mail")
             .ValidateDataAnnotations()
             .ValidateOnStart();
         builder.Services.AddSingleton<MimeMessageFactory>();

@@ -56,6 +56,6 @@ internal sealed class SmtpOptions
 
     public string Password { get; set; } = "";
 
-    /// <summary>Gets or sets the time limit for sending one email.</summary>
+    /// <summary>Gets or sets the time limit for connecting and signing in. Default 15 s.</summary>
     public TimeSpan Timeout { get; set; } = TimeSpan.FromSeconds(15);
 }

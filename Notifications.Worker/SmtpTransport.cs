@@ -13,21 +13,36 @@ namespace AspireRedis.Notifications;
 /// </summary>
 internal sealed partial class SmtpTransport(IOptions<MailOptions> options) : IMailTransport
 {
+    // A relay may store an email, and scan it for minutes before it answers (RFC 5321, 4.5.3.2.6). Each retry would then send a copy.
+    // Together with connecting and quitting, this time must stay below the HandlerTimeout of 5 min.
+    private static readonly TimeSpan s_sendTimeout = TimeSpan.FromMinutes(4);
+
     private readonly SmtpOptions _options = options.Value.Smtp;
 
     public async Task<bool> SendAsync(MimeMessage mail, CancellationToken cancellationToken)
     {
         using var bounded = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        bounded.CancelAfter(_options.Timeout);
+        var timeout = _options.Timeout;
+        bounded.CancelAfter(timeout);
         try
         {
-            using var client = new SmtpClient();
+            using var client = new SmtpClient
+            {
+                // The authority of a company often publishes no revocations. The chain and the host name are still validated.
+                CheckCertificateRevocation = false,
+
+                // The token limits each wait. By default, the client would give up after 2 min.
+                Timeout = Timeout.Infinite,
+            };
             await client.ConnectAsync(_options.Host, _options.Port, _options.Security, bounded.Token);
             if (_options.UserName.Length > 0)
             {
                 await client.AuthenticateAsync(_options.UserName, _options.Password, bounded.Token);
             }
+            timeout = s_sendTimeout;
+            bounded.CancelAfter(timeout);
             await client.SendAsync(mail, bounded.Token);
+            bounded.CancelAfter(_options.Timeout);
             await QuitAsync(client, bounded.Token);
             return true;
         }
@@ -38,7 +53,7 @@ internal sealed partial class SmtpTransport(IOptions<MailOptions> options) : IMa
         // The server's replies contain email addresses, which must not appear in logs and traces.
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            throw NotSent($"did not accept the email within {_options.Timeout}");
+            throw NotSent($"did not accept the email within {timeout}");
         }
         catch (SmtpCommandException e)
         {
@@ -52,9 +67,12 @@ internal sealed partial class SmtpTransport(IOptions<MailOptions> options) : IMa
         {
             throw NotSent("did not accept Mail:Smtp:UserName and Mail:Smtp:Password");
         }
-        catch (SslHandshakeException)
+        catch (SslHandshakeException e)
         {
-            throw NotSent($"could not negotiate TLS (Mail:Smtp:Security is {_options.Security})");
+            // Unless the certificate was refused, the outer message only lists possible causes.
+            var cause = e.ServerCertificate is null ? e.GetBaseException() : e;
+            var reason = cause.Message.ReplaceLineEndings(" ").TrimEnd('.', ' ');
+            throw NotSent($"could not negotiate TLS (Mail:Smtp:Security is {_options.Security}): {reason}");
         }
         catch (ProtocolException)
         {

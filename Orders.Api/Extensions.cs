@@ -18,7 +18,7 @@ internal static class Extensions
         builder.Services.AddLiveStreams();
         builder.Services.AddPseudonyms();
         builder.Services.AddOptions<OrderOptions>()
-            .BindConfiguration("Orders")
+            .BindSettings("Orders")
             .ValidateDataAnnotations()
             .ValidateOnStart();
         builder.Services.AddServiceClient(InventoryClient.Service).AddServiceKey();

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination;
 
 namespace AspireRedis.ServiceDefaults;
 
@@ -8,6 +9,9 @@ namespace AspireRedis.ServiceDefaults;
 /// </summary>
 internal sealed class Draining(IConfiguration configuration, IHostEnvironment environment, TimeProvider clock) : IHostedLifecycleService
 {
+    private readonly TimeSpan _period =
+        configuration.GetSetting("Drain:For", environment.IsDevelopment() ? TimeSpan.Zero : TimeSpan.FromSeconds(5));
+
     private volatile bool _isStopping;
 
     public bool IsStopping => _isStopping;
@@ -15,8 +19,7 @@ internal sealed class Draining(IConfiguration configuration, IHostEnvironment en
     public async Task StoppingAsync(CancellationToken cancellationToken)
     {
         _isStopping = true;
-        var period = configuration.GetValue("Drain:For", environment.IsDevelopment() ? TimeSpan.Zero : TimeSpan.FromSeconds(5));
-        await Task.Delay(period, clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.Delay(_period, clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;

@@ -1,5 +1,6 @@
 using Aspire.Hosting.Dotnet;
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 using AspireRedis.Hosting;
 using Microsoft.Extensions.Configuration;
 
@@ -29,8 +30,8 @@ internal static class ShopRegionsExtensions
             throw new InvalidOperationException(
                 $"{Key} and Redis:KeepData cannot be combined, because the link between the regions gets new ports at each start.");
         }
-        var latency = builder.Configuration.GetValue<TimeSpan>(LatencyKey);
-        if (latency < TimeSpan.Zero || latency > TimeSpan.FromSeconds(10))
+        var latency = builder.Configuration.GetSetting(LatencyKey, TimeSpan.Zero);
+        if (latency > TimeSpan.FromSeconds(10))
         {
             throw new InvalidOperationException($"{LatencyKey} is {latency}; it must be between 0 and 10 s.");
         }

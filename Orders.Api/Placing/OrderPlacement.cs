@@ -54,7 +54,7 @@ internal sealed class OrderPlacement(InventoryClient inventory, IRedisStore stor
         {
             return RespondWithEarlier(earlier, level);
         }
-        OrderStore.Place(tx, order, new Recipient(email));
+        OrderStore.Place(tx, order, new Recipient(SendableEmailAttribute.ToAscii(email)!));
         return TypedResults.Created($"/orders/{order.OrderId}", Describe(order, level));
     }
 

@@ -15,7 +15,7 @@ public sealed record PlaceOrderRequest(
     [property: StringLength(64, ErrorMessage = "userId must have 1 to 64 characters.")]
     string UserId,
     [property: Required(ErrorMessage = "email is required.")]
-    [property: RegularExpression(PlaceOrderRequest.EmailPattern, ErrorMessage = "email must be an address like anna@example.org.")]
+    [property: SendableEmail]
     [property: StringLength(254, ErrorMessage = "email must have at most 254 characters.")]
     string Email,
     [property: Required(ErrorMessage = "lines is required.")]
@@ -24,11 +24,6 @@ public sealed record PlaceOrderRequest(
     IReadOnlyList<ReservationLine> Lines)
 {
     internal const int MaxLines = 20;
-
-    // Matches up to 64 characters without spaces, followed by @ and a host name whose last part is not a number. EmailAddressAttribute
-    // accepts almost any text with an @, so the customer might never receive the email.
-    private const string EmailPattern = @"(?=[^@]{1,64}@)[\w!#$%&'*+/=?^`{|}~-]+(\.[\w!#$%&'*+/=?^`{|}~-]+)*"
-        + @"@([A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?\.)*(?![0-9]+$)[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?";
 
     /// <summary>Parses the body once, for both the limiter and the endpoint. Returns null if there is none.</summary>
     /// <exception cref="BadHttpRequestException">The body is not valid JSON.</exception>

@@ -1,4 +1,5 @@
 using System.Net;
+using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Timeouts;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
@@ -10,8 +11,8 @@ internal static class RequestLimits
 {
     public static void AddRequestLimits(this IHostApplicationBuilder builder)
     {
-        var timeout = builder.Configuration.GetValue("Requests:Timeout", TimeSpan.FromSeconds(60));
-        var connections = builder.Configuration.GetValue("Requests:MaxConnections", 10_000);
+        var timeout = builder.Configuration.GetSetting("Requests:Timeout", TimeSpan.FromSeconds(60));
+        var connections = builder.Configuration.GetSetting("Requests:MaxConnections", 10_000);
         var isBehindProxy = builder.Configuration.GetValue<bool>("ForwardedHeaders_Enabled");
         builder.Services.AddRequestTimeouts(options => options.DefaultPolicy = new RequestTimeoutPolicy { Timeout = timeout });
         builder.Services.Configure<KestrelServerOptions>(options =>

@@ -85,7 +85,7 @@ public sealed partial class ConfigurationSchemaTests
 
         if (type == typeof(TimeSpan))
         {
-            return new JsonObject { ["type"] = "string", ["pattern"] = @"^-?(\d+\.)?\d{1,2}:\d{2}(:\d{2}(\.\d{1,7})?)?$" };
+            return new JsonObject { ["type"] = "string", ["pattern"] = @"^(\d+\.)?([01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{1,7})?$" };
         }
 
         var name = Type.GetTypeCode(type) switch

@@ -52,7 +52,7 @@ public sealed partial class SnapshotTests
     [GeneratedRegex("""const string \w*(MeterName|SourceName|Name) = "(?<name>AspireRedis[^"]*)""")]
     private static partial Regex Source();
 
-    [GeneratedRegex("""([cC]onfiguration\[|GetSection\(|BindConfiguration\(|GetValue<[^>]+>\(|GetEnvironmentVariable\()\$?"(?<name>[^"]+)""")]
+    [GeneratedRegex("""([cC]onfiguration\[|GetSection\(|Bind(Configuration|Settings)\(|Settings\.Bind\([\w.]+, |GetSetting\(|GetValue<[^>]+>\(|GetEnvironmentVariable\()\$?"(?<name>[^"]+)""")]
     private static partial Regex Setting();
 
     [GeneratedRegex("""const string (Setting|Section|\w*Variable|Key|(Topology|Mode|Tls|Fsync|Latency)Key) = "(?<name>[A-Z][^"]+)""")]

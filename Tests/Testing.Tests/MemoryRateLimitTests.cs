@@ -61,6 +61,20 @@ public sealed class MemoryRateLimitTests : TestHosts
         Assert.Equal(2, await TakeAllAsync(limiter));
     }
 
+    [Fact]
+    public async Task Reset_frees_only_its_own_partition()
+    {
+        var limit = new FixedWindowLimit { Policy = "calls", PermitLimit = Limit, Window = s_period };
+        await using var limiter = await CreateAsync(limit);
+        await TakeAllAsync(limiter);
+
+        await Get<IRateLimiters>().ResetAsync(limit, "bob");
+        Assert.Equal(0, await TakeAllAsync(limiter));
+
+        Assert.True(await Get<IRateLimiters>().ResetAsync(limit, "ann"));
+        Assert.Equal(Limit, await TakeAllAsync(limiter));
+    }
+
     protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
 
     private static async Task<int> TakeAllAsync(RateLimiter limiter)

@@ -122,6 +122,7 @@ services:
       Mail__PickupFolder: /mail
       Mail__Smtp__Host: ${SMTP_HOST?Set SMTP_HOST in the file .env, or leave it empty to write mails to the folder mail}
       Mail__Smtp__Port: ${SMTP_PORT:-587}
+      Mail__Smtp__Security: ${SMTP_SECURITY:-StartTls}
       Mail__Smtp__UserName: ${SMTP_USER:-}
     networks: [redis, web]
     volumes: [./secrets/notifications-worker:/run/secrets:ro, ./mail:/mail]

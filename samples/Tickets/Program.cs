@@ -6,7 +6,7 @@ var builder = WebApplication.CreateBuilder(args);
 builder.Services.AddSingleton<PaymentGateway>();
 builder.Services.AddSingleton<TicketPrinter>();
 
-var holdPeriod = builder.Configuration.GetValue("HoldPeriod", TimeSpan.FromMinutes(10));
+var holdPeriod = builder.Configuration.GetSetting("HoldPeriod", TimeSpan.FromMinutes(10));
 #region saga
 builder.AddRedisCoordination().AddSaga<Booking>(booking => booking
     .Step<HoldSeats>("seats")

@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Options;
 
@@ -7,12 +8,25 @@ namespace AspireRedis.AspNetCore;
 /// <summary>
 /// Binds the options of a consumer group to the section <c>Consumer</c>, and then to <c>Consumer:GROUP</c>.
 /// </summary>
-internal sealed class ConsumerSettings(IConfiguration configuration) : IPostConfigureOptions<ConsumerGroupOptions>
+internal sealed class ConsumerSettings(
+    IConfiguration configuration,
+    IEnumerable<DeploymentId> deployments,
+    IOptionsMonitor<RedisCoordinationOptions> declarations) : IPostConfigureOptions<ConsumerGroupOptions>
 {
+    public const string Section = "Consumer";
+
+    /// <summary>Returns the names of the options of all groups that have handlers.</summary>
+    public IEnumerable<string> ListGroups()
+        => deployments.SelectMany(id => declarations.Get(id.Name).Handlers.Select(handler => id.OptionsNameOf(handler.Group)));
+
+    public IEnumerable<string> PathsOf(string group)
+        => KnownSettings.SectionsOf(group, ListGroups()).Select(name => $"{Section}:{name}");
+
     public void PostConfigure(string? name, ConsumerGroupOptions options)
     {
-        var section = configuration.GetSection("Consumer");
-        section.Bind(options);
-        section.GetSection(name ?? "").Bind(options);
+        foreach (var path in PathsOf(name ?? "").Prepend(Section))
+        {
+            KnownSettings.Bind(configuration, path, options);
+        }
     }
 }

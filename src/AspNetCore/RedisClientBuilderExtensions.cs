@@ -4,7 +4,6 @@ using AspireRedis.AspNetCore.Operations;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Common;
 using Microsoft.AspNetCore.Hosting;
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
@@ -52,8 +51,8 @@ public static class RedisClientBuilderExtensions
     /// The configuration overrides options that are set in code: the section <c>Redis</c> for
     /// <see cref="RedisCoordinationOptions"/>, and <c>Consumer</c> and <c>Consumer:GROUP</c> for
     /// <see cref="ConsumerGroupOptions"/>. <c>Redis:NAME</c> overrides <c>Redis</c> for the deployment with that connection name.
-    /// The host fails to start if <c>Consumer:GROUP</c>, <c>Consumer:Health</c>, <c>Redis:DurableWriter</c> or <c>Redis:Health</c>
-    /// has an unknown key.
+    /// The host fails to start if a value is invalid, or if <c>Consumer:GROUP</c>, <c>Consumer:Health</c>,
+    /// <c>Redis:DurableWriter</c> or <c>Redis:Health</c> has an unknown key. <see cref="SettingsExtensions"/> describes the values.
     /// </para>
     /// <para>
     /// To use several deployments, call this method once for each. From the second deployment on, the services are
@@ -92,10 +91,7 @@ public static class RedisClientBuilderExtensions
             return builder.Services.AddRedisCoordinationCore(connectionName, configureOptions);
         }
 
-        var section = builder.Configuration.GetSection("Redis");
-        var ownSection = section.GetSection(connectionName);
-        builder.Services.PostConfigure<RedisCoordinationOptions>(connectionName, section.Bind);
-        builder.Services.PostConfigure<RedisCoordinationOptions>(connectionName, ownSection.Bind);
+        builder.Services.PostConfigure<RedisCoordinationOptions>(connectionName, BindDeployment);
         var redis = builder.Services.AddRedisCoordinationCore(connectionName, configureOptions);
         if (names.Count == 0)
         {
@@ -119,8 +115,7 @@ public static class RedisClientBuilderExtensions
         BindOptions(builder.Services, id);
 
         var settings = new RedisCoordinationSettings();
-        section.Bind(settings);
-        ownSection.Bind(settings);
+        BindDeployment(settings);
         configureSettings?.Invoke(settings);
         AddTelemetry(builder.Services, settings);
         if (!settings.DisableHealthChecks)
@@ -129,6 +124,12 @@ public static class RedisClientBuilderExtensions
         }
 
         return redis;
+
+        void BindDeployment(object options)
+        {
+            KnownSettings.Bind(builder.Configuration, "Redis", options);
+            KnownSettings.Bind(builder.Configuration, $"Redis:{connectionName}", options);
+        }
     }
 
     private static HealthProbe CreateHealthProbe(IServiceProvider provider)
@@ -141,15 +142,20 @@ public static class RedisClientBuilderExtensions
     {
         services.TryAddEnumerable(
             ServiceDescriptor.Singleton<IPostConfigureOptions<ConsumerGroupOptions>, ConsumerSettings>());
-        services.AddOptions<ConsumerHealthOptions>().BindConfiguration("Consumer:Health");
+        services.AddOptions<ConsumerHealthOptions>()
+            .BindSettings("Consumer:Health")
+            .Validate(limits => limits is { MaxLag: >= 0, MaxDeadLetters: null or >= 0 },
+                "Consumer:Health:MaxLag and Consumer:Health:MaxDeadLetters must not be negative.")
+            .ValidateOnStart();
         services.AddOptions<DurableWriterOptions>(id.OptionsName)
-            .BindConfiguration("Redis:DurableWriter")
-            .BindConfiguration($"Redis:{id.Name}:DurableWriter");
+            .BindSettings("Redis:DurableWriter")
+            .BindSettings($"Redis:{id.Name}:DurableWriter");
         services.AddOptions<ServerHealthOptions>(id.OptionsName)
-            .BindConfiguration("Redis:Health")
-            .BindConfiguration($"Redis:{id.Name}:Health");
+            .BindSettings("Redis:Health")
+            .BindSettings($"Redis:{id.Name}:Health");
 
         services.AddSingleton(id);
+        services.TryAddSingleton<ConsumerSettings>();
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IValidateOptions<RedisCoordinationSettings>, SettingsCheck>());
         services.AddOptions<RedisCoordinationSettings>().ValidateOnStart();
     }

@@ -5,15 +5,21 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.AspNetCore;
 
-/// <summary>Stops the start of the host if a section that only this library reads has an unknown key.</summary>
-/// <remarks>The sections <c>Redis</c> and <c>Consumer</c> themselves are not checked, because an application may use them too.</remarks>
+/// <summary>Stops the start of the host if a value is invalid, or a section that only this library reads has an unknown key.</summary>
+/// <remarks>The sections <c>Redis</c> and <c>Consumer</c> may have unknown keys, because an application may use them too.</remarks>
 internal sealed class SettingsCheck(
     IConfiguration configuration,
     IEnumerable<DeploymentId> deployments,
-    IOptionsMonitor<RedisCoordinationOptions> declarations) : IValidateOptions<RedisCoordinationSettings>
+    ConsumerSettings consumers) : IValidateOptions<RedisCoordinationSettings>
 {
     public ValidateOptionsResult Validate(string? name, RedisCoordinationSettings options)
     {
+        // Some options are first read long after the start, for example by a health check.
+        foreach (var (path, type) in ListSections().Append((ConsumerSettings.Section, typeof(ConsumerGroupOptions))))
+        {
+            KnownSettings.Bind(configuration, path, Activator.CreateInstance(type)!);
+        }
+
         // One section can have two purposes, for example if a group is named 'health'.
         var sections = ListSections().ToLookup(section => section.Path, section => section.Options, StringComparer.OrdinalIgnoreCase);
         var paths = sections.Select(section => section.Key).ToList();
@@ -32,10 +38,11 @@ internal sealed class SettingsCheck(
         {
             yield return ($"Redis:{id.Name}:DurableWriter", typeof(DurableWriterOptions));
             yield return ($"Redis:{id.Name}:Health", typeof(ServerHealthOptions));
-            foreach (var handler in declarations.Get(id.Name).Handlers)
-            {
-                yield return ($"Consumer:{id.OptionsNameOf(handler.Group)}", typeof(ConsumerGroupOptions));
-            }
+        }
+
+        foreach (var path in consumers.ListGroups().Distinct().SelectMany(consumers.PathsOf))
+        {
+            yield return (path, typeof(ConsumerGroupOptions));
         }
     }
 }

@@ -16,6 +16,8 @@ public static class RegionConfiguration
     /// <summary>The name of the configuration section: <c>Regions</c>. An AppHost with regions provides these settings.</summary>
     private const string Section = "Regions";
 
+    private const string Link = "Link";
+
     /// <summary>
     /// Binds the options to the section <c>Regions</c>. The names of the settings are the property names, and the regions are in
     /// <c>Regions:Regions:0</c> and <c>Regions:Regions:1</c>. <see cref="RegionDefinition.Links"/> is a single value, because its keys
@@ -23,29 +25,16 @@ public static class RegionConfiguration
     /// </summary>
     /// <param name="options">The options to set.</param>
     /// <param name="configuration">The configuration of the host.</param>
-    /// <exception cref="FormatException">A link is invalid. The message contains it.</exception>
+    /// <exception cref="InvalidOperationException">A key is unknown, or a value has the wrong form.</exception>
     internal static void Bind(this RegionOptions options, IConfiguration configuration)
     {
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(configuration);
-        var section = configuration.GetSection(Section);
-        section.Bind(options);
-        var regionSections = section.GetSection(nameof(RegionOptions.Regions)).GetChildren();
-        foreach (var (region, settings) in options.Regions.Zip(regionSections))
+        ThrowIfKeyIsUnknown(configuration);
+        KnownSettings.Bind(configuration, Section, options);
+        foreach (var settings in configuration.GetSection(Section).GetSection(nameof(RegionOptions.Regions)).GetChildren())
         {
-            region.Parsed = connection => RedisConnectionString.FollowCredentials(
-                configuration,
-                () => settings[nameof(RegionDefinition.ConnectionString)],
-                connection);
-            foreach (var entry in RegionDefinition.SplitList(settings["Link"] ?? ""))
-            {
-                if (entry.Split('=') is not [var node, { Length: > 0 } link])
-                {
-                    throw new FormatException($"The link '{entry}' of region '{region.Name}' is not NODE=LINK.");
-                }
-
-                region.Links[node] = link;
-            }
+            options.Regions.Add(ReadRegion(configuration, settings));
         }
     }
 
@@ -57,10 +46,14 @@ public static class RegionConfiguration
     /// <typeparam name="TBuilder">The type of the host builder.</typeparam>
     /// <param name="builder">The host builder.</param>
     /// <returns>The same builder.</returns>
+    /// <exception cref="InvalidOperationException">The section <c>Regions</c> has an unknown key.</exception>
     public static TBuilder AddRedisRegion<TBuilder>(this TBuilder builder)
         where TBuilder : IHostApplicationBuilder
     {
         ArgumentNullException.ThrowIfNull(builder);
+
+        // With a misspelled Name, the service would otherwise write without asking which region is active.
+        ThrowIfKeyIsUnknown(builder.Configuration);
         if (builder.Configuration.HasRegion())
         {
             AddMonitor(builder);
@@ -98,6 +91,33 @@ public static class RegionConfiguration
             .AddHealthChecks()
             .AddCheck<RegionAgentHealthCheck>("region-agent", HealthStatus.Degraded, ["ready"]);
         return builder;
+    }
+
+    private static void ThrowIfKeyIsUnknown(IConfiguration configuration)
+        => KnownSettings.ThrowIfUnknown(configuration.GetSection(Section), typeof(RegionOptions), nameof(RegionOptions.Regions));
+
+    private static RegionDefinition ReadRegion(IConfiguration configuration, IConfigurationSection settings)
+    {
+        var region = new RegionDefinition();
+        KnownSettings.ThrowIfUnknown(settings, typeof(RegionDefinition), Link);
+        KnownSettings.Bind(configuration, settings.Path, region);
+        region.Parsed = connection => RedisConnectionString.FollowCredentials(
+            configuration,
+            () => settings[nameof(RegionDefinition.ConnectionString)],
+            connection);
+
+        var links = (string)SettingValue.Read(configuration, settings.GetSection(Link), typeof(string), defaultValue: "")!;
+        foreach (var entry in RegionDefinition.SplitList(links))
+        {
+            if (entry.Split('=', StringSplitOptions.TrimEntries) is not [var node, { Length: > 0 } link])
+            {
+                throw new InvalidOperationException($"The link '{entry}' of region '{region.Name}' is not NODE=LINK.");
+            }
+
+            region.Links[node] = link;
+        }
+
+        return region;
     }
 
     private static bool HasRegion(this IConfiguration configuration)

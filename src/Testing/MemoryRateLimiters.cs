@@ -13,12 +13,16 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters
 
     public RateLimiter Create(RedisRateLimit limit, string partition)
     {
-        ArgumentNullException.ThrowIfNull(limit);
-        ArgumentNullException.ThrowIfNull(partition);
-        limit.Validate();
-
-        var key = RedisRateLimiters.KeyOf(limit.Policy, partition, limit.Service);
+        var key = RedisRateLimiters.KeyOf(limit, partition);
         return new Limiter(state, new LimitPartition(limit with { LocalShare = 1 }, key, () => s_available, s_unused, state.Clock));
+    }
+
+    public Task<bool> ResetAsync(TimedRateLimit limit, string partition, CancellationToken cancellationToken = default)
+    {
+        var key = RedisRateLimiters.KeyOf(limit, partition);
+        cancellationToken.ThrowIfCancellationRequested();
+        state.UsedPermits.TryRemove((key, limit.GetType()), out _);
+        return Task.FromResult(true);
     }
 
     private sealed class Limiter(MemoryState state, LimitPartition partition) : RedisRateLimiter(partition)

@@ -2,7 +2,7 @@ using System.Security.Claims;
 
 namespace AspireRedis.WebDefaults;
 
-/// <summary>Defines values for the claim <c>scope</c>. API keys also have one of these values.</summary>
+/// <summary>Defines values for the claim <c>scope</c>, which Entra ID and Okta name <c>scp</c>. API keys have them too.</summary>
 internal static class Permissions
 {
     public const string Operator = "shop.operator";
@@ -13,5 +13,5 @@ internal static class Permissions
     public static readonly string[] All = [Operator, Viewer, Metrics, Service];
 
     public static bool Has(this ClaimsPrincipal user, string permission)
-        => user.FindAll("scope").Any(claim => claim.Value.Split(' ').Contains(permission));
+        => user.FindAll(claim => claim.Type is "scope" or "scp").Any(claim => claim.Value.Split(' ').Contains(permission));
 }

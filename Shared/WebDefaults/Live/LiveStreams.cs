@@ -1,6 +1,7 @@
 using System.ComponentModel.DataAnnotations;
 using System.Net.ServerSentEvents;
 using System.Runtime.CompilerServices;
+using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Http.HttpResults;
 using Microsoft.Extensions.Options;
 
@@ -116,7 +117,7 @@ public static class LiveStreamsExtensions
     /// <summary>Adds <see cref="LiveStreams"/> and its options.</summary>
     public static void AddLiveStreams(this IServiceCollection services)
     {
-        services.AddOptions<LiveOptions>().BindConfiguration("Live").ValidateDataAnnotations().ValidateOnStart();
+        services.AddOptions<LiveOptions>().BindSettings("Live").ValidateDataAnnotations().ValidateOnStart();
         services.AddSingleton<LiveStreams>();
     }
 }

@@ -1,6 +1,6 @@
-using AspireRedis.AspNetCore;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Common;
 using AspireRedis.Regions;
 using Microsoft.Extensions.Configuration;
 
@@ -21,13 +21,14 @@ internal sealed class ConfigurationTarget : IFuzzTarget
             () =>
             {
                 var options = new ConsumerGroupOptions { Group = "payments" };
-                new ConsumerSettings(configuration).PostConfigure(options.Group, options);
+                KnownSettings.Bind(configuration, "Consumer", options);
+                KnownSettings.Bind(configuration, "Consumer:payments", options);
                 options.Validate();
             },
             () =>
             {
                 var options = new RedisCoordinationOptions();
-                configuration.GetSection("Redis").Bind(options);
+                KnownSettings.Bind(configuration, "Redis", options);
                 options.Complete();
             },
             () =>

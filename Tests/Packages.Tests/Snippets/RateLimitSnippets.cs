@@ -33,10 +33,14 @@ internal static class RateLimitSnippets
     public static void LimitEachCustomer(WebApplicationBuilder builder)
     {
         #region each-customer
-        var limit = new FixedWindowLimit { Policy = "rentals", PermitLimit = 5, Window = TimeSpan.FromMinutes(1) };
         builder.Services.AddOptions<RateLimiterOptions>().Configure<IRateLimiters>((options, limiters) =>
             options.AddPolicy("rentals", http =>
-                RateLimitPartition.Get($"{http.GetRouteValue("customer")}", customer => limiters.Create(limit, customer))));
+            {
+                var permits = http.User.HasClaim("plan", "pro") ? 100 : 5;
+                var limit = new FixedWindowLimit { Policy = "rentals", PermitLimit = permits, Window = TimeSpan.FromMinutes(1) };
+                var customer = $"{http.GetRouteValue("customer")}";
+                return RateLimitPartition.Get((customer, limit), _ => limiters.Create(limit, customer));
+            }));
         #endregion
     }
 }

@@ -87,6 +87,19 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     }
 
     [Fact]
+    public async Task Scopes_may_be_in_the_claim_scp_as_a_text_or_as_a_list()
+    {
+        string[] scopes = ["openid", "shop.operator"];
+
+        using var text = await SendAsync("Orders.Api", "GET", "/orders", shop.Issuer.Issue("ann", scp: string.Join(' ', scopes)));
+        using var list = await SendAsync("Orders.Api", "GET", "/orders", shop.Issuer.Issue("ann", scp: scopes));
+        using var other = await SendAsync("Orders.Api", "GET", "/orders", shop.Issuer.Issue("ann", scp: "openid"));
+
+        Assert.Equal(
+            [HttpStatusCode.OK, HttpStatusCode.OK, HttpStatusCode.Forbidden], [text.StatusCode, list.StatusCode, other.StatusCode]);
+    }
+
+    [Fact]
     public async Task Audit_log_contains_no_control_characters()
     {
         var token = shop.Issuer.Issue("eve\e[2K\b\u009b\u202e\u2028!", "shop.operator");

@@ -3,6 +3,7 @@ using System.Net.Http.Json;
 using System.Text;
 using System.Text.Json;
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 
 namespace AspireRedis.Shop.Tests.Endpoints;
 
@@ -73,6 +74,10 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
         { """{"userId":"88","email":"a@example.1","lines":[{"sku":"SKU","quantity":1}]}""", 400, "email" },
         { """{"userId":"88","email":"a@192.168.0.1","lines":[{"sku":"SKU","quantity":1}]}""", 400, "email" },
         { """{"userId":"88","email":"a@example.org.","lines":[{"sku":"SKU","quantity":1}]}""", 400, "email" },
+        { """{"userId":"88","email":"jörg@example.org","lines":[{"sku":"SKU","quantity":1}]}""", 400, "email" },
+        { """{"userId":"88","email":"a@mu\u0308ller.example","lines":[{"sku":"SKU","quantity":1}]}""", 400, "email" },
+        { """{"userId":"88","email":"a@müller..example","lines":[{"sku":"SKU","quantity":1}]}""", 400, "email" },
+        { """{"userId":"88","email":"a@-müller.example","lines":[{"sku":"SKU","quantity":1}]}""", 400, "email" },
         { """{"userId":"88","email":"a@example.org","lines":[{"sku":"SKU","quantity":"1"}]}""", 400, "$.lines[0].quantity" },
         { """{"userId":"88","email":"a@example.org","lines":[{"sku":"SKU","quantity":1,"quantity":2}]}""", 400, "$.lines[0].quantity" },
         { """{"userId":"88","email":"a@example.org","userId":"89","lines":[{"sku":"SKU","quantity":1}]}""", 400, "$.userId" },
@@ -161,6 +166,35 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
     // Invalid requests must not change the product. An accepted order would reduce its stock.
     public async Task DisposeAsync()
         => Assert.Equal(new ProductState(_sku, "Chair", 10, 5), await _shop.Inventory.GetFromJsonAsync<ProductState>($"/products/{_sku}"));
+
+    [Theory]
+    [InlineData("Orders__PaymentTimeout", ShopSystem.OrdersApi)]
+    [InlineData("Live__Heartbeat", ShopSystem.OrdersApi)]
+    [InlineData("Requests__Timeout", ShopSystem.OrdersApi)]
+    [InlineData("Drain__For", ShopSystem.InventoryApi)]
+    [InlineData("Reservations__UnplacedOrderTimeout", ShopSystem.InventoryApi)]
+    [InlineData("Mail__Smtp__Timeout", ShopSystem.NotificationsWorker)]
+    public async Task Number_as_a_duration_stops_the_start_of_a_service(string variable, string service)
+    {
+        var error = await Assert.ThrowsAsync<InvalidOperationException>(
+            () => _shop.StartAnotherAsync(service, KeyValuePair.Create(variable, (string?)"1")));
+
+        var key = variable.Replace("__", ":", StringComparison.Ordinal);
+        Assert.Contains($"'{key}' is '1', but must be [d.]hh:mm:ss", error.Message, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(" Anna@Example.org\t", "Anna@Example.org")]
+    [InlineData("anna@müller.example", "anna@xn--mller-kva.example")]
+    [InlineData("anna@MÜLLER.example", "anna@xn--mller-kva.example")]
+    [InlineData("anna@пример.рф", "anna@xn--e1afmkfd.xn--p1ai")]
+    public async Task Address_is_stored_in_its_ASCII_form(string typed, string stored)
+    {
+        var answer = await _shop.PlaceOrderAsync(OrderRequest.For(await _shop.NewProductAsync(stock: 1), email: typed));
+
+        var recipient = await _shop.OrdersInstance.Get<IRedisStore>().GetAsync<Recipient>(answer.OrderId);
+        Assert.Equal(stored, recipient!.Email);
+    }
 
     [Theory]
     [InlineData("memory")]

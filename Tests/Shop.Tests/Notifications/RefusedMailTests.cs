@@ -6,7 +6,7 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Shop.Tests.Notifications;
 
-/// <summary>Tests Notifications.Worker with a mail server that rejects every recipient.</summary>
+/// <summary>Tests Notifications.Worker with a mail server that rejects recipients, is slow, or lacks TLS.</summary>
 public sealed class RefusedMailTests : IAsyncLifetime
 {
     private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
@@ -21,7 +21,7 @@ public sealed class RefusedMailTests : IAsyncLifetime
     [Fact]
     public async Task Email_to_an_unknown_mailbox_is_not_retried()
     {
-        await using var smtp = new RefusingSmtpServer("550 5.1.1 No such mailbox");
+        await using var smtp = new ScriptedSmtpServer("550 5.1.1 No such mailbox");
         await using var worker = await StartWorkerAsync(smtp);
 
         var orderId = await RequestAsync(worker, "gone@example.org");
@@ -45,7 +45,7 @@ public sealed class RefusedMailTests : IAsyncLifetime
     [InlineData("550 relay not permitted")]
     public async Task Email_is_retried_after_a_rejection_that_is_unrelated_to_the_recipient(string reply)
     {
-        await using var smtp = new RefusingSmtpServer(reply);
+        await using var smtp = new ScriptedSmtpServer(reply);
         await using var worker = await StartWorkerAsync(smtp);
 
         var address = $"{Guid.NewGuid():N}@example.org";
@@ -60,7 +60,7 @@ public sealed class RefusedMailTests : IAsyncLifetime
     [Fact]
     public async Task Lost_connection_does_not_put_the_last_reply_into_the_log()
     {
-        await using var smtp = new RefusingSmtpServer("250 2.1.5 <secret@example.org>... Recipient ok");
+        await using var smtp = new ScriptedSmtpServer("250 2.1.5 <secret@example.org>... Recipient ok");
         await using var worker = await StartWorkerAsync(smtp);
 
         await RequestAsync(worker, "secret@example.org");
@@ -68,6 +68,31 @@ public sealed class RefusedMailTests : IAsyncLifetime
         await _redis.WaitUntilIdleAsync();
         Assert.Contains("closed the connection", worker.Running.Output, StringComparison.Ordinal);
         Assert.DoesNotContain("secret@", worker.Running.Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Relay_that_confirms_after_the_timeout_for_connecting_gets_one_copy()
+    {
+        await using var smtp = new ScriptedSmtpServer("250 fine") { ScanTime = TimeSpan.FromSeconds(3) };
+        await using var worker = await StartWorkerAsync(smtp, KeyValuePair.Create("Mail__Smtp__Timeout", (string?)"00:00:02"));
+
+        var orderId = await RequestAsync(worker, "anna@example.org");
+
+        await _redis.AdvanceAsync(TimeSpan.FromSeconds(3));
+        Assert.Single(smtp.Mails);
+        Assert.NotNull((await worker.Get<IRedisStore>().GetAsync<Recipient>(orderId))!.MailedAt);
+    }
+
+    [Fact]
+    public async Task Log_has_the_reason_when_the_port_has_no_TLS()
+    {
+        await using var smtp = new ScriptedSmtpServer("250 fine");
+        await using var worker = await StartWorkerAsync(smtp, KeyValuePair.Create("Mail__Smtp__Security", (string?)"SslOnConnect"));
+
+        await RequestAsync(worker, "anna@example.org");
+
+        await _redis.WaitUntilIdleAsync();
+        Assert.Matches(@"could not negotiate TLS \(Mail:Smtp:Security is SslOnConnect\): .*frame", worker.Running.Output);
     }
 
     /// <summary>Requests an email about a new order, and returns the order ID.</summary>
@@ -82,6 +107,6 @@ public sealed class RefusedMailTests : IAsyncLifetime
         return orderId;
     }
 
-    private Task<ServiceInstance> StartWorkerAsync(RefusingSmtpServer smtp) => _shop.StartAnotherAsync(ShopSystem.NotificationsWorker,
-        [new("Mail__Smtp__Host", "127.0.0.1"), new("Mail__Smtp__Port", $"{smtp.Port}"), new("Mail__Smtp__Security", "None")]);
+    private Task<ServiceInstance> StartWorkerAsync(ScriptedSmtpServer smtp, params KeyValuePair<string, string?>[] settings)
+        => _shop.StartAnotherAsync(ShopSystem.NotificationsWorker, [.. smtp.Settings, .. settings]);
 }

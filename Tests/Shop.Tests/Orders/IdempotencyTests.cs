@@ -130,6 +130,22 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     }
 
     [Fact]
+    public async Task Idempotency_key_may_contain_a_comma_only_inside_its_quotes()
+    {
+        var sku = await _shop.NewProductAsync(stock: 5);
+        var key = Guid.NewGuid();
+
+        var first = await _shop.PlaceOrderAsync(OrderRequest.For(sku), $"\"{key}, a\"");
+        var repeated = await _shop.PlaceOrderAsync(OrderRequest.For(sku), $"\"{key}, a\"");
+        var other = await _shop.PlaceOrderAsync(OrderRequest.For(sku), $"\"{key}, b\"");
+        using var joined = await _shop.PostOrderAsync(OrderRequest.For(sku), $"\"{key}\", \"a\"");
+
+        Assert.Equal(first.OrderId, repeated.OrderId);
+        Assert.NotEqual(first.OrderId, other.OrderId);
+        await joined.AssertProblemAsync(HttpStatusCode.BadRequest, InvalidKey);
+    }
+
+    [Fact]
     public async Task Idempotency_key_reused_for_a_different_order_is_rejected()
     {
         var sku = await _shop.NewProductAsync(stock: 5);

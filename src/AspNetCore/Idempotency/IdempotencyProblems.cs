@@ -9,8 +9,8 @@ internal static class IdempotencyProblems
         StatusCodes.Status400BadRequest,
         kind: "invalid",
         title: "Invalid idempotency key",
-        detail: $"Send one header Idempotency-Key with 1 to {IdempotentRequest.MaxKeyLength} characters and no comma, "
-            + "for example a UUID.");
+        detail: $"Send one header Idempotency-Key with 1 to {IdempotentRequest.MaxKeyLength} characters, for example a UUID. "
+            + "A key with a comma needs quotes.");
 
     public static IResult GuessableKey => Create(
         StatusCodes.Status400BadRequest,

@@ -106,9 +106,12 @@ internal sealed class IdempotentRequest(
             return await AttemptAsync(context, endpoint, partition, options).ConfigureAwait(false);
         }
 
-        // The draft puts the key in quotes, but many clients do not. A comma may be a proxy's way to join two headers.
-        var key = keys.ToString().Trim('"');
-        if (key.Length is 0 or > MaxKeyLength || key.Contains(',', StringComparison.Ordinal))
+        // The draft puts the key in quotes, but many clients do not. A comma outside them may be a proxy's way to join two headers.
+        var header = keys.ToString();
+        var key = header.Trim('"');
+        var isOneString = keys.Count == 1 && header is ['"', .., '"'] && !key.Contains('"', StringComparison.Ordinal);
+        var mayBeJoined = !isOneString && key.Contains(',', StringComparison.Ordinal);
+        if (key.Length is 0 or > MaxKeyLength || mayBeJoined)
         {
             return IdempotencyProblems.InvalidKey;
         }

@@ -1,18 +1,11 @@
-using System.Net;
-using System.Net.Sockets;
-using System.Security.Claims;
-using System.Threading.RateLimiting;
 using AspireRedis.AspNetCore.RateLimiting;
 using AspireRedis.Coordination.Common;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.RateLimiting;
-using Microsoft.AspNetCore.Routing;
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Coordination;
 
@@ -29,7 +22,11 @@ public static class RateLimitPolicyExtensions
     /// The application also needs <c>AddRedisCoordination</c>, and <c>UseRateLimiter</c> after
     /// <c>UseAuthentication</c>. The application fails to start if a section lacks a required setting, or if an
     /// endpoint requires a policy that does not exist. To disable all limits, set <c>RateLimits:Enabled</c> to false.
-    /// <para>This method also keeps a limiter of .NET in <c>GlobalLimiter</c> from counting a request twice.</para>
+    /// A changed limit applies when the configuration is reloaded. If it is invalid, an error is logged, and the old limit stays.
+    /// <para>
+    /// With this method, a named policy that you add in code also answers with status 429 and <c>Retry-After</c>. A limiter of
+    /// .NET in <c>GlobalLimiter</c> does not count a request twice.
+    /// </para>
     /// </remarks>
     /// <typeparam name="TBuilder">The type of the host builder.</typeparam>
     /// <param name="builder">The host builder.</param>
@@ -45,19 +42,24 @@ public static class RateLimitPolicyExtensions
         where TBuilder : IHostApplicationBuilder
     {
         ArgumentNullException.ThrowIfNull(builder);
-        var section = builder.Configuration.GetSection("RateLimits");
-        var isEnabled = section.GetValue("Enabled", true);
-        hashAddress ??= (_, address) => address;
-
-        builder.Services.AddRateLimiter(options => options.OnRejected = WriteRejectionAsync);
-        foreach (var policy in section.GetChildren())
+        foreach (var section in ConfiguredLimits.ListSections(builder.Configuration))
         {
-            if (policy.GetChildren().Any())
-            {
-                AddPolicy(builder, policy, isEnabled, context => CallerOf(context, hashAddress));
-            }
+            KnownSettings.ThrowIfUnknown(section, typeof(TokenBucketLimit));
         }
 
+        hashAddress ??= (_, address) => address;
+        builder.Services.AddRateLimiter(options =>
+        {
+            options.OnRejected = WriteRejectionAsync;
+
+            // ASP.NET Core skips OnRejected for a policy without a name.
+            options.RejectionStatusCode = StatusCodes.Status429TooManyRequests;
+        });
+        var service = builder.Environment.ApplicationName;
+        builder.Services.AddSingleton(services => ActivatorUtilities.CreateInstance<ConfiguredLimits>(services, service));
+        builder.Services.AddSingleton(services => ActivatorUtilities.CreateInstance<ConfiguredPolicies>(services, hashAddress));
+        builder.Services.AddOptions<RateLimiterOptions>()
+            .Configure<ConfiguredPolicies>((options, policies) => policies.AddSections(options));
         builder.Services.PostConfigure<RateLimiterOptions>(options =>
         {
             if (options.GlobalLimiter is not null)
@@ -73,134 +75,5 @@ public static class RateLimitPolicyExtensions
     {
         var problem = context.Lease.RateLimitProblem();
         return new ValueTask(problem.ExecuteAsync(context.HttpContext));
-    }
-
-    private static void AddPolicy(
-        IHostApplicationBuilder builder,
-        IConfigurationSection section,
-        bool isEnabled,
-        Func<HttpContext, string> callerOf)
-    {
-        if (KnownSettings.FindErrors(section, [typeof(TokenBucketLimit)], otherSections: []).FirstOrDefault() is { } error)
-        {
-            throw new InvalidOperationException(error);
-        }
-
-        var limit = new TokenBucketLimit
-        {
-            Policy = section.Key,
-            Service = builder.Environment.ApplicationName,
-            TokenLimit = 0,
-            TokensPerPeriod = 0,
-        };
-        section.Bind(limit);
-
-        builder.Services.AddOptions<RateLimiterOptions>().Configure<IRateLimiters>((options, limiters) =>
-        {
-            Validate(limit, section.Path, limiters);
-            if (isEnabled)
-            {
-                options.AddPolicy(
-                    section.Key,
-                    context => RateLimitPartition.Get(callerOf(context), caller => limiters.Create(limit, caller)));
-            }
-            else
-            {
-                options.AddPolicy(section.Key, _ => RateLimitPartition.GetNoLimiter(""));
-            }
-        });
-    }
-
-    /// <exception cref="InvalidOperationException">A setting is missing or out of range.</exception>
-    private static void Validate(TokenBucketLimit limit, string section, IRateLimiters limiters)
-    {
-        try
-        {
-            limiters.Create(limit, "").Dispose();
-        }
-        catch (ArgumentException e)
-        {
-            throw new InvalidOperationException(
-                $"The configuration section '{section}' is not a valid rate limit: {e.Message}",
-                e);
-        }
-    }
-
-    private static string CallerOf(HttpContext context, Func<HttpContext, string, string> hashAddress)
-    {
-        // A name is often a display name, which several users can have.
-        var subject = context.User.FindFirst("sub") ?? context.User.FindFirst(ClaimTypes.NameIdentifier);
-        if (subject is not null)
-        {
-            return $"subject {subject.Issuer} {subject.Value}";
-        }
-
-        if (context.User.Identity?.Name is { } user)
-        {
-            return $"user {user}";
-        }
-
-        return hashAddress(context, NetworkOf(context.Connection.RemoteIpAddress));
-    }
-
-    private static string NetworkOf(IPAddress? address)
-    {
-        if (address is not { AddressFamily: AddressFamily.InterNetworkV6, IsIPv4MappedToIPv6: false })
-        {
-            return $"{address?.MapToIPv4()}";
-        }
-
-        // Internet providers assign a whole /64 network to each customer, who could otherwise use many addresses to
-        // avoid the limit.
-        var network = address.GetAddressBytes();
-        network.AsSpan(8).Clear();
-        return $"{new IPAddress(network)}/64";
-    }
-
-    /// <summary>
-    /// Makes the application fail at startup if a policy is missing. Otherwise, ASP.NET Core would respond to each
-    /// request for the endpoint with status 500.
-    /// </summary>
-    private sealed class PolicyCheck(IOptions<RateLimiterOptions> options) : IStartupFilter
-    {
-        public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next)
-        {
-            return app =>
-            {
-                // The endpoints do not exist before this call.
-                next(app);
-
-                var endpoints = app.ApplicationServices.GetService<EndpointDataSource>()?.Endpoints ?? [];
-                foreach (var endpoint in endpoints)
-                {
-                    ThrowIfPolicyIsMissing(endpoint);
-                }
-            };
-        }
-
-        private void ThrowIfPolicyIsMissing(Endpoint endpoint)
-        {
-            var policy = endpoint.Metadata.GetMetadata<EnableRateLimitingAttribute>()?.PolicyName;
-            if (policy is not null && !Exists(policy))
-            {
-                throw new InvalidOperationException(
-                    $"The endpoint '{endpoint.DisplayName}' requires the rate limit '{policy}', "
-                    + $"but the configuration has no section 'RateLimits:{policy}'.");
-            }
-        }
-
-        private bool Exists(string policy)
-        {
-            try
-            {
-                // The options have no public list of policies, but they reject a second policy with the same name.
-                options.Value.AddPolicy(policy, _ => RateLimitPartition.GetNoLimiter(""));
-                return false;
-            }
-            catch (ArgumentException)
-            {
-                return true;
-            }
-        }
     }
 }

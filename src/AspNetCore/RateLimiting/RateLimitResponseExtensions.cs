@@ -68,8 +68,8 @@ public static class RateLimitResponseExtensions
 
     /// <summary>
     /// Returns the response for a rejected request. The status is 429, or 503 if the limit could not be checked because
-    /// Redis is unavailable. If the time is known, the response has a <c>Retry-After</c> header. Use this method in
-    /// <c>RateLimiterOptions.OnRejected</c> or in an endpoint filter.
+    /// Redis is unavailable. Its <c>Retry-After</c> is 1 s if the time is unknown, as for a concurrency limit. Use this
+    /// method in <c>RateLimiterOptions.OnRejected</c> or in an endpoint filter.
     /// </summary>
     /// <param name="lease">The lease that was not acquired.</param>
     public static IResult RateLimitProblem(this RateLimitLease lease)
@@ -82,7 +82,7 @@ public static class RateLimitResponseExtensions
             problem.ProblemDetails.Extensions["violated-policies"] = new[] { status.Policy };
         }
 
-        return new Rejection(problem, RetryAfter(lease));
+        return new Rejection(problem, RetryAfter(lease) ?? 1);
     }
 
     /// <summary>
@@ -126,15 +126,11 @@ public static class RateLimitResponseExtensions
     /// </summary>
     private static long RoundUpToSeconds(TimeSpan time) => Math.Max(1, (long)Math.Ceiling(time.TotalSeconds));
 
-    private sealed class Rejection(ProblemHttpResult problem, long? retryAfter) : IResult
+    private sealed class Rejection(ProblemHttpResult problem, long retryAfter) : IResult
     {
         public Task ExecuteAsync(HttpContext httpContext)
         {
-            if (retryAfter is { } seconds)
-            {
-                httpContext.Response.Headers.RetryAfter = seconds.ToString(CultureInfo.InvariantCulture);
-            }
-
+            httpContext.Response.Headers.RetryAfter = retryAfter.ToString(CultureInfo.InvariantCulture);
             return problem.ExecuteAsync(httpContext);
         }
     }

@@ -33,4 +33,16 @@ public interface IRateLimiters
     /// <exception cref="ArgumentException">An option is out of range. The message names the option.</exception>
     /// <exception cref="ObjectDisposedException">This object is disposed.</exception>
     RateLimiter Create(RedisRateLimit limit, string partition);
+
+    /// <summary>Forgets the permits that a partition has used, for example after a correct password.</summary>
+    /// <remarks>
+    /// Permits that other instances have taken in a block remain, and those instances can repeat a rejection for 100 ms. The count of
+    /// a local limit, which applies while Redis is unavailable, also remains.
+    /// </remarks>
+    /// <param name="limit">The limit.</param>
+    /// <param name="partition">The partition name, as in <see cref="Create"/>.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <returns>true if Redis has confirmed the reset within <see cref="RedisRateLimit.DecisionTimeout"/>; otherwise, false.</returns>
+    /// <inheritdoc cref="Create" path="/exception"/>
+    Task<bool> ResetAsync(TimedRateLimit limit, string partition, CancellationToken cancellationToken = default);
 }

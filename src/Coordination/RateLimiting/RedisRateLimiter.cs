@@ -204,7 +204,7 @@ internal abstract class RedisRateLimiter(LimitPartition partition) : RateLimiter
     }
 
     // In a standby region, the caller needs the exception, because it names the active region.
-    private static bool IsFailureOrCancellation(Exception e)
+    internal static bool IsFailureOrCancellation(Exception e)
         => e is not RegionNotActiveException && (e is OperationCanceledException || e.IsRedisError());
 
     private void Check(int permitCount)

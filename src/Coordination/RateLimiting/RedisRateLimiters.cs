@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text;
 using System.Threading.RateLimiting;
+using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
@@ -13,6 +14,8 @@ internal sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
 {
     private const int MaxPlainPartition = 100;
 
+    private static readonly RedisScript s_reset = RedisScript.Load<RedisRateLimiters>("reset-limit").EvenIfFull;
+
     private readonly RedisDeployment _deployment;
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
@@ -23,6 +26,7 @@ internal sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     private readonly ConcurrentDictionary<RedisScript, ScriptGroup> _groups = new();
     private readonly ConcurrentDictionary<int, LeaseQueue> _queues = new();
     private readonly LocalLimits _locals = new();
+    private readonly RecentResets _resets;
     private volatile bool _disposed;
 
     /// <summary>Initializes the factory. It connects to Redis on first use.</summary>
@@ -39,23 +43,19 @@ internal sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
         _clock = clock ?? TimeProvider.System;
         _logger = logger ?? NullLogger<RedisRateLimiters>.Instance;
         _leaseTelemetry = new LeaseTelemetry("ratelimit", _logger);
+        _resets = new RecentResets(_clock);
     }
 
     /// <inheritdoc/>
     public RateLimiter Create(RedisRateLimit limit, string partition)
     {
-        ArgumentNullException.ThrowIfNull(limit);
-        ArgumentNullException.ThrowIfNull(partition);
         ObjectDisposedException.ThrowIf(_disposed, this);
-        limit.Validate();
-        var key = KeyOf(limit.Policy, partition, limit.Service);
+        var key = KeyOf(limit, partition);
         var limited = new LimitPartition(limit, key, () => AvailabilityOf(key), _locals, _clock);
         if (limit is TimedRateLimit timed)
         {
-            // The key includes the type of limit, because a script cannot read the state of another type.
-            var timedKey = $"{key}:{timed.Script.Name}";
             var group = _groups.GetOrAdd(timed.Script, static script => new ScriptGroup(script));
-            var permits = new TimedPermits(_deployment, group, timed, timedKey, _clock, _logger);
+            var permits = new TimedPermits(_deployment, group, timed, StateKeyOf(timed, key), _resets, _clock, _logger);
             return new TimedRateLimiter(permits, limited);
         }
 
@@ -68,6 +68,38 @@ internal sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
         throw new ArgumentException($"{limit.GetType().Name} is not a supported type of rate limit.", nameof(limit));
     }
 
+    /// <inheritdoc/>
+    public async Task<bool> ResetAsync(TimedRateLimit limit, string partition, CancellationToken cancellationToken = default)
+    {
+        ObjectDisposedException.ThrowIf(_disposed, this);
+        var key = StateKeyOf(limit, KeyOf(limit, partition));
+        cancellationToken.ThrowIfCancellationRequested();
+        var availability = AvailabilityOf(key);
+        if (!availability.ShouldTry())
+        {
+            return false;
+        }
+
+        var start = _clock.GetTimestamp();
+        try
+        {
+            await _deployment.EvaluateAsync(s_reset, [key], [], cancellationToken)
+                .Observed()
+                .WaitAsync(limit.DecisionTimeout, _clock, cancellationToken)
+                .ConfigureAwait(false);
+        }
+        catch (Exception e) when (RedisRateLimiter.IsFailureOrCancellation(e))
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            availability.ReportFailure(start, e);
+            return false;
+        }
+
+        availability.ReportSuccess();
+        _resets.Add(key);
+        return true;
+    }
+
     /// <summary>
     /// Stops the limiters. Callers that are waiting for a concurrency limit get an
     /// <see cref="ObjectDisposedException"/>. Acquired leases remain valid.
@@ -77,6 +109,15 @@ internal sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
         _disposed = true;
         await Task.WhenAll(_queues.Values.Select(queue => queue.DisposeAsync().AsTask())).ConfigureAwait(false);
         await _locals.DisposeAsync().ConfigureAwait(false);
+    }
+
+    /// <summary>Checks a limit, and returns the key prefix of one of its partitions.</summary>
+    internal static string KeyOf(RedisRateLimit limit, string partition)
+    {
+        ArgumentNullException.ThrowIfNull(limit);
+        ArgumentNullException.ThrowIfNull(partition);
+        limit.Validate();
+        return KeyOf(limit.Policy, partition, limit.Service);
     }
 
     /// <summary>
@@ -97,6 +138,9 @@ internal sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes(partition));
         return $"{prefix}:{{~{Convert.ToHexStringLower(hash)}}}";
     }
+
+    // The key includes the type of limit, because a script cannot read the state of another type.
+    private static string StateKeyOf(TimedRateLimit limit, string prefix) => $"{prefix}:{limit.Script.Name}";
 
     private RedisAvailability AvailabilityOf(RedisKey key)
     {

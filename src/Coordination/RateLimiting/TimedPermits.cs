@@ -13,6 +13,7 @@ internal sealed class TimedPermits(
     ScriptGroup group,
     TimedRateLimit limit,
     string key,
+    RecentResets resets,
     TimeProvider clock,
     ILogger logger)
 {
@@ -22,12 +23,18 @@ internal sealed class TimedPermits(
     private Block? _block;
     private bool _isTakingBlock;
 
+    /// <inheritdoc cref="RecentResets.Count"/>
+    public long ResetCount => resets.Count;
+
+    /// <summary>Returns true if this instance has reset the partition after <see cref="ResetCount"/> had a value.</summary>
+    public bool IsResetSince(long count) => resets.IsResetSince(key, count);
+
     /// <summary>Takes permits without a call to Redis. Returns null if the block has too few.</summary>
     public RateLimitDecision? TakeFromBlock(int permits)
     {
         lock (_lock)
         {
-            if (_block is null || permits == 0 || permits > _block.Left)
+            if (_block is null || permits == 0 || permits > Unused(_block))
             {
                 return null;
             }
@@ -50,12 +57,13 @@ internal sealed class TimedPermits(
 
         try
         {
-            var ahead = _block is { Left: > 0 } ? 0 : limit.BlockSize - permits;
+            var resetCount = ResetCount;
+            var ahead = Unused(_block) > 0 ? 0 : limit.BlockSize - permits;
             var decision = await CallAsync(permits, last, ahead).ConfigureAwait(false);
             if (decision.ExtraPermits > 0)
             {
                 // Runs outside the caller's trace, which would otherwise last until the permits are returned.
-                _ = Background.Start(() => KeepAsync(new Block(decision)));
+                _ = Background.Start(() => KeepAsync(new Block(decision, resetCount)));
             }
 
             return decision;
@@ -84,6 +92,9 @@ internal sealed class TimedPermits(
         }
     }
 
+    // After a reset, Redis no longer counts the block, so its permits can be neither used nor returned.
+    private int Unused(Block? block) => block is null || IsResetSince(block.ResetCount) ? 0 : block.Left;
+
     private async Task KeepAsync(Block block)
     {
         lock (_lock)
@@ -95,7 +106,7 @@ internal sealed class TimedPermits(
         int unused;
         lock (_lock)
         {
-            unused = block.Left;
+            unused = Unused(block);
             block.Left = 0;
         }
 
@@ -108,8 +119,10 @@ internal sealed class TimedPermits(
         return RateLimitDecision.Read(reply);
     }
 
-    private sealed class Block(RateLimitDecision decision)
+    private sealed class Block(RateLimitDecision decision, long resetCount)
     {
+        public long ResetCount => resetCount;
+
         public RateLimitDecision Decision { get; } = decision;
 
         public int Left { get; set; } = decision.ExtraPermits;

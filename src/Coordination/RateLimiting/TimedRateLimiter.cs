@@ -19,7 +19,7 @@ internal sealed class TimedRateLimiter(TimedPermits source, LimitPartition parti
             return decision;
         }
 
-        if (reserve || _refusal is not { } refusal || permits < refusal.Permits)
+        if (reserve || _refusal is not { } refusal || permits < refusal.Permits || source.IsResetSince(refusal.ResetCount))
         {
             return null;
         }
@@ -37,12 +37,13 @@ internal sealed class TimedRateLimiter(TimedPermits source, LimitPartition parti
     protected override async Task<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken)
     {
         var sentAt = Clock.GetTimestamp();
+        var resetCount = source.ResetCount;
         var decision = await source.TakeAsync(permits, reserve)
             .WaitAsync(Limit.DecisionTimeout, Clock, cancellationToken)
             .ConfigureAwait(false);
         if (decision is { IsPermitted: false, IsReserved: false })
         {
-            _refusal = new Refusal(permits, decision, sentAt);
+            _refusal = new Refusal(permits, decision, sentAt, resetCount);
         }
 
         return decision;
@@ -87,5 +88,5 @@ internal sealed class TimedRateLimiter(TimedPermits source, LimitPartition parti
         }
     }
 
-    private sealed record Refusal(int Permits, RateLimitDecision Decision, long SentAt);
+    private sealed record Refusal(int Permits, RateLimitDecision Decision, long SentAt, long ResetCount);
 }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text.Json;
 using AspireRedis.Regions;
 using Microsoft.Extensions.Configuration;
 using StackExchange.Redis;
@@ -267,10 +268,21 @@ internal sealed class RegionCommands(TextReader input)
             options.Bind(new ConfigurationBuilder().AddJsonFile(Path.GetFullPath(path)).Build());
             return options;
         }
-        catch (Exception e) when (e is IOException or FormatException or InvalidDataException)
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException or InvalidOperationException)
         {
-            throw new ArgumentException($"Cannot read {path}: {e.Message}", e);
+            throw new ArgumentException($"Cannot read {path}: {ReasonOf(e.GetBaseException())}", e);
         }
+    }
+
+    private static string ReasonOf(Exception cause)
+    {
+        if (cause is JsonException json)
+        {
+            // The parser counts from zero, and its message can quote the rest of the file with its passwords.
+            return $"The JSON is invalid in line {json.LineNumber + 1}, column {json.BytePositionInLine + 1}.";
+        }
+
+        return cause.Message.ReplaceLineEndings(" ");
     }
 
     private async Task<RegionStatus> ReadStatusAsync(ParseResult parse, CancellationToken cancellationToken)

@@ -42,7 +42,7 @@ internal static class CommandExtensions
             }
             catch (ArgumentException e)
             {
-                return Fail(ExitCode.InvalidArguments, e.Message);
+                return Fail(ExitCode.InvalidArguments, e.Message.ReplaceLineEndings(" "));
             }
             catch (RegionException e)
             {

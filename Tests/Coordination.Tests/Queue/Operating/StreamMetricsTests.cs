@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using Microsoft.Extensions.DependencyInjection;
@@ -50,6 +51,26 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
         gate.SetResult();
         await SampledAsync(clock, () => metrics.Last("redis.stream.pending") == 0
             && metrics.Last("redis.stream.oldest_pending.age") is null, "no event is pending");
+    }
+
+    [Fact]
+    public async Task Failed_delivery_has_its_error_type_on_the_span_and_on_the_duration()
+    {
+        using var telemetry = new Telemetry();
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{typed}", 0, 1);
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{typed}"),
+            new() { Group = "g", RetryDelay = TimeSpan.FromMilliseconds(10) },
+            (message, _) => message.DeliveryCount == 1 ? throw new IOException("the first time") : Task.CompletedTask);
+
+        await Eventually.TrueAsync(() => Spans().Count == 2, "both deliveries have ended");
+
+        var durations = telemetry.With("{typed}").Where(m => m.Name == "messaging.process.duration").Select(m => m.Tags.ToDictionary());
+        Assert.Equal(["System.IO.IOException", null], durations.Select(tags => tags.GetValueOrDefault("error.type")));
+        Assert.All(durations, tags => Assert.Equal("XREADGROUP", tags["messaging.operation.name"]));
+        Assert.Equal(["System.IO.IOException", null], Spans().Select(span => span.GetTagItem("error.type")));
+
+        List<Activity> Spans() => [.. telemetry.Spans.Where(span => span.DisplayName == "process {typed}").OrderBy(s => s.StartTimeUtc)];
     }
 
     [Fact]

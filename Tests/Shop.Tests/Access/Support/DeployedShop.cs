@@ -1,4 +1,5 @@
 using AspireRedis.Harness;
+using AspireRedis.Topology;
 using Microsoft.AspNetCore.Routing;
 
 namespace AspireRedis.Shop.Tests.Support;
@@ -31,7 +32,9 @@ public sealed class DeployedShop : IAsyncLifetime
         _shop = new(_redis.ConnectionString, HostedService.Options());
         _shop.Settings["DOTNET_ENVIRONMENT"] = _shop.Settings["ASPNETCORE_ENVIRONMENT"] = "Production";
         // The services cannot reach each other, so each test sees the decision of only one service.
-        _shop.Settings["services__orders-api__http__0"] = _shop.Settings["services__inventory-api__http__0"] = "http://127.0.0.1:1";
+        var nobody = $"http://127.0.0.1:{PortAllocator.Next()}";
+        _shop.Settings["services__orders-api__http__0"] = nobody;
+        _shop.Settings["services__inventory-api__http__0"] = nobody;
         _shop.Settings["Authentication__Schemes__Bearer__Authority"] = Issuer.Url;
         _shop.Settings["Authentication__Schemes__Bearer__ValidAudience"] = TokenIssuer.Audience;
         _shop.Settings["Authentication__Schemes__Bearer__RequireHttpsMetadata"] = "false";

@@ -42,13 +42,13 @@ internal sealed class TokenIssuer : IAsyncDisposable
 
     /// <summary>Issues a token for a subject.</summary>
     public string Issue(string subject, string scope = "", string audience = Audience, string? issuer = null, int expiresInMinutes = 5,
-        SecurityKey? key = null)
+        SecurityKey? key = null, object? scp = null)
         => new JsonWebTokenHandler { SetDefaultTimesOnTokenCreation = false }.CreateToken(new SecurityTokenDescriptor
         {
             Issuer = issuer ?? Url,
             Audience = audience,
             Expires = DateTime.UtcNow.AddMinutes(expiresInMinutes),
-            Claims = new Dictionary<string, object> { ["sub"] = subject, ["scope"] = scope },
+            Claims = new Dictionary<string, object> { ["sub"] = subject, [scp is null ? "scope" : "scp"] = scp ?? scope },
             SigningCredentials = new SigningCredentials(key ?? _key, SecurityAlgorithms.RsaSha256),
         });
 

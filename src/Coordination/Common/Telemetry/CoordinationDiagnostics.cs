@@ -88,6 +88,7 @@ public static class CoordinationDiagnostics
     internal static void Fail(this Activity? activity, Exception exception)
     {
         activity?.AddException(exception);
+        activity?.SetTag("error.type", exception.GetType().FullName);
         activity?.SetStatus(ActivityStatusCode.Error, exception.Message);
     }
 }

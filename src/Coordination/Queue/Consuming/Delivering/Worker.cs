@@ -69,7 +69,7 @@ internal sealed class Worker(GroupContext group, Action wake)
         }
 
         Report(run, queued, decision, activity);
-        _telemetry.Record(run.Part, decision.Outcome, count: 1, started, activity);
+        _telemetry.Record(run.Part, decision, count: 1, started, activity);
         run.Finish(index, decision);
     }
 
@@ -167,7 +167,7 @@ internal sealed class Worker(GroupContext group, Action wake)
             if (await BatchDelivery.RunAsync(deliveries, (IBatchRoute)route).ConfigureAwait(false))
             {
                 group.Failures.Clear(run.Part, Work);
-                _telemetry.Record(run.Part, EntryOutcome.Handled, events.Count, started, activity);
+                _telemetry.Record(run.Part, new(EntryOutcome.Handled), events.Count, started, activity);
                 foreach (var (number, delivery) in deliveries.Index())
                 {
                     _telemetry.RecordDelay(delivery, startedAt);
@@ -180,6 +180,9 @@ internal sealed class Worker(GroupContext group, Action wake)
         catch (Exception e)
         {
             activity.Fail(e);
+
+            // The deliveries that follow count the events.
+            _telemetry.Record(run.Part, new(EntryOutcome.Failed, Cause: e), count: 0, started, activity);
             var isBlameless = e is OperationCanceledException or StreamDecodeException || group.Store.Storage.IsOwnOutage(e);
             var logger = isBlameless ? group.Logger : group.FailureLogger;
             logger.Log(

@@ -6,6 +6,8 @@ namespace AspireRedis.Coordination.Queue;
 /// <summary>Creates the spans and metrics of handlers. Safe for concurrent use.</summary>
 internal sealed class HandlerTelemetry(GroupContext group)
 {
+    private const string OperationName = "XREADGROUP";
+
     // To add a metric, create its instrument here and use it in Record.
     private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
         "messaging.process.duration", "Duration of processing operation.");
@@ -51,12 +53,19 @@ internal sealed class HandlerTelemetry(GroupContext group)
         return Start(part, parent: default, batch)?.SetTag("messaging.batch.message_count", batch.Count);
     }
 
-    public void Record(StreamPart part, EntryOutcome outcome, int count, long started, Activity? activity)
+    public void Record(StreamPart part, DeliveryDecision decision, int count, long started, Activity? activity)
     {
-        var name = NameOf(outcome);
+        var name = NameOf(decision.Outcome);
         var tags = _tags[part.Number ?? 0];
         tags.Add("redis.stream.outcome", name);
         StreamMetrics.Handled.AddSafely(count, tags);
+
+        tags.Add("messaging.operation.name", OperationName);
+        if (decision.BlamesEvent)
+        {
+            tags.Add("error.type", decision.Cause?.GetType().FullName ?? name);
+        }
+
         s_duration.RecordSafely(group.Clock.GetElapsedTime(started).TotalSeconds, tags);
         activity?.SetTag("redis.stream.outcome", name);
     }
@@ -93,7 +102,7 @@ internal sealed class HandlerTelemetry(GroupContext group)
         var activity = CoordinationDiagnostics.ActivitySource
             .StartSafely($"process {part.Stream}", ActivityKind.Consumer, parent, _tags[part.Number ?? 0], links);
         activity?.SetTag("messaging.operation.type", "process");
-        activity?.SetTag("messaging.operation.name", "XREADGROUP");
+        activity?.SetTag("messaging.operation.name", OperationName);
         activity?.SetTag("messaging.client.id", group.Consumer);
         return activity;
     }
