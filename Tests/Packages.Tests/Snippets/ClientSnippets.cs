@@ -32,7 +32,7 @@ internal static class ClientSnippets
         {
             page.ViewPolicy = "support";       // Users who may view the page. Include the operators.
             page.ActionPolicy = "operators";   // Users who may also make changes.
-            page.Records.Add("order");         // The record types that the page may show.
+            page.Records.Add("order");         // The record types and projections that the page may show.
             page.HiddenFields.Add("email");
         });
         #endregion
