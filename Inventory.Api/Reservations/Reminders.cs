@@ -33,14 +33,15 @@ internal sealed class Reminders(IRedisStore store, ShopPartitions partitions, Ti
 
     private async Task RemindAllAsync(int partition, DateTimeOffset now, CancellationToken cancellationToken)
     {
+        // The bound is exclusive, but a reservation is overdue from its very deadline.
+        var before = now.AddMilliseconds(1);
         string? cursor = null;
         do
         {
             var page = await store.ListAsync<ReservedItems>(
-                Open, cursor: cursor, partition: partition, skipUnreadable: true, cancellationToken: cancellationToken);
-            var overdue = page.Items.Where(item => item.Value.OverdueAt <= now).ToList();
-            await Task.WhenAll(overdue.Select(item => RemindAsync(item.Key, cancellationToken)));
-            cursor = overdue.Count < page.Items.Count ? null : page.Next;
+                Open, cursor: cursor, partition: partition, skipUnreadable: true, before: before, cancellationToken: cancellationToken);
+            await Task.WhenAll(page.Items.Select(item => RemindAsync(item.Key, cancellationToken)));
+            cursor = page.Next;
         }
         while (cursor is not null);
     }

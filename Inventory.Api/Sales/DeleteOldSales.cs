@@ -17,10 +17,9 @@ internal sealed class DeleteOldSales(IRedisStore store) : IRecurringJob
         do
         {
             var page = await store.ListAsync<MonthlySales>(
-                MonthlySales.ByMonth, cursor: cursor, skipUnreadable: true, cancellationToken: cancellationToken);
-            var old = page.Items.Where(item => item.Value.Month < oldestKept).ToList();
-            await Task.WhenAll(old.Select(item => DeleteAsync(item.Key, cancellationToken)));
-            cursor = old.Count < page.Items.Count ? null : page.Next;
+                MonthlySales.ByMonth, cursor: cursor, skipUnreadable: true, before: oldestKept, cancellationToken: cancellationToken);
+            await Task.WhenAll(page.Items.Select(item => DeleteAsync(item.Key, cancellationToken)));
+            cursor = page.Next;
         }
         while (cursor is not null);
     }

@@ -19,16 +19,9 @@ internal sealed class DeleteOldOrders(IRedisStore store, OrderStore orders, IOpt
         string? cursor = null;
         do
         {
-            var page = await store.ListAsync<Order>(index, cursor: cursor, skipUnreadable: true, cancellationToken: cancellationToken);
-            var oldOrders = page.Items
-                .Select(item => item.Value)
-                .Where(order => order.ChangedAt <= endedBefore)
-                .ToList();
-            await Task.WhenAll(oldOrders.Select(order => orders.DeleteAsync(order, cancellationToken)));
-            if (oldOrders.Count < page.Items.Count)
-            {
-                return;
-            }
+            var page = await store.ListAsync<Order>(
+                index, cursor: cursor, skipUnreadable: true, before: endedBefore, cancellationToken: cancellationToken);
+            await Task.WhenAll(page.Items.Select(item => orders.DeleteAsync(item.Value, cancellationToken)));
             cursor = page.Next;
         }
         while (cursor is not null);

@@ -251,6 +251,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
             SilentFor: null)
         {
             IsPaused = group.IsPaused,
+            RestPeriod = ChangeStream.RestPeriodOf(stream.Name, group.Name),
         };
     }
 }

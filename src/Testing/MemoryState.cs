@@ -42,6 +42,9 @@ internal sealed class MemoryState
 
     public Dictionary<string, Dictionary<string, StoredValue>> Hashes { get; } = [];
 
+    /// <summary>Gets the keys of the <see cref="Hashes"/> that expire, by their deadlines.</summary>
+    public PriorityQueue<string, DateTimeOffset> ExpiringHashes { get; } = new();
+
     public Dictionary<string, Dictionary<string, double>> Indexes { get; } = [];
 
     /// <summary>Gets the description of the partitions of each record type and stream.</summary>
@@ -249,6 +252,11 @@ internal sealed class MemoryState
 
     private void StartDueWork()
     {
+        while (ExpiringHashes.TryPeek(out _, out var deadline) && deadline <= Now)
+        {
+            Hashes.Remove(ExpiringHashes.Dequeue());
+        }
+
         Leases.Update();
         foreach (var stream in Streams)
         {

@@ -79,15 +79,14 @@ internal sealed class MemoryStorage(
         return outcome;
     }
 
-    public Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken)
+    public Task<long> CountAsync(string key, ScoreRange range, IReadOnlySet<string> exceptIds, CancellationToken cancellationToken)
     {
-        return state.CallAsync(Count, cancellationToken);
-
-        long Count() => state.Indexes.GetValueOrDefault(key)?.Values.Count(score => score <= maxScore) ?? 0;
+        return state.CallAsync(() => EntriesOf(key, range).LongCount(entry => !exceptIds.Contains(entry.Id)), cancellationToken);
     }
 
     public Task<IndexEntry[]> ListAsync(
         string key,
+        ScoreRange range,
         IndexEntry? after,
         int count,
         bool descending,
@@ -97,8 +96,7 @@ internal sealed class MemoryStorage(
 
         IndexEntry[] List()
         {
-            var index = state.Indexes.GetValueOrDefault(key) ?? [];
-            var entries = index.Select(entry => new IndexEntry(entry.Value, entry.Key));
+            var entries = EntriesOf(key, range);
             var sorted = descending ? entries.OrderDescending(IndexEntry.Order) : entries.Order(IndexEntry.Order);
             return sorted.Where(FollowsCursor).Take(count).ToArray();
         }
@@ -173,6 +171,12 @@ internal sealed class MemoryStorage(
             _ => null,
         };
         return fields is not null && StreamFields.Find(ToPairs(fields), StreamFields.RawEventType) == type.Name;
+    }
+
+    private IEnumerable<IndexEntry> EntriesOf(string key, ScoreRange range)
+    {
+        var index = state.Indexes.GetValueOrDefault(key) ?? [];
+        return index.Where(entry => range.Contains(entry.Value)).Select(entry => new IndexEntry(entry.Value, entry.Key));
     }
 
     private CommitOutcome Check(Commit commit)
@@ -285,6 +289,11 @@ internal sealed class MemoryStorage(
             case Change.Write write:
                 var expires = write.TimeToLive < DateTimeOffset.MaxValue - state.Now;
                 state.Records[write.Key] = (write.Stored, expires ? state.Now + write.TimeToLive : null);
+                break;
+            case Change.Move move:
+                state.Hashes[move.Target] = state.Hashes[move.Key];
+                state.Hashes.Remove(move.Key);
+                state.ExpiringHashes.Enqueue(move.Target, state.Now + move.TimeToLive);
                 break;
             case Change.Append append:
                 StreamOf(append).Append(append.Key, ToPairs(append.Fields));

@@ -35,6 +35,10 @@ internal static class RecordSnippets
             .OrderedIndex("all"));
 
         var page = await store.ListAsync<Member>("by-club", "chess", count: 20, descending: true);
+
+        var year = new DateTimeOffset(2027, 1, 1, 0, 0, 0, TimeSpan.Zero);
+        var joined = await store.ListAsync<Member>("by-club", "chess", from: year, before: year.AddYears(1));
+        var total = await store.CountAsync<Member>("by-club", "chess", from: year, before: year.AddYears(1));
         #endregion
 
         #region tenants

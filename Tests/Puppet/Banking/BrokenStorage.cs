@@ -43,8 +43,8 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
 
     public Task<long> CountFieldsAsync(string key, CancellationToken cancellationToken) => real.CountFieldsAsync(key, cancellationToken);
 
-    public Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken)
-        => real.CountAsync(key, maxScore, cancellationToken);
+    public Task<long> CountAsync(string key, ScoreRange range, IReadOnlySet<string> exceptIds, CancellationToken cancellationToken)
+        => real.CountAsync(key, range, exceptIds, cancellationToken);
 
     public Task<DateTimeOffset> ReadTimeAsync(string key, CancellationToken token) => real.ReadTimeAsync(key, token);
 
@@ -53,8 +53,9 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
 
     public Task<TimeSpan?> TimeToLiveAsync(string key) => real.TimeToLiveAsync(key);
 
-    public Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken)
-        => real.ListAsync(key, after, count, descending, cancellationToken);
+    public Task<IndexEntry[]> ListAsync(string key, ScoreRange range, IndexEntry? after, int count, bool descending,
+        CancellationToken token)
+        => real.ListAsync(key, range, after, count, descending, token);
 
     public Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, int count, CancellationToken cancellationToken)
         => real.ScanAsync(layout, cursor, count, cancellationToken);

@@ -10,6 +10,9 @@ public sealed record TicketAssigned(string TicketId, string Agent);
 
 public sealed record TimeLogged(string TicketId, string Team, int Minutes);
 
+/// <summary>Replaces the teams that watch a ticket. A team can occur several times.</summary>
+public sealed record WatchersSet(string TicketId, List<string> Teams);
+
 public sealed record Survey(int Stars);
 
 public sealed record SurveyAnswered(string Team, int Stars);
@@ -19,11 +22,14 @@ public sealed record SurveyAnswered(string Team, int Stars);
 /// <param name="Trace">A checksum that depends on the version of each event, and on their order.</param>
 public sealed record TicketRow(string? Agent = null, int Trace = 0)
 {
+    /// <summary>Gets the list of the last <see cref="WatchersSet"/> itself, to which each later assignment adds its agent.</summary>
+    public List<string>? Watchers { get; init; }
+
     public TicketRow After(long version) => this with { Trace = (int)(((Trace * 31L) + version) % 1_000_003) };
 }
 
 /// <summary>A row that the tickets and surveys of one team share. Its id is the team's name.</summary>
-public sealed record TeamFigures(int Opened = 0, int Minutes = 0, int Stars = 0);
+public sealed record TeamFigures(int Opened = 0, int Minutes = 0, int Stars = 0, int Watches = 0);
 
 /// <summary>The declarations of a help desk, for the tests of projections.</summary>
 public static class HelpDesk
@@ -43,7 +49,9 @@ public static class HelpDesk
             .Record<Ticket>(record => record
                 .StartsWith<TicketOpened>(opened => new Ticket(opened.Team))
                 .Fold<TicketAssigned>((ticket, _) => ticket)
+                .Fold<WatchersSet>((ticket, _) => ticket)
                 .Fold<TimeLogged>((ticket, _) => ticket))
+            .Event<WatchersSet>(set => set.TicketId)
             .Event<TicketOpened>(opened => opened.TicketId)
             .Event<TicketAssigned>(assigned => assigned.TicketId)
             .Event<TimeLogged>(logged => logged.TicketId);
@@ -59,9 +67,11 @@ public static class HelpDesk
             .Projects<Ticket>(new TicketRow(), ticket => ticket
                 .On<TicketOpened>((row, e) => row.After(e.Version))
                 .On<TimeLogged>((row, e) => row.After(e.Version))
+                .On<WatchersSet>((row, e) => row.After(e.Version) with { Watchers = e.Event.Teams })
                 .On<TicketAssigned>((row, e) =>
                 {
                     onAssigned?.Invoke(e.Event);
+                    row.Watchers?.Add(e.Event.Agent);
                     return row.After(e.Version) with { Agent = e.Event.Agent };
                 })));
         return redis;
@@ -75,9 +85,14 @@ public static class HelpDesk
             .OrderedIndex("all")
             .Projects<Ticket>(new TeamFigures(), ticket => ticket
                 .On<TicketOpened>(e => e.Event.Team, (row, _) => row with { Opened = row.Opened + 1 })
+                .OnEach<WatchersSet>(e => e.Event.Teams, AddWatches)
                 .On<TimeLogged>(e => e.Event.Team, (row, e) => row with { Minutes = row.Minutes + (version * e.Event.Minutes) }))
             .Projects<Survey>(new TeamFigures(), survey => survey
                 .On<SurveyAnswered>(e => e.Event.Team, (row, e) => row with { Stars = row.Stars + e.Event.Stars })));
         return redis;
     }
+
+    // This changes the event, so another call with the same object would count nothing.
+    private static TeamFigures AddWatches(TeamFigures row, string team, RecordEvent<WatchersSet> set)
+        => row with { Watches = row.Watches + set.Event.Teams.RemoveAll(watcher => watcher == team) };
 }

@@ -85,7 +85,7 @@ public sealed class RedisAccessRules
     /// <param name="names">The names of the record types.</param>
     public RedisAccessRules Histories(params string[] names)
         => Records(names)
-            .With("+type +hget +hset", names, name => [$"~{name}:history:{{*"])
+            .With("+type +hget +hset +rename", names, name => [$"~{name}:history:{{*"])
             .WithStreams([.. names.Select(ChangeStream.NameOf)]);
 
     /// <summary>

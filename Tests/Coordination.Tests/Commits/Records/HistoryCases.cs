@@ -107,6 +107,7 @@ public abstract class HistoryCases : TestHosts
         var current = await StoreAsync(redis => redis.Record<LabelledAccount>(record => record
             .Name("account")
             .StartsWith<Credited>(credited => new(credited.Amount))
+            .Fold<Credited>((account, credited) => account with { Balance = account.Balance + credited.Amount })
             .Fold<Audited>((account, audited) => account with { Label = audited.Note })));
 
         Assert.Equal(new LabelledAccount(10), await current.GetAsync<LabelledAccount>("ann"));

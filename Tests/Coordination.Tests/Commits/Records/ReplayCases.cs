@@ -52,40 +52,49 @@ public abstract class ReplayCases : TestHosts
     }
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task New_property_without_a_new_version_causes_one_warning(bool appends)
+    [InlineData(3)]
+    [InlineData(LongHistory)]
+    public async Task New_property_without_a_new_version_is_replayed_with_one_warning(int count)
     {
         await StartAsync(DeclareFirstVersion);
-        await AppendAsync(Store, count: 2);
+        await AppendAsync(Store, count);
         var current = await StoreAsync(redis => DeclareCounting(redis, version: 1));
 
-        if (appends)
-        {
-            Assert.Equal(3, await current.TransactAsync(tx => tx.AppendAsync<CountingAccount>("ann", new Credited("ann"))));
-        }
-        else
-        {
-            Assert.Equal(new CountingAccount(2), await current.GetAsync<CountingAccount>("ann"));
-            Assert.Equal(new CountingAccount(2), await current.GetAsync<CountingAccount>("ann"));
-        }
+        Assert.Equal(new CountingAccount(count, count), await current.GetAsync<CountingAccount>("ann"));
+        await current.TransactAsync(tx => tx.AppendAsync<CountingAccount>("ann", new Credited("ann")));
 
+        Assert.Equal(new CountingAccount(count + 1, count + 1), await current.GetAsync<CountingAccount>("ann"));
+        Assert.Equal(new Account(count + 1), await Store.GetAsync<Account>("ann"));
         Assert.Contains("increase the record's Version", Assert.Single(Warnings), StringComparison.Ordinal);
     }
 
     [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
-    public async Task Rolling_update_causes_no_warning_if_no_state_lacks_a_property(int version)
+    [InlineData(1, 1)]
+    [InlineData(2, 0)]
+    public async Task New_property_counts_the_appends_of_old_code_during_a_rolling_update(int version, int warnings)
     {
         await StartAsync(DeclareFirstVersion);
         var current = await StoreAsync(redis => DeclareCounting(redis, version));
 
         await current.TransactAsync(tx => tx.AppendAsync<CountingAccount>("ann", new Credited("ann")));
         await AppendAsync(Store, count: 1);
+        await current.TransactAsync(tx => tx.AppendAsync<CountingAccount>("ann", new Credited("ann")));
 
-        Assert.Equal(2, (await current.GetAsync<CountingAccount>("ann"))?.Balance);
-        Assert.Empty(Warnings);
+        Assert.Equal(new CountingAccount(3, Count: 3), await current.GetAsync<CountingAccount>("ann"));
+        Assert.Equal(warnings, Warnings.Count());
+    }
+
+    [Fact]
+    public async Task Migration_of_a_service_without_the_folds_adds_no_default_to_a_state()
+    {
+        await StartAsync(DeclareFirstVersion);
+        await AppendAsync(Store, count: 2);
+        var indexer = await StoreAsync(redis => redis.Record<CountingAccount>(record => record.Name("account").OrderedIndex("all")));
+
+        Assert.Empty(await indexer.MigrateAsync<CountingAccount>());
+
+        var current = await StoreAsync(redis => DeclareCounting(redis, version: 1));
+        Assert.Equal(new CountingAccount(2, Count: 2), await current.GetAsync<CountingAccount>("ann"));
     }
 
     [Theory]

@@ -431,8 +431,7 @@ public abstract class MigrationCases : TestHosts
         var old = await DeployAsync<Member>(record => record.StartsWith<Audited>(audited => new(audited.Note)));
         await old.Store().TransactAsync(tx => tx.AppendAsync<Member>("ann", new Audited("ann")));
         var renamed = await DeployAsync<Contact>(record => record.StartsWith<Audited>(audited => new(audited.Note)));
-        var refusal = await Assert.ThrowsAsync<InvalidDataException>(() => renamed.Store().GetAsync<Contact>("ann"));
-        Assert.EndsWith("Increase the Version.", refusal.Message, StringComparison.Ordinal);
+        Assert.Equal(new Contact("ann"), await renamed.Store().GetAsync<Contact>("ann"));
         await Task.WhenAll(old.StopAsync(), renamed.StopAsync());
         var failing = await DeployAsync<Contact>(record => record.Version(2).StartsWith<Audited>(_ => throw new FormatException()));
         await UntilBlockedAsync(failing, "fails at event 1");

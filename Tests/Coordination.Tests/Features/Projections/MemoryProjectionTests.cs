@@ -18,6 +18,8 @@ public sealed class MemoryProjectionTests : ProjectionCases
 
     protected override Task PassAsync(TimeSpan period) => _redis.AdvanceAsync(period);
 
+    protected override Task ExpireDeletedHistoriesAsync() => _redis.AdvanceAsync(TimeSpan.FromHours(1));
+
     protected override async Task<IReadOnlyList<string>> FindKeysAsync(string version)
     {
         var layout = new PartitionLayout(version, partitions: null);

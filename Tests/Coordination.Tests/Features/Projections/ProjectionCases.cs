@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination.Tests.Features.Projections;
 
 /// <summary>The first host of each test writes the histories, and has no projection.</summary>
-public abstract class ProjectionCases : TestHosts
+public abstract partial class ProjectionCases : TestHosts
 {
     private readonly LogLines _log = new();
 
@@ -104,47 +104,6 @@ public abstract class ProjectionCases : TestHosts
         await Store.AppendAsync("t0", new TicketAssigned("t0", "ann"));
         await reader.Store().CatchUpAsync<Ticket>("t0");
         Assert.Null(await reader.Store().GetAsync<Account>("zoe"));
-    }
-
-    [Fact]
-    public async Task Deletion_removes_the_own_row_and_a_rebuild_removes_the_rest()
-    {
-        await StartWriterAsync();
-        var reader = await StartReaderAsync();
-        await Store.OpenAsync(10);
-        await Store.AppendAsync("t0", new TicketAssigned("t0", "ann"));
-        await AssertExactAsync(reader, 10);
-
-        await Store.DeleteAsync("t0");
-
-        await SoonAsync(async () => await (await Store.ReplayAsync(10)).AssertTicketRowsAsync(reader.Store()));
-        Assert.Equal(2, (await reader.Store().GetAsync<TeamFigures>("billing"))!.Opened);
-        await ProjectionsOf(reader).RebuildAsync<TeamFigures>();
-        Assert.Equal(1, (await UntilReadableAsync(reader, "billing"))!.Opened);
-    }
-
-    [Fact]
-    public async Task Row_of_a_recreated_record_has_only_its_new_history()
-    {
-        await StartWriterAsync();
-        var first = await StartReaderAsync();
-        await Store.OpenAsync(2);
-        await Store.AppendAsync("t0", new TicketAssigned("t0", "ann"));
-        await AssertExactAsync(first, 2);
-        await first.StopAsync();
-
-        await Store.DeleteAsync("t0");
-        await Store.AppendAsync("t0", new TicketOpened("t0", "legal"));
-        await Store.AppendAsync("t1", new TimeLogged("t1", "sales", 30));
-        await Store.DeleteAsync("t1");
-        var second = await StartReaderAsync();
-
-        await SoonAsync(async () =>
-        {
-            await (await Store.ReplayAsync(2)).AssertTicketRowsAsync(second.Store());
-            Assert.Equal(new TeamFigures(Opened: 1), await second.Store().GetAsync<TeamFigures>("legal"));
-            Assert.Contains(Warnings, text => text.Contains("had applied its last 1 events", StringComparison.Ordinal));
-        });
     }
 
     [Fact]
@@ -405,6 +364,9 @@ public abstract class ProjectionCases : TestHosts
     /// <summary>Returns keys that belong to a version of a projection.</summary>
     protected abstract Task<IReadOnlyList<string>> FindKeysAsync(string version);
 
+    /// <summary>Lets the hour of all deleted histories pass.</summary>
+    protected abstract Task ExpireDeletedHistoriesAsync();
+
     private IEnumerable<string> Warnings => _log.Lines.Where(line => line.Level >= LogLevel.Warning).Select(line => line.Text)
         .Where(text => text.Contains("@v", StringComparison.Ordinal));
 
@@ -451,10 +413,17 @@ public abstract class ProjectionCases : TestHosts
 
     private Task<IHost> StartWriterAsync() => StartAsync(redis => redis.AddHistories());
 
-    private async Task<IHost> StartReaderAsync(int version = 1, Action<TicketAssigned>? onAssigned = null)
+    private Task<IHost> StartReaderAsync(int version = 1, Action<TicketAssigned>? onAssigned = null)
+        => StartBuiltAsync(redis => redis.AddSources().AddFigures(version).AddTicketRows(onAssigned));
+
+    /// <summary>Starts a host whose log has the <see cref="Warnings"/>, and waits until its projections are built.</summary>
+    private async Task<IHost> StartBuiltAsync(Action<RedisCoordinationBuilder> configure)
     {
-        var host = await StartAsync(redis => redis.AddSources().AddFigures(version).AddTicketRows(onAssigned)
-            .Services.AddSingleton<ILoggerProvider>(_log));
+        var host = await StartAsync(redis =>
+        {
+            configure(redis);
+            redis.Services.AddSingleton<ILoggerProvider>(_log);
+        });
         await UntilBuiltAsync(host);
         return host;
     }

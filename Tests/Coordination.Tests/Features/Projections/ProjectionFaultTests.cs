@@ -44,6 +44,34 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Function_that_hangs_while_it_selects_a_row_blocks_only_its_record()
+    {
+        using var mended = new ManualResetEventSlim();
+        await using var app = await StartAsync(redis => redis.AddHistories().Record<Account>(record => record
+            .Projects<Ticket>(new Account(0), ticket => ticket.On<TicketOpened>(SelectRow, (row, _) => new Account(row.Balance + 1)))));
+        await app.Store.GetAsync<Account>("all");
+        try
+        {
+            await app.Store.OpenAsync(10);
+
+            await app.UntilHealthAsync("records", HealthStatus.Degraded, "cannot apply");
+            await Eventually.TrueAsync(async () => await app.Store.GetAsync<Account>("all") is { Balance: 9 }, "the other records count");
+        }
+        finally
+        {
+            mended.Set();
+        }
+
+        await Eventually.TrueAsync(async () => await app.Store.GetAsync<Account>("all") is { Balance: 10 }, "the blocked record counts");
+
+        string SelectRow(RecordEvent<TicketOpened> opened)
+        {
+            mended.Wait(opened.RecordId == "t0" ? Timeout.Infinite : 0);
+            return "all";
+        }
+    }
+
+    [Fact]
     public async Task Function_that_hangs_blocks_only_its_record_and_degrades_the_health()
     {
         using var mended = new ManualResetEventSlim();
@@ -126,7 +154,7 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Id_of_a_deleted_record_remains_in_no_key_or_value_of_a_projection()
+    public async Task Id_of_a_deleted_record_remains_in_no_key_or_value_after_an_hour()
     {
         const string Id = "ann@example.org";
         await using var app = await StartAsync(redis => redis.AddFigures().AddSources()
@@ -137,6 +165,7 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
         Assert.Contains(Id, await DumpAsync(), StringComparison.Ordinal);
 
         await app.Store.WriteAsync(tx => tx.Delete<Survey>(Id));
+        await _servers.Redis.ExpireDeletedHistoriesAsync();
 
         await Eventually.HoldsAsync(async () => Assert.DoesNotContain(Id, await DumpAsync(), StringComparison.Ordinal), "the id is gone");
 
@@ -175,6 +204,33 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
         Assert.DoesNotContain(warnings, line => line.Text.Contains("ticket", StringComparison.Ordinal));
         Assert.NotNull(await Record.ExceptionAsync(() => later.Store.DeleteAsync("t0")));
         Assert.NotNull(await writer.Store.GetAsync<Ticket>("t0"));
+    }
+
+    [Fact]
+    public async Task Deleted_history_counts_if_its_writer_has_the_permissions_of_version_0_2()
+    {
+        var rules = new RedisAccessRules("front").Histories("ticket").Publishes("events:ticket-opened", "events:time-logged");
+        var writerUser = await _servers.Redis.AddUserAsync(rules, word => word.Replace("+rename", "+type", StringComparison.Ordinal));
+        var readerUser = await _servers.Redis.AddUserAsync(new RedisAccessRules("reports").Projects("team-figures", "ticket", "survey"));
+        await using var writer = await StartAsync(redis => redis.AddHistories(), writerUser);
+        await using var reader = await StartAsync(redis => redis.AddSources().AddFigures(), readerUser);
+        await reader.Store.GetAsync<TeamFigures>("billing");
+        await reader.Get<IConsumerGroups>().PauseAsync("ticket:changes", "team-figures@v1");
+        await writer.Store.OpenAsync(1);
+
+        await writer.Store.TransactAsync(async tx =>
+        {
+            await tx.AppendAsync<Ticket>("t0", new TimeLogged("t0", "billing", 5));
+            tx.Delete<Ticket>("t0");
+        });
+        await writer.Store.AppendAsync("t0", new TicketOpened("t0", "billing"));
+        await reader.Store.CatchUpAsync<Ticket>("t0");
+
+        Assert.Equal(new TeamFigures(Opened: 2, Minutes: 15), await reader.Store.GetAsync<TeamFigures>("billing"));
+        await _servers.Redis.ExpireDeletedHistoriesAsync();
+        var history = Assert.Single((object?[])(await _servers.Server.ExecuteAsync(default, "KEYS", "ticket:history:*"))!);
+        Assert.Equal(-1L, await _servers.Server.ExecuteAsync(default, "TTL", $"{history}"));
+        Assert.Equal(1L, await _servers.Server.ExecuteAsync(default, "HLEN", $"{history}"));
     }
 
     [Fact]

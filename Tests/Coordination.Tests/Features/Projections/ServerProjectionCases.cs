@@ -23,7 +23,7 @@ public abstract class ServerProjectionCases : ProjectionCases
 
     protected abstract LocalDeployment Servers { get; }
 
-    public override Task InitializeAsync() => OnEachPrimaryAsync("FLUSHALL");
+    public override Task InitializeAsync() => Servers.OnEachPrimaryAsync("FLUSHALL");
 
     protected override void Connect(HostApplicationBuilder builder)
     {
@@ -39,26 +39,14 @@ public abstract class ServerProjectionCases : ProjectionCases
         return Task.CompletedTask;
     }
 
+    protected override Task ExpireDeletedHistoriesAsync() => Servers.ExpireDeletedHistoriesAsync();
+
     protected override async Task<IReadOnlyList<string>> FindKeysAsync(string version)
     {
-        var replies = await OnEachPrimaryAsync("KEYS", $"*{version}*");
+        var replies = await Servers.OnEachPrimaryAsync("KEYS", $"*{version}*");
         var keys = replies.SelectMany(reply => (object?[])reply!).Select(key => $"{key}");
 
         // These always stay: the fencing token of a lock, the generation of a group, and the partitions of a name.
         return [.. keys.Where(key => !Regex.IsMatch(key, "^lock:|^group:|:changes:|:partitions$"))];
-    }
-
-    private async Task<List<object?>> OnEachPrimaryAsync(params string[] command)
-    {
-        List<object?> replies = [];
-        foreach (var server in Servers.Processes.Values)
-        {
-            if (await server.ExecuteAsync(default, "ROLE") is object?[] and ["master", ..])
-            {
-                replies.Add(await server.ExecuteAsync(default, command));
-            }
-        }
-
-        return replies;
     }
 }

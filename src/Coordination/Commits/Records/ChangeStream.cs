@@ -36,15 +36,18 @@ internal static class ChangeStream
         return type.ChangeEvents;
     }
 
-    /// <summary>Returns true if a group is a version of a projection whose deletion is not overdue, so it needs no instance.</summary>
-    public static bool MayRest(string stream, string group, TimeSpan? silentFor)
+    /// <summary>Returns the time after which an unused version of a projection is overdue for deletion; zero for any other group.</summary>
+    /// <remarks>The names are a stored format. They are the only mark that a host without the declarations can read.</remarks>
+    public static TimeSpan RestPeriodOf(string stream, string group)
     {
-        var isProjection = stream.EndsWith(Suffix, StringComparison.Ordinal)
-            && group.Contains(RecordType.VersionMark, StringComparison.Ordinal);
-        return isProjection && (silentFor ?? TimeSpan.Zero) < UnusedVersionPeriod + s_retentionPeriod;
+        var hasVersion = group.Split(RecordType.VersionMark) is [_, var version] && int.TryParse(version, out _);
+        var isProjection = hasVersion && stream.EndsWith(Suffix, StringComparison.Ordinal);
+        return isProjection ? UnusedVersionPeriod + s_retentionPeriod : TimeSpan.Zero;
     }
 }
 
-[JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]
+[JsonSourceGenerationOptions(JsonSerializerDefaults.Web, DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
+[JsonSerializable(typeof(DeletedHistory))]
+[JsonSerializable(typeof(Dictionary<string, string>))]
 [JsonSerializable(typeof(HistoryChange))]
 internal sealed partial class ChangeJson : JsonSerializerContext;

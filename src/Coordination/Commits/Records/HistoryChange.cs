@@ -10,6 +10,9 @@ namespace AspireRedis.Coordination;
 /// <param name="DeletedEvents">The length of the history if it was deleted; otherwise, 0.</param>
 internal sealed record HistoryChange(string Hash, int Crc, long DeletedEvents = 0)
 {
+    /// <summary>Gets the name of the <see cref="DeletedHistory"/>; null if no history was kept.</summary>
+    public string? KeptAs { get; init; }
+
     public static HistoryChange Of(string id)
     {
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes(id));
@@ -21,6 +24,9 @@ internal sealed record HistoryChange(string Hash, int Crc, long DeletedEvents = 
 
     /// <summary>Returns the key that contains the record's id for as long as its history exists.</summary>
     public string IdKeyIn(RecordType type) => IdPrefixOf(type, TagIn(type)) + Hash;
+
+    /// <summary>Returns the key that contains the name of the id's latest <see cref="DeletedHistory"/>, until both expire.</summary>
+    public string LastDeletionKeyIn(RecordType type) => $"{IdKeyIn(type)}:deleted";
 
     /// <summary>Returns the partition in which a type stores the record with this id.</summary>
     public string TagIn(RecordType type) => type.Layout.Tags[Crc % type.Layout.Tags.Count];

@@ -24,6 +24,13 @@ internal sealed record Memberships(string[] Lists, long? ExpiresAt, long Version
     public string? SweepNoteOf(string id)
         => ExpiresAt is null || Lists.Length == 0 ? null : $"{string.Join(' ', Lists)}\n{id}";
 
+    /// <summary>Returns the parts of a <see cref="SweepNoteOf">note</see>.</summary>
+    public static (string[] Lists, string Id) ParseSweepNote(string note)
+    {
+        var parts = note.Split('\n', 2);
+        return (parts[0].Split(' '), parts[1]);
+    }
+
     public override string ToString()
     {
         var expiry = ExpiresAt is null ? "" : $" @{ExpiresAt}";

@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// Each event takes effect once. The events of one record arrive in the order of its history, but different records have no common
 /// order. A function can run several times and on any thread, so it must depend only on its arguments. If it throws, the later events
-/// of that record wait until you deploy a fix. See docs/guides/projections.md.
+/// of that record wait until you deploy a fix. Each call gets its own copy of the event. See docs/guides/projections.md.
 /// </remarks>
 /// <typeparam name="TRow">The type of the rows.</typeparam>
 public sealed class ProjectionBuilder<TRow>
@@ -15,16 +15,18 @@ public sealed class ProjectionBuilder<TRow>
     internal ProjectionBuilder(List<ProjectionRule> rules) => _rules = rules;
 
     /// <summary>Applies an event to the row that has the id of the event's record. Deleting the record deletes that row.</summary>
+    /// <remarks>Only one source of a projection can use this method. In the others, pass <c>e => e.RecordId</c> as the row's id.</remarks>
     /// <typeparam name="TEvent">The event type.</typeparam>
     /// <param name="apply">Returns the next state of the row, or null to delete it.</param>
     public ProjectionBuilder<TRow> On<TEvent>(Func<TRow, RecordEvent<TEvent>, TRow?> apply)
         where TEvent : class
     {
-        _rules.Add(RuleOf(apply));
+        ArgumentNullException.ThrowIfNull(apply);
+        _rules.Add(RuleOf<TEvent>((row, _, happened) => apply(row, happened)));
         return this;
     }
 
-    /// <summary>Applies an event to a row that several records may share, in any partition. Call it again to change a second row.</summary>
+    /// <summary>Applies an event to a row that several records may share, in any partition. Deleting a record keeps that row.</summary>
     /// <typeparam name="TEvent">The event type.</typeparam>
     /// <param name="rowId">Returns the id of the row, or null to skip the event.</param>
     /// <param name="apply">Returns the next state of the row, or null to delete it.</param>
@@ -32,24 +34,40 @@ public sealed class ProjectionBuilder<TRow>
         where TEvent : class
     {
         ArgumentNullException.ThrowIfNull(rowId);
-        _rules.Add(RuleOf(apply) with { SharedRowId = (id, entry) => rowId(new RecordEvent<TEvent>(id, entry)) });
+        ArgumentNullException.ThrowIfNull(apply);
+        return OnEach<TEvent>(happened => [rowId(happened)], (row, _, happened) => apply(row, happened));
+    }
+
+    /// <summary>Applies an event to several shared rows, such as one for each product of an order.</summary>
+    /// <typeparam name="TEvent">The event type.</typeparam>
+    /// <param name="rowIds">Returns the ids of the rows. Nulls are skipped, and a repeated id counts once.</param>
+    /// <param name="apply">Gets a row, its id and the whole event. Returns the next state of the row, or null to delete it.</param>
+    public ProjectionBuilder<TRow> OnEach<TEvent>(
+        Func<RecordEvent<TEvent>, IEnumerable<string?>?> rowIds,
+        Func<TRow, string, RecordEvent<TEvent>, TRow?> apply)
+        where TEvent : class
+    {
+        ArgumentNullException.ThrowIfNull(rowIds);
+        ArgumentNullException.ThrowIfNull(apply);
+        _rules.Add(RuleOf(apply) with { SharedRowIds = (id, entry) => rowIds(new RecordEvent<TEvent>(id, entry)) ?? [] });
         return this;
     }
 
-    private static ProjectionRule RuleOf<TEvent>(Func<TRow, RecordEvent<TEvent>, TRow?> apply)
+    private static ProjectionRule RuleOf<TEvent>(Func<TRow, string, RecordEvent<TEvent>, TRow?> apply)
         where TEvent : class
-    {
-        ArgumentNullException.ThrowIfNull(apply);
-        return new ProjectionRule(typeof(TEvent), (row, id, entry) => apply((TRow)row, new RecordEvent<TEvent>(id, entry)));
-    }
+        => new(typeof(TEvent), (row, rowId, id, entry) => apply((TRow)row, rowId, new RecordEvent<TEvent>(id, entry)));
 }
 
 /// <summary>The arguments of one call of <see cref="RecordBuilder{T}.Projects"/>.</summary>
 internal sealed record ProjectedType(Type Type, object EmptyRow, List<ProjectionRule> Rules);
 
-/// <summary>The arguments of one call of <c>On</c>. The functions get the id of the event's record, and the event.</summary>
-internal sealed record ProjectionRule(Type Event, Func<object, string, HistoryEntry, object?> Apply)
+internal delegate object? RowFunction(object row, string rowId, string recordId, HistoryEntry entry);
+
+/// <summary>The arguments of one call of <c>On</c> or <c>OnEach</c>.</summary>
+internal sealed record ProjectionRule(Type Event, RowFunction Apply)
 {
-    /// <summary>Gets the function that selects a shared row; null if the row has the id of the record.</summary>
-    public Func<string, HistoryEntry, string?>? SharedRowId { get; init; }
+    /// <summary>Gets the function that selects shared rows by a record's id and its event; null if the row has the record's id.</summary>
+    public Func<string, HistoryEntry, IEnumerable<string?>>? SharedRowIds { get; init; }
+
+    public bool HasOwnRow => SharedRowIds is null;
 }

@@ -2,7 +2,7 @@ namespace AspireRedis.Coordination;
 
 public sealed partial class RecordBuilder<T>
 {
-    /// <summary>Declares an index that lists the records that have a given value; see <see cref="IRedisStore.ListAsync"/>.</summary>
+    /// <summary>Declares an index that lists and counts the records with a given value; see <see cref="IRedisStore"/>.</summary>
     /// <remarks>If records already exist, queries of the index throw until a migration has built it.</remarks>
     /// <typeparam name="TValue">A string, an integer, a <see cref="bool"/>, an enum, a <see cref="Guid"/> or a date.</typeparam>
     /// <param name="name">

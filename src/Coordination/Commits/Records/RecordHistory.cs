@@ -1,15 +1,9 @@
 using System.Globalization;
-using System.Text.Json;
-using System.Text.Json.Nodes;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>Reads and replays the events of one record.</summary>
-/// <remarks>
-/// A history is a Redis hash with one field for each event, named after its version. The field contains the event's
-/// stream entry as a JSON object.
-/// </remarks>
+/// <remarks>A history is a Redis hash with one field for each <see cref="EncodedEvent"/>, named after its version.</remarks>
 internal sealed class RecordHistory(RecordType type, string id, EventTypes events, Func<string, Task<StoredValue>> readAsync)
 {
     public const int EventsPerRead = 100;
@@ -18,11 +12,9 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
 
     public static string KeyOf(RecordType type, string id) => $"{type.Name}:history:{type.TagOf(id)}:{id}";
 
-    public static string AddressOf(RecordType type, string id, long version)
-        => new HashField(KeyOf(type, id), version.ToString(CultureInfo.InvariantCulture)).Address;
+    public static string AddressOf(RecordType type, string id, long version) => AddressIn(KeyOf(type, id), version);
 
-    public static byte[] Encode(RedisValue[] fields)
-        => JsonSerializer.SerializeToUtf8Bytes(ToTexts(fields), HeadersJson.Default.Headers);
+    public static string AddressIn(string key, long version) => new HashField(key, version.ToString(CultureInfo.InvariantCulture)).Address;
 
     /// <summary>Returns whether a replay has failed because it met an event of an unknown type.</summary>
     public static bool IsUnknownEvent(InvalidDataException failure) => failure.InnerException is UnknownEventException;
@@ -95,7 +87,7 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
             foreach (var stored in page)
             {
                 version++;
-                yield return Decode(type, id, version, stored, _eventTypes, isStrict);
+                yield return new EncodedEvent(type, id, version, stored).Decode(_eventTypes, isStrict);
             }
         }
     }
@@ -122,82 +114,6 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
                 e);
         }
     }
-
-    /// <summary>Decodes a field of a history. An event whose type is not in <paramref name="known"/> becomes an <see cref="UnknownEvent"/>.</summary>
-    /// <exception cref="InvalidDataException">The event is missing or cannot be read.</exception>
-    public static HistoryEntry Decode(
-        RecordType type,
-        string id,
-        long version,
-        StoredValue stored,
-        Dictionary<string, EventType> known,
-        bool isStrict)
-    {
-        try
-        {
-            var json = stored.Value ?? throw new JsonException("It was deleted.");
-            var texts = JsonSerializer.Deserialize(json.Span, HeadersJson.Default.Headers)!;
-            NameValueEntry[] fields = [.. texts.Select(text => new NameValueEntry(text.Key, text.Value))];
-            var typeName = texts[StreamFields.EventType];
-            var happened = known.TryGetValue(typeName, out var eventType)
-                ? DecodeEvent(eventType, fields, isStrict)
-                : new UnknownEvent(typeName);
-            var occurredAt = StreamFields.OccurredAtOf(entryId: "", fields);
-            return new HistoryEntry(version, happened, texts[StreamFields.EventId], occurredAt)
-            {
-                Headers = StreamFields.HeadersOf(fields),
-            };
-        }
-        catch (Exception e) when (e is StreamDecodeException or JsonException)
-        {
-            throw new InvalidDataException($"Event {version} of '{type.KeyOf(id)}' cannot be read. {e.Message}", e);
-        }
-    }
-
-    private static object DecodeEvent(EventType eventType, NameValueEntry[] fields, bool isStrict)
-    {
-        var happened = eventType.Decode(fields);
-        if (isStrict)
-        {
-            ThrowIfPartlyUnknown(fields, ToTexts(eventType.KnownPayloadOf(fields)));
-        }
-
-        return happened;
-    }
-
-    // Otherwise, older code would compute another state than the code that has appended the event.
-    private static void ThrowIfPartlyUnknown(NameValueEntry[] fields, Dictionary<string, string> known)
-    {
-        foreach (var field in fields)
-        {
-            var name = field.Name.ToString();
-            if (StreamFields.IsMetadata(name) && field.Name != StreamFields.RawJson)
-            {
-                continue;
-            }
-
-            if (!known.TryGetValue(name, out var text) || !IsPreserved(field.Value.ToString(), text))
-            {
-                throw new JsonException(
-                    $"This code does not know all of its field '{name}'. Upgrade this instance, or add an Upcast.");
-            }
-        }
-    }
-
-    private static bool IsPreserved(string stored, string copy)
-    {
-        if (stored == copy)
-        {
-            return true;
-        }
-
-        // In an object or a list, a new property may have got its default.
-        return stored is ['{' or '[', ..]
-            && JsonComparison.FindLoss(JsonNode.Parse(stored), JsonNode.Parse(copy)) is null;
-    }
-
-    private static Dictionary<string, string> ToTexts(IEnumerable<RedisValue> fields)
-        => fields.Chunk(2).ToDictionary(pair => pair[0].ToString(), pair => pair[1].ToString());
 
     private sealed class UnknownEventException() : Exception("The type of the event is unknown.");
 }

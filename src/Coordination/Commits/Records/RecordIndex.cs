@@ -42,6 +42,16 @@ internal sealed record RecordIndex(string Name)
 
     public static bool IsUniqueList(string list) => list[0] == '=';
 
+    /// <summary>Returns the score of a sort key; NaN if it is neither a number nor a time.</summary>
+    public static double ScoreOf(object order) => order switch
+    {
+        DateTimeOffset time => time.ToUnixTimeMilliseconds(),
+        DateTime time => (time - DateTime.UnixEpoch).TotalMilliseconds,
+        DateOnly date => date.DayNumber,
+        IConvertible number and not (string or char) => number.ToDouble(CultureInfo.InvariantCulture),
+        _ => double.NaN,
+    };
+
     /// <summary>Returns whether a name, such as <c>by-status/open</c>, belongs to this index.</summary>
     public bool HasList(string list) => list.StartsWith($"{Prefix}/", StringComparison.Ordinal);
 
@@ -83,20 +93,13 @@ internal sealed record RecordIndex(string Name)
             return null;
         }
 
-        var score = ScoreOf(order);
+        var score = CheckedScoreOf(order);
         return new Placement(this, GetListName(value, id, json), score);
     }
 
-    private double ScoreOf(object order)
+    private double CheckedScoreOf(object order)
     {
-        var score = order switch
-        {
-            DateTimeOffset time => time.ToUnixTimeMilliseconds(),
-            DateTime time => (time - DateTime.UnixEpoch).TotalMilliseconds,
-            DateOnly date => date.DayNumber,
-            IConvertible number and not string => number.ToDouble(CultureInfo.InvariantCulture),
-            _ => double.NaN,
-        };
+        var score = ScoreOf(order);
         if (!double.IsFinite(score))
         {
             throw new InvalidOperationException(

@@ -15,7 +15,7 @@ internal sealed class RecordType
     /// <summary>The text between the name of a projection and its version. No other name may contain it.</summary>
     public const string VersionMark = "@v";
 
-    private const int MaxIdBytes = 512;
+    public const int MaxIdBytes = 512;
 
     // Permissions and the restore of a region recognize the records of jobs by this prefix, so no other type may use it.
     public const string JobPrefix = "recurring-job-";
@@ -176,9 +176,9 @@ internal sealed class RecordType
     /// <summary>Returns whether a record was written with the current definition of the type.</summary>
     public bool IsCurrent(StoredRecord stored) => stored.Shape == Shape || stored.Shape == _shapeWithUnknown;
 
-    /// <summary>Returns whether another version of the folds has computed a record, so that its events must be replayed.</summary>
+    /// <summary>Returns whether other folds have computed a record, so that its events must be replayed.</summary>
     public bool NeedsReplay([NotNullWhen(true)] StoredRecord? stored)
-        => Options.Fold is not null && stored is not null && stored.Version != Options.Version;
+        => Options.Fold is not null && stored is not null && (stored.Version != Options.Version || LacksProperty(stored));
 
     /// <summary>Returns the value of a record; null if the key does not exist.</summary>
     /// <exception cref="InvalidDataException">The value is not a readable <typeparamref name="T"/>.</exception>
@@ -223,17 +223,6 @@ internal sealed class RecordType
         return JsonComparison.FindLoss(Parse(stored.Json), known) is not null;
     }
 
-    /// <summary>Returns whether a state that was not replayed lacks a property, whose value its history may determine.</summary>
-    public bool LacksProperty(StoredRecord stored)
-    {
-        if (Options.Fold is null || IsCurrent(stored) || stored.Version != Options.Version)
-        {
-            return false;
-        }
-
-        return TryCopy(stored.Json) is { } copy && JsonComparison.FindLoss(copy, Parse(stored.Json)) is not null;
-    }
-
     /// <summary>Returns whether newer code has computed a state that has exactly the properties of this code's class.</summary>
     public bool IsNewerWithSameProperties(StoredRecord stored)
     {
@@ -256,7 +245,9 @@ internal sealed class RecordType
         }
 
         var record = new StoredRecord(Shape, Options.Version, memberships, write.Json);
-        if (earlier is not null && earlier.Shape != Shape && !write.IsReplacement && !NeedsReplay(earlier))
+
+        // In the state of a fold, an unknown property would miss this event. Without it, the code that knows it replays the history.
+        if (earlier is not null && earlier.Shape != Shape && !write.IsReplacement && Options.Fold is null)
         {
             record = KeepUnknown(write.Key, earlier, record);
         }
@@ -273,6 +264,18 @@ internal sealed class RecordType
     private static JsonNode Parse(ReadOnlyMemory<byte> json) => JsonNode.Parse(json.Span)!;
 
     private JsonNode ToNode(object value) => Parse(Schema.Serialize(value));
+
+    /// <summary>Returns whether a state lacks a property of the class, whose value its history determines.</summary>
+    private bool LacksProperty(StoredRecord stored)
+    {
+        if (IsCurrent(stored) || Memberships.Of(stored).Version == 0)
+        {
+            return false;
+        }
+
+        // Without a default for the missing property, the state is unreadable.
+        return TryCopy(stored.Json) is not { } copy || JsonComparison.FindLoss(copy, Parse(stored.Json)) is not null;
+    }
 
     /// <summary>Returns JSON after this code has read it and written it again; null if it cannot read it.</summary>
     private JsonNode? TryCopy(ReadOnlyMemory<byte> json)

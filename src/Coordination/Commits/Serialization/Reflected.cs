@@ -15,6 +15,25 @@ internal static class Reflected
     public static IEnumerable<Type> AncestorsOf(Type type)
         => WithBaseClasses(type).Skip(1).Concat(type.GetInterfaces()).Where(ancestor => !IsOfFramework(ancestor));
 
+    /// <summary>Returns the classes that can have instances, in the assemblies of some types.</summary>
+    public static IEnumerable<Type> ClassesBeside(params Type[] types)
+    {
+        var all = types.Select(type => type.Assembly).Distinct().SelectMany(LoadableTypesOf);
+        return all.Where(type => type is { IsClass: true, IsAbstract: false, IsGenericTypeDefinition: false });
+
+        static IEnumerable<Type> LoadableTypesOf(Assembly assembly)
+        {
+            try
+            {
+                return assembly.GetTypes();
+            }
+            catch (ReflectionTypeLoadException e)
+            {
+                return e.Types.OfType<Type>();
+            }
+        }
+    }
+
     public static IEnumerable<Type> WithBaseClasses(Type type)
     {
         for (var current = type; current is not null; current = current.BaseType)

@@ -11,15 +11,17 @@ namespace AspireRedis.Coordination;
 /// <param name="Key">The key that the change concerns.</param>
 internal abstract record Change(string Key)
 {
+    /// <summary>Gets a value indicating whether the change only passes a deletion on to projections, so a full Redis accepts it.</summary>
+    public bool ReportsDeletion { get; init; }
+
     /// <summary>Replaces a key or a <see cref="HashField"/>. A null value deletes it.</summary>
     public sealed record Write(string Key, StoredValue Stored, TimeSpan? TimeToLive, bool KeepsTimeToLive) : Change(Key);
 
     /// <summary>Appends an event to a stream, and wakes its consumers.</summary>
-    public sealed record Append(string Key, RedisValue[] Fields) : Change(Key)
-    {
-        /// <summary>Gets a value indicating whether the event only reports a deletion, which a full Redis must accept.</summary>
-        public bool ReportsDeletion { get; init; }
-    }
+    public sealed record Append(string Key, RedisValue[] Fields) : Change(Key);
+
+    /// <summary>Gives a hash a new key and a time to live. Its fields are the numbers from 0 to <paramref name="LastField"/>.</summary>
+    public sealed record Move(string Key, string Target, long LastField, TimeSpan TimeToLive) : Change(Key);
 
     /// <summary>Starts or replaces a timer of a stream. It is due after <paramref name="Delay"/> if there is one.</summary>
     public sealed record Schedule(string Key, string Timer, RedisValue[] Fields, DateTimeOffset DueAt, TimeSpan? Delay)

@@ -157,6 +157,10 @@ internal sealed class CommitCall
             case Change.Append append:
                 Add("XADD", append.Key, ["*", .. append.Fields]);
                 break;
+            case Change.Move move:
+                AddTo(Changes, new CommitOperation("move", [move.Key, move.Target], [move.LastField]));
+                Add("PEXPIRE", move.Target, ToMilliseconds(move.TimeToLive));
+                break;
             case Change.Schedule timer:
                 AddTimer(timer);
                 break;

@@ -1,3 +1,5 @@
+using System.Collections.ObjectModel;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>The place where transactions read and commit. Implementations are safe for concurrent use.</summary>
@@ -21,20 +23,29 @@ internal interface IStorage
     /// <summary>Returns the time on the clock of the server that has a key.</summary>
     Task<DateTimeOffset> ReadTimeAsync(string key, CancellationToken cancellationToken);
 
-    /// <summary>Counts the entries of one partition's index up to a score.</summary>
-    Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken);
+    /// <summary>Counts the entries of one partition's index in a range, without those of some ids.</summary>
+    Task<long> CountAsync(string key, ScoreRange range, IReadOnlySet<string> exceptIds, CancellationToken cancellationToken);
+
+    /// <summary>Counts the entries of one partition's index up to and including a score.</summary>
+    Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken)
+        => CountAsync(key, ScoreRange.UpTo(maxScore), ReadOnlySet<string>.Empty, cancellationToken);
 
     /// <summary>Applies all changes of a commit if its checks succeed. Otherwise, applies none.</summary>
     /// <remarks>Commits under one lease should be applied in the order of these calls. Otherwise, they have needless conflicts.</remarks>
     Task<CommitOutcome> CommitAsync(Commit commit);
 
-    /// <summary>Returns the entries of one partition's index that follow <paramref name="after"/>.</summary>
+    /// <summary>Returns the entries of one partition's index that are in a range, and follow <paramref name="after"/>.</summary>
     Task<IndexEntry[]> ListAsync(
         string key,
+        ScoreRange range,
         IndexEntry? after,
         int count,
         bool descending,
         CancellationToken cancellationToken);
+
+    /// <summary>Returns the entries of one partition's index that follow <paramref name="after"/>.</summary>
+    Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken)
+        => ListAsync(key, ScoreRange.All, after, count, descending, cancellationToken);
 
     /// <summary>Examines about <paramref name="count"/> keys, and returns those that may be records of a type.</summary>
     /// <remarks>

@@ -14,6 +14,10 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         .Load<RedisStorage>("list-index", repeatable: true)
         .ForAnyRegion();
 
+    private static readonly RedisScript s_countScript = RedisScript
+        .Load<RedisStorage>("count-index", repeatable: true)
+        .ForAnyRegion();
+
     private readonly CommitSender _commits = new(deployment, writer, defaults);
 
     public async Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken)
@@ -58,11 +62,11 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         }
     }
 
-    public Task<long> CountAsync(string key, double maxScore, CancellationToken cancellationToken)
-        => QueryAsync(
-            key,
-            database => database.SortedSetLengthAsync(key, max: maxScore, flags: CommandFlags.DemandMaster),
-            cancellationToken);
+    public async Task<long> CountAsync(string key, ScoreRange range, IReadOnlySet<string> exceptIds, CancellationToken cancellationToken)
+    {
+        RedisValue[] arguments = [range.From, range.Before, .. exceptIds];
+        return (long)await deployment.EvaluateAsync(s_countScript, [key], arguments, cancellationToken).AsReadAsync().ConfigureAwait(false);
+    }
 
     public Task<TimeSpan?> TimeToLiveAsync(string key)
         => QueryAsync(key, database => database.KeyTimeToLiveAsync(key, CommandFlags.DemandMaster));
@@ -107,12 +111,14 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     public async Task<IndexEntry[]> ListAsync(
         string key,
+        ScoreRange range,
         IndexEntry? after,
         int count,
         bool descending,
         CancellationToken cancellationToken)
     {
-        RedisValue[] arguments = after is null ? [count, descending] : [count, descending, after.Score, after.Id];
+        RedisValue[] cursor = after is null ? [] : [after.Score, after.Id];
+        RedisValue[] arguments = [count, descending, range.From, range.Before, .. cursor];
         var reply = await deployment.EvaluateAsync(s_listScript, [key], arguments, cancellationToken)
             .AsReadAsync()
             .ConfigureAwait(false);

@@ -74,10 +74,14 @@ conditions['unchanged-mark'] = function(key, even, odd, expected, hash)
   return version == expected
 end
 
+local function may_run(...)
+  return not redis.acl_check_cmd or redis.acl_check_cmd(...)
+end
+
 -- Returns nil if one command cannot read all the keys. Each condition then reads its own.
 local function read_together(command, from, to)
   if to < from or to - from >= 2000 then return nil end
-  if redis.acl_check_cmd and not redis.acl_check_cmd(command, unpack(KEYS, from, to)) then return nil end
+  if not may_run(command, unpack(KEYS, from, to)) then return nil end
   return redis.call(command, unpack(KEYS, from, to))
 end
 
@@ -91,7 +95,7 @@ end
 local function require_allowed(command)
   local name, key = command[1], command[2]
   if allowed[key] == name then return end
-  if redis.acl_check_cmd and not redis.acl_check_cmd(unpack(command)) then
+  if not may_run(unpack(command)) then
     error({ err = 'NOPERM the user may not run ' .. name .. ' on ' .. key .. '. See docs/guides/security.md.' })
   end
   local kind = KEY_TYPES[name]
@@ -115,6 +119,20 @@ local function plan_due_time(key, timer, time, is_delay, stream)
   return command
 end
 
+-- Gives a hash a new key. The rules of version 0.2 do not allow RENAME, so such a user copies the fields from 0 to last.
+local function plan_move(key, target, last)
+  if may_run('RENAME', key, target) then return { 'RENAME', key, target } end
+  require_allowed({ 'HGET', key, '0' })
+  require_allowed({ 'HSET', target, '0', '' })
+  local function copy()
+    for field = 0, tonumber(last) do
+      local value = redis.call('HGET', key, field)
+      if value then redis.call('HSET', target, field, value) end
+    end
+  end
+  return { 'DEL', key, before = copy }
+end
+
 -- Returns the command for a change.
 local function plan_change(change)
   local name = change[1]
@@ -122,6 +140,7 @@ local function plan_change(change)
   if #change > MAX_ARGUMENTS then error({ err = 'ERR an event has too many fields' }) end
   local key = KEYS[change[2]]
   if name == 'due' then return plan_due_time(key, unpack(change, 3)) end
+  if name == 'move' then return plan_move(key, KEYS[change[3]], change[4]) end
   if name == 'timer' then return { 'HSET', key, change[3], cmsgpack.pack({ unpack(change, 4) }) } end
   if name == 'XADD' then wake_ups.entries[key] = true end
   change[2] = key
@@ -143,6 +162,7 @@ local function commit(encoded)
   end
 
   for _, command in ipairs(commands) do
+    if command.before then command.before() end
     redis.call(unpack(command))
     versions[command[2]] = command[1] == 'SET' and version_of(command[3]) or nil
   end

@@ -114,9 +114,13 @@ public interface IRedisStore
     /// <param name="descending">true to reverse the order.</param>
     /// <param name="partition">The number of one partition to read; null to read all, which needs all shards.</param>
     /// <param name="skipUnreadable">true to leave out unreadable records, and return their ids in <see cref="Page{T}.UnreadableIds"/>.</param>
+    /// <param name="from">The lowest sort key to include; null for no lower bound. Times are compared to the millisecond.</param>
+    /// <param name="before">The lowest sort key to leave out; null for no upper bound. Pass the same bounds for each page.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The ids and the records.</returns>
-    /// <exception cref="ArgumentException">The index is not declared, or another argument is invalid.</exception>
+    /// <exception cref="ArgumentException">
+    /// The index is not declared, a bound is of another kind than the stored sort keys, or another argument is invalid.
+    /// </exception>
     /// <exception cref="InvalidDataException">A record of the page is unreadable, and <paramref name="skipUnreadable"/> is false.</exception>
     /// <exception cref="InvalidOperationException">The index is not built yet, or the caller is the function of a transaction.</exception>
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
@@ -128,6 +132,44 @@ public interface IRedisStore
         bool descending = false,
         int? partition = null,
         bool skipUnreadable = false,
+        object? from = null,
+        object? before = null,
+        CancellationToken cancellationToken = default)
+        where T : class;
+
+    /// <summary>Returns a page of the records in an index, without bounds. An unreadable record throws.</summary>
+    /// <inheritdoc cref="ListAsync{T}(string, object?, string?, int, bool, int?, bool, object?, object?, CancellationToken)"/>
+    Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
+        string index,
+        object? value,
+        string? cursor,
+        int count,
+        bool descending,
+        int? partition,
+        CancellationToken cancellationToken)
+        where T : class
+        => ListAsync<T>(index, value, cursor, count, descending, partition, skipUnreadable: false, cancellationToken: cancellationToken);
+
+    /// <summary>Counts the records in an index without reading them. Expired records do not count, but unreadable ones do.</summary>
+    /// <remarks>The cost does not depend on the result. Each partition is counted at its own moment.</remarks>
+    /// <typeparam name="T">The record type. In a hierarchy, this must be the base type.</typeparam>
+    /// <param name="index">The name of the index; see <see cref="RecordBuilder{T}.Index"/>.</param>
+    /// <param name="value">The value that the records must have; null for an <see cref="RecordBuilder{T}.OrderedIndex"/>.</param>
+    /// <param name="from">The lowest sort key to include; null for no lower bound. Times are compared to the millisecond.</param>
+    /// <param name="before">The lowest sort key to leave out; null for no upper bound.</param>
+    /// <param name="partition">The number of one partition to count; null to count all, which needs all shards.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="ArgumentException">
+    /// The index is not declared, a bound is of another kind than the stored sort keys, or another argument is invalid.
+    /// </exception>
+    /// <exception cref="InvalidOperationException">The index is not built yet, or the caller is the function of a transaction.</exception>
+    /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
+    Task<long> CountAsync<T>(
+        string index,
+        object? value = null,
+        object? from = null,
+        object? before = null,
+        int? partition = null,
         CancellationToken cancellationToken = default)
         where T : class;
 

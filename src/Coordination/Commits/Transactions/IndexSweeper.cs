@@ -37,7 +37,7 @@ internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store,
         DateTimeOffset now,
         CancellationToken cancellationToken)
     {
-        var due = now.ToUnixTimeMilliseconds();
+        var due = ScoreRange.UpTo(now.ToUnixTimeMilliseconds());
         foreach (var key in type.Layout.Tags.Select(type.SweepKeyOf))
         {
             while (await ListDueAsync(key).ConfigureAwait(false) is [_, ..] notes)
@@ -50,9 +50,9 @@ internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store,
 
         async Task<string[]> ListDueAsync(string key)
         {
-            var entries = await store.Storage.ListAsync(key, after: null, count: 100, descending: false, cancellationToken)
+            var entries = await store.Storage.ListAsync(key, due, after: null, count: 100, descending: false, cancellationToken)
                 .ConfigureAwait(false);
-            return [.. entries.Where(entry => entry.Score <= due).Select(entry => entry.Id)];
+            return [.. entries.Select(entry => entry.Id)];
         }
     }
 
@@ -62,11 +62,10 @@ internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store,
     /// </summary>
     private static async Task RemoveAsync(Transaction tx, RecordType type, string note, DateTimeOffset now)
     {
-        var parts = note.Split('\n', 2);
-        var id = parts[1];
+        var (lists, id) = Memberships.ParseSweepNote(note);
         var record = await tx.Records.ReadAsync(type, id).ConfigureAwait(false);
         var current = Memberships.Of(record);
-        foreach (var list in parts[0].Split(' ').Except(current.Lists))
+        foreach (var list in lists.Except(current.Lists))
         {
             if (!RecordIndex.IsUniqueList(list) || await tx.Indexes.FindHolderAsync(type, list).ConfigureAwait(false) is null)
             {
@@ -74,12 +73,11 @@ internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store,
             }
         }
 
-        // The record may still exist, because Redis has its own clock.
+        // The record may still exist, because Redis has its own clock. Its note then stays due for counts and for the next sweep.
         double? nextSweep = null;
         if (current.SweepNoteOf(id) == note)
         {
-            var soon = now.AddSeconds(10).ToUnixTimeMilliseconds();
-            nextSweep = Math.Max(soon, current.ExpiresAt!.Value);
+            nextSweep = Math.Max(now.ToUnixTimeMilliseconds() + 1, current.ExpiresAt!.Value);
         }
 
         tx.Index(type.SweepKeyOf(type.TagOf(id)), note, nextSweep);

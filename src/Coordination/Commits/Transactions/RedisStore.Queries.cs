@@ -8,12 +8,12 @@ namespace AspireRedis.Coordination;
 // Reads indexes and histories outside of transactions.
 internal sealed partial class RedisStore
 {
-    // Limits the work for one page if many records have just expired.
-    private const int MaxListRounds = 50;
-
     private static readonly RedisTransactionOptions s_withoutReplicas = new() { Durability = Durability.Memory };
 
     private readonly ConcurrentDictionary<RecordType, bool> _typesWithMissingProperty = new();
+
+    /// <summary>Gets the sort key of one record of each index, which shows the kind of bounds that the index takes.</summary>
+    public ConcurrentDictionary<(RecordType Type, string Index), object> SortKeySamples { get; } = new();
 
     public async Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
         string index,
@@ -23,106 +23,38 @@ internal sealed partial class RedisStore
         bool descending = false,
         int? partition = null,
         bool skipUnreadable = false,
+        object? from = null,
+        object? before = null,
         CancellationToken cancellationToken = default)
         where T : class
     {
         ThrowIfInsideFunction();
         OptionRange.Check(count, 1, MaxPage);
-        var type = records.Of<T>();
-        var declared = type.IndexOf(index, isUnique: false);
-        var list = declared.GetListName(value, id: null, records.Json);
-        var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
-        var tags = type.Layout.TagsOf(partition);
-        if (type.IsProjection)
-        {
-            return await Projections.ReadAsync(type, tags, ReadPageAsync, cancellationToken).ConfigureAwait(false);
-        }
-
-        var catalogs = await ReadCatalogsAsync(type, tags, cancellationToken).ConfigureAwait(false);
-        catalogs.ForEach(catalog => catalog.ThrowIfIncomplete(declared));
-        var page = await ReadPageAsync().ConfigureAwait(false);
-        if (catalogs.Exists(catalog => catalog.IsProvisional))
-        {
-            // Older code may have removed a record from the index while the page was being read.
-            var current = await ReadCatalogsAsync(type, tags, cancellationToken).ConfigureAwait(false);
-            if (current.Zip(catalogs).Any(pair => pair.First.Version != pair.Second.Version))
-            {
-                return await ListAsync<T>(index, value, cursor, count, descending, partition, skipUnreadable, cancellationToken)
-                    .ConfigureAwait(false);
-            }
-        }
-
-        return page;
-
-        Task<Page<KeyValuePair<string, T>>> ReadPageAsync()
-            => ReadIndexAsync<T>(type, index, list, tags, after, count, descending, skipUnreadable, cancellationToken);
+        var query = new IndexQuery(this, records.Of<T>(), index, value, partition, logger, cancellationToken);
+        var page = new PageRequest(cursor is null ? null : IndexEntry.FromCursor(cursor), count, descending, skipUnreadable);
+        return await query.ListAsync<T>(from, before, page).ConfigureAwait(false);
     }
 
-    private async Task<Page<KeyValuePair<string, T>>> ReadIndexAsync<T>(
-        RecordType type,
+    public async Task<long> CountAsync<T>(
         string index,
-        string list,
-        IReadOnlyList<string> tags,
-        IndexEntry? after,
-        int count,
-        bool descending,
-        bool skipUnreadable,
-        CancellationToken cancellationToken)
+        object? value = null,
+        object? from = null,
+        object? before = null,
+        int? partition = null,
+        CancellationToken cancellationToken = default)
+        where T : class
     {
-        var keys = tags.Select(tag => type.IndexKeyOf(list, tag)).ToList();
-        List<KeyValuePair<string, T>> items = [];
-        List<string> unreadable = [];
-        var hasMore = true;
-        for (var round = 0; round < MaxListRounds && hasMore && items.Count < count; round++)
+        ThrowIfInsideFunction();
+        var type = records.Of<T>();
+        if (type.Schema.Json.Type != typeof(T))
         {
-            var size = round == 0 ? count : Math.Max(count, 100);
-            var pages = keys.Select(key => storage.ListAsync(key, after, size + 1, descending, cancellationToken));
-            var parts = await Task.WhenAll(pages).ConfigureAwait(false);
-            var found = parts.SelectMany(entries => entries).ToList();
-            var ordered = descending ? found.OrderDescending(IndexEntry.Order) : found.Order(IndexEntry.Order);
-            var entries = ordered.Take(size).ToList();
-            var reads = entries.ConvertAll(entry => ReadRecordAsync(type, entry.Id, cancellationToken).Observed());
-
-            var used = 0;
-            while (used < entries.Count && items.Count < count)
-            {
-                after = entries[used];
-                await AddAsync(after.Id, reads[used]).ConfigureAwait(false);
-                used++;
-            }
-
-            hasMore = used < found.Count;
+            throw new ArgumentException(
+                $"An index does not know the classes of its records, so it cannot count only each {typeof(T).Name}. "
+                + $"Count {type.Schema.Json.Type.Name}, in an index that leaves the other classes out.");
         }
 
-        var next = hasMore ? after!.ToCursor() : null;
-        return new(items, next) { UnreadableIds = unreadable };
-
-        async Task AddAsync(string id, Task<StoredRecord?> read)
-        {
-            var key = type.KeyOf(id);
-            try
-            {
-                // The entry may belong to a record that has expired, and another record may have its id by now.
-                var record = await read.ConfigureAwait(false);
-                if (Memberships.Of(record).Lists.Contains(list) && type.Read(key, record!) is T item)
-                {
-                    items.Add(KeyValuePair.Create(id, item));
-                }
-            }
-            catch (InvalidDataException e) when (!skipUnreadable)
-            {
-                throw new InvalidDataException($"{e.Message} To list only the other records, pass 'skipUnreadable: true'.", e);
-            }
-            catch (InvalidDataException e)
-            {
-                logger.LogWarning(
-                    e,
-                    "A page of the index {Index} leaves out the unreadable record {Key}.",
-                    index,
-                    key);
-                unreadable.Add(id);
-            }
-        }
+        var query = new IndexQuery(this, type, index, value, partition, logger, cancellationToken);
+        return await query.CountAsync(from, before).ConfigureAwait(false);
     }
 
     public async IAsyncEnumerable<HistoryEntry> ReadHistoryAsync<T>(
@@ -150,19 +82,14 @@ internal sealed partial class RedisStore
         return (T?)await HistoryOf<T>(id, cancellationToken).FoldAsync(Replay.None, version).ConfigureAwait(false);
     }
 
-    /// <summary>Warns once for each type if its class has a new property, but its histories are not replayed.</summary>
-    public void WarnIfPropertyIsMissing(RecordType type, StoredRecord? stored)
+    /// <summary>Warns once for each type that its class has a new property, but no migration stores the replayed states.</summary>
+    public void WarnOfMissingProperty(RecordType type)
     {
-        if (stored is null || _typesWithMissingProperty.ContainsKey(type) || !type.LacksProperty(stored))
-        {
-            return;
-        }
-
         if (_typesWithMissingProperty.TryAdd(type, true))
         {
             logger.LogWarning(
-                "A stored state of the record {Record} lacks a property of its class, so that property has its default. "
-                + "If earlier events determine its value, increase the record's Version, which replays the histories.",
+                "A stored state of the record {Record} lacks a property of its class, so each read replays its history until the next "
+                + "append. To replay each history only once, increase the record's Version.",
                 type.Name);
         }
     }
@@ -171,7 +98,7 @@ internal sealed partial class RedisStore
     public Task<List<TypeCatalog>> ReadCatalogsAsync(RecordType type, CancellationToken cancellationToken)
         => ReadCatalogsAsync(type, type.Layout.Tags, cancellationToken);
 
-    private async Task<List<TypeCatalog>> ReadCatalogsAsync(RecordType type, IEnumerable<string> tags, CancellationToken cancellationToken)
+    public async Task<List<TypeCatalog>> ReadCatalogsAsync(RecordType type, IEnumerable<string> tags, CancellationToken cancellationToken)
     {
         await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
 
@@ -180,10 +107,8 @@ internal sealed partial class RedisStore
         return [.. values.Select(stored => new TypeCatalog(type, stored))];
     }
 
-    private RecordHistory HistoryOf<T>(string id, CancellationToken cancellationToken)
-        => new(records.Of<T>(), id, events, key => storage.ReadAsync(key, cancellationToken));
-
-    private async Task<StoredRecord?> ReadRecordAsync(RecordType type, string id, CancellationToken cancellationToken)
+    /// <summary>Returns a record outside of a transaction; null if it does not exist.</summary>
+    public async Task<StoredRecord?> ReadRecordAsync(RecordType type, string id, CancellationToken cancellationToken)
     {
         var key = type.KeyOf(id);
 
@@ -194,7 +119,6 @@ internal sealed partial class RedisStore
         var record = StoredRecord.Parse(key, stored.Value);
         if (!type.NeedsReplay(record))
         {
-            WarnIfPropertyIsMissing(type, record);
             UnitOfWork.Current?.RememberRead(storage, key, stored);
             return record;
         }
@@ -203,6 +127,9 @@ internal sealed partial class RedisStore
         return await RunAsync(tx => tx.Records.ReadStateAsync(type, id), s_withoutReplicas, cancellationToken)
             .ConfigureAwait(false);
     }
+
+    private RecordHistory HistoryOf<T>(string id, CancellationToken cancellationToken)
+        => new(records.Of<T>(), id, events, key => storage.ReadAsync(key, cancellationToken));
 
     private Task<long> CountEventsAsync<T>(string id, CancellationToken cancellationToken)
         where T : class

@@ -254,7 +254,7 @@ internal sealed class TransactionCall<T>(
         _result = await transaction.CallAsync(() => function(transaction)).ConfigureAwait(false);
         await transaction.CompleteAsync().ConfigureAwait(false);
         var commit = transaction.Commit;
-        if (commit.Writes.Count + commit.Changes.Count > MaxChanges)
+        if (commit.CountOwnChanges() > MaxChanges)
         {
             throw Misuse.Create($"A transaction can make at most {MaxChanges} changes. Divide the work into several.");
         }

@@ -1,6 +1,3 @@
-using System.Diagnostics;
-using System.Text;
-
 namespace AspireRedis.Coordination;
 
 /// <summary>Reads the records of one transaction, and keeps their new values until its function has returned.</summary>
@@ -55,15 +52,19 @@ internal sealed class TransactionRecords(Transaction tx)
         return StoredRecord.Parse(key, stored.Value);
     }
 
-    /// <summary>Returns a stored record, after replaying its history if another version has computed it.</summary>
+    /// <summary>Returns a stored record, after replaying its history if other folds have computed it.</summary>
     /// <exception cref="InvalidDataException">This code cannot read or apply an event.</exception>
     public async Task<StoredRecord?> ReadReplayedAsync(RecordType type, string id)
     {
         var stored = await ReadAsync(type, id).ConfigureAwait(false);
         if (!type.NeedsReplay(stored))
         {
-            tx.Store.WarnIfPropertyIsMissing(type, stored);
             return stored;
+        }
+
+        if (stored.Version == type.Options.Version)
+        {
+            tx.Store.WarnOfMissingProperty(type);
         }
 
         var state = await ReplayAsync(type, id, stored).ConfigureAwait(false);
@@ -164,7 +165,7 @@ internal sealed class TransactionRecords(Transaction tx)
             // The fold must get the same event as in a later replay.
             var json = type.Serialize(fold.Apply(state, eventType.RoundTrip(message), tx.Store.Events));
             var fields = tx.PublishEntry(eventType, message, tx.Store.Headers.Collect());
-            tx.Write(address, RecordHistory.Encode(fields));
+            tx.Write(address, EncodedEvent.Encode(fields));
             Write(new RecordWrite(type, id, json) { HistoryVersion = version });
             return version;
         }
@@ -202,10 +203,12 @@ internal sealed class TransactionRecords(Transaction tx)
     public async ValueTask CompleteAsync()
     {
         var writes = CopyWrites();
+        var histories = new TransactionHistories(tx);
         foreach (var write in writes)
         {
             ThrowIfMoved(write, writes);
             tx.Prefetch(write.Key);
+            histories.Prefetch(write);
         }
 
         foreach (var write in writes)
@@ -213,7 +216,7 @@ internal sealed class TransactionRecords(Transaction tx)
             await tx.Store.Storage.EnsureAsync(write.Type.Layout, store: true).ConfigureAwait(false);
             var earlier = await ReadAsync(write.Type, write.Id).ConfigureAwait(false);
             var memberships = await tx.Indexes.UpdateAsync(write, earlier).ConfigureAwait(false);
-            CompleteHistory(write, Memberships.Of(earlier).Version);
+            await histories.CompleteAsync(write, Memberships.Of(earlier).Version).ConfigureAwait(false);
 
             var value = write.Type.Encode(write, earlier, memberships.ToString());
             var timeToLive = write.TimeToLive == Timeout.InfiniteTimeSpan ? null : write.TimeToLive;
@@ -295,46 +298,6 @@ internal sealed class TransactionRecords(Transaction tx)
         }
 
         return stored;
-    }
-
-    /// <summary>Deletes the history together with its record, and refuses any other change that has no event.</summary>
-    private void CompleteHistory(RecordWrite write, long earlierVersion)
-    {
-        if (write.Json is null && (earlierVersion > 0 || write.Type.Options.Fold is not null))
-        {
-            tx.Write(RecordHistory.KeyOf(write.Type, write.Id), value: null);
-        }
-        else if (write.HistoryVersion == 0 && earlierVersion > 0)
-        {
-            throw new InvalidOperationException(
-                $"'{write.Key}' has a history, so only AppendAsync may change it.");
-        }
-
-        if (write.HistoryVersion != earlierVersion)
-        {
-            WakeProjections(write, earlierVersion);
-        }
-    }
-
-    /// <summary>Reports a changed history in its <see cref="ChangeStream"/>.</summary>
-    private void WakeProjections(RecordWrite write, long earlierVersion)
-    {
-        var change = HistoryChange.Of(write.Id);
-        var isDeletion = write.Json is null;
-        if (isDeletion)
-        {
-            change = change with { DeletedEvents = earlierVersion };
-            tx.Write(change.IdKeyIn(write.Type), value: null);
-        }
-        else if (earlierVersion == 0)
-        {
-            tx.Write(change.IdKeyIn(write.Type), Encoding.UTF8.GetBytes(write.Id));
-        }
-
-        var type = ChangeStream.EventTypeOf(write.Type, tx.Store.Events);
-        tx.Store.Events.NotePublish(type.Stream);
-        var fields = type.Encode(change, $"{Guid.NewGuid():N}", tx.Store.Clock.GetUtcNow(), headers: null, Activity.Current);
-        tx.Add(new Change.Append(type.PartOf(write.Id).Key, fields) { ReportsDeletion = isDeletion }, type.Stream.Layout);
     }
 
     /// <summary>Refuses to delete a record with unknown properties if the function may have copied it to another id.</summary>

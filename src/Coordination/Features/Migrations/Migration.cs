@@ -77,13 +77,14 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
         {
             eventCount = await tx.Records.CountEventsAsync(type, id).ConfigureAwait(false);
         }
-        else if (earlier.Version == type.Options.Version)
+        else if (earlier.Version == type.Options.Version && Memberships.Of(earlier).Version is > 0 and var count)
         {
-            // Only the indexes change, so a service that does not declare the folds can keep the history.
-            eventCount = Memberships.Of(earlier).Version;
+            // Only the indexes change, so a service without the folds can keep the history. It must not add its defaults to the state.
+            eventCount = count;
+            json = earlier.Json.ToArray();
         }
 
-        tx.Records.Write(new RecordWrite(type, id, json) { HistoryVersion = eventCount });
+        tx.Records.Write(new RecordWrite(type, id, json, IsReplacement: eventCount > 0) { HistoryVersion = eventCount });
     }
 
     /// <summary>Makes every partition refuse older writers, and returns the new version of each catalog.</summary>

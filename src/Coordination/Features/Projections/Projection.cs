@@ -18,8 +18,16 @@ internal sealed class Projection
         Writer = new RowWriter(this);
 
         // Instances continue each other's scans, so all need the same order.
-        var sources = rows.Options.Projected.Select(declared => new ProjectionSource(store, rows, declared));
+        var sources = rows.Options.Projected.Select(declared => new ProjectionSource(store, rows, declared, logger));
         Sources = [.. sources.OrderBy(source => source.Type.Name, StringComparer.Ordinal)];
+        if (Sources.Where(source => source.HasOwnRows).ToList() is [var first, var second, ..])
+        {
+            throw new InvalidOperationException(
+                $"In the projection '{rows.Name}', both '{first.Type.Name}' and '{second.Type.Name}' use On without a row id, so deleting "
+                + "either record would delete the other's part of the row. In all sources but one, pass 'e => e.RecordId' as the first "
+                + "argument of On, which deletes nothing. Then increase the Version.");
+        }
+
         Identity = new ProjectionIdentity(this);
     }
 

@@ -9,6 +9,7 @@ namespace AspireRedis.Coordination;
     JsonSerializerDefaults.Web, DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull, UseStringEnumConverter = true)]
 [JsonSerializable(typeof(BuildState))]
 [JsonSerializable(typeof(HistoryPosition))]
+[JsonSerializable(typeof(RemovedRow))]
 [JsonSerializable(typeof(ScanProgress))]
 [JsonSerializable(typeof(List<ProjectionVersion>))]
 internal sealed partial class ProjectionJson : JsonSerializerContext

@@ -1,26 +1,16 @@
-using System.Collections.Concurrent;
-using System.Diagnostics;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>A record type whose histories a projection reads, and the functions for its events. Safe for concurrent use.</summary>
 internal sealed class ProjectionSource
 {
-    private static readonly TimeSpan s_maxCallTime = TimeSpan.FromSeconds(5);
-
-    // The time at which the running function of each record was called.
-    private readonly ConcurrentDictionary<string, long> _calls = [];
-    private readonly ConcurrentDictionary<string, bool> _skippedEvents = [];
-    private readonly RecordType _rows;
     private readonly List<ProjectionRule> _rules;
-    private readonly byte[] _emptyRow;
 
-    /// <exception cref="InvalidOperationException">The type is a projection, or its folds lack one of the events.</exception>
-    public ProjectionSource(RedisStore store, RecordType rows, ProjectedType declared)
+    /// <exception cref="InvalidOperationException">The type is a projection, or the functions do not match its events.</exception>
+    public ProjectionSource(RedisStore store, RecordType rows, ProjectedType declared, ILogger logger)
     {
-        _rows = rows;
         _rules = declared.Rules;
-        _emptyRow = rows.Serialize(declared.EmptyRow);
         Type = store.Records.Of(declared.Type);
         if (Type.IsProjection)
         {
@@ -29,13 +19,15 @@ internal sealed class ProjectionSource
         }
 
         EventTypes = store.Events.ByName(_rules.Select(rule => rule.Event));
-        var folded = Type.Options.Fold?.EventTypesIn(store.Events) ?? EventTypes;
-        if (EventTypes.Values.Except(folded.Values).FirstOrDefault() is { } foreign)
+        FoldedEvents = Type.Options.Fold?.EventTypesIn(store.Events);
+        if (FoldedEvents is not null && EventTypes.Values.Except(FoldedEvents.Values).FirstOrDefault() is { } foreign)
         {
             throw new InvalidOperationException(
                 $"The projection '{rows.Name}' expects {foreign.Type} from '{Type.Name}', which has no fold for that event.");
         }
 
+        ThrowIfDerivedEventIsMissed(store, rows);
+        Functions = new RowFunctions(rows, declared, this, logger);
         Changes = ChangeStream.EventTypeOf(Type, store.Events);
         Changes.Stream.IsHandled = true;
 
@@ -49,6 +41,11 @@ internal sealed class ProjectionSource
     /// <summary>Gets the event types that change rows, by name.</summary>
     public Dictionary<string, EventType> EventTypes { get; }
 
+    /// <summary>Gets the event types that have a fold, by name; null if this service does not declare the folds.</summary>
+    public Dictionary<string, EventType>? FoldedEvents { get; }
+
+    public RowFunctions Functions { get; }
+
     /// <summary>Gets the type of the entries in the <see cref="ChangeStream"/>.</summary>
     public EventType Changes { get; }
 
@@ -58,35 +55,14 @@ internal sealed class ProjectionSource
     /// <summary>Gets a line for each rule, without the name of any class. It is a stored format.</summary>
     public string[] Outline { get; }
 
-    public bool HasOwnRows => _rules.Exists(rule => rule.SharedRowId is null);
+    public bool HasOwnRows => _rules.Exists(rule => rule.HasOwnRow);
 
-    public bool HasSharedRows => _rules.Exists(rule => rule.SharedRowId is not null);
-
-    /// <summary>Returns the changes of rows that an event causes.</summary>
-    /// <exception cref="InvalidDataException">A function of the application has thrown an exception, or hangs.</exception>
-    public IEnumerable<RowChange> ChangesOf(string id, HistoryEntry entry)
-    {
-        foreach (var rule in _rules.Where(rule => rule.Event.IsInstanceOfType(entry.Event)))
-        {
-            var rowId = rule.SharedRowId is null ? id : Call(rule, id, () => rule.SharedRowId(id, entry));
-            if (rowId is null)
-            {
-                continue;
-            }
-
-            yield return new RowChange(rowId, _rows.TagOf(rowId), entry.Version, Apply);
-
-            object? Apply(object? row) => Call(rule, id, () => rule.Apply(row ?? _rows.Schema.Deserialize(_emptyRow), id, entry));
-        }
-    }
-
-    /// <summary>Returns true, once for each type of event, if no fold in this service could reveal a misspelled name.</summary>
-    public bool IsFirstUncheckedSkip(UnknownEvent skipped) => Type.Options.Fold is null && _skippedEvents.TryAdd(skipped.TypeName, true);
+    public bool HasSharedRows => _rules.Exists(rule => !rule.HasOwnRow);
 
     private static string Describe(ProjectionRule rule, EventType type)
     {
         var subtype = rule.Event == type.Type ? "" : rule.Event.Name;
-        var row = rule.SharedRowId is null ? "own" : "shared";
+        var row = rule.HasOwnRow ? "own" : "shared";
         return $"{type.Name}/{subtype}/{row}";
     }
 
@@ -95,32 +71,25 @@ internal sealed class ProjectionSource
         var type = store.Events.Of(rule.Event);
         var root = store.Records.Json.GetTypeInfo(type.Type);
         var subtype = rule.Event == type.Type ? "" : $"<{JsonOutline.DiscriminatorsOf(rule.Event, root)}>";
-        var row = rule.SharedRowId is null ? "own" : "shared";
+        var row = rule.HasOwnRow ? "own" : "shared";
         return $"the event {type.Name}{subtype} of {Type.Name} ({row} row)";
     }
 
-    private T Call<T>(ProjectionRule rule, string id, Func<T> function)
+    /// <summary>Refuses a function for a base class if a derived event has a name of its own, which no function selects.</summary>
+    private void ThrowIfDerivedEventIsMissed(RedisStore store, RecordType rows)
     {
-        // Nothing can end a function that hangs. Its record is blocked instead, so that it takes no further threads.
-        var isTracked = _calls.TryAdd(id, Stopwatch.GetTimestamp());
-        if (!isTracked && _calls.TryGetValue(id, out var start) && Stopwatch.GetElapsedTime(start) > s_maxCallTime)
+        var selected = EventTypes.Values.Select(type => type.Type).ToHashSet();
+        foreach (var rule in _rules.Where(rule => !rule.Event.IsSealed))
         {
-            throw new InvalidDataException($"A function has not returned within {s_maxCallTime.TotalSeconds} s.");
-        }
-
-        try
-        {
-            return function();
-        }
-        catch (Exception e)
-        {
-            throw new InvalidDataException($"The function for {rule.Event.Name} has thrown {e.GetType().Name}: {e.Message}", e);
-        }
-        finally
-        {
-            if (isTracked)
+            // Without the folds, any class of the application may be an event of this history.
+            var possible = FoldedEvents?.Values.Select(type => type.Type)
+                ?? Reflected.ClassesBeside(rule.Event, Type.Schema.Json.Type, rows.Schema.Json.Type);
+            var derived = possible.Where(rule.Event.IsAssignableFrom);
+            if (derived.FirstOrDefault(type => !selected.Contains(StoredJson.RootOf(type, store.Records.Json))) is { } missed)
             {
-                _calls.TryRemove(id, out _);
+                throw new InvalidOperationException(
+                    $"In the projection '{rows.Name}', the function for {rule.Event.Name} would never get the event {missed}. "
+                    + $"Add On<{missed.Name}>, and increase the Version. Both functions then get that event.");
             }
         }
     }

@@ -51,7 +51,7 @@ public sealed record ConsumerGroupStatus(
     /// <summary>Gets the state that the dashboard and the page for operators show for these figures.</summary>
     public ConsumerGroupState State => this switch
     {
-        { Consumers: 0 } when ChangeStream.MayRest(Stream, Group, SilentFor) => ConsumerGroupState.Unused,
+        { Consumers: 0, MayRest: true } => ConsumerGroupState.Unused,
         { Consumers: 0, IsExternal: false } => ConsumerGroupState.NoInstance,
         { IsPaused: true } => ConsumerGroupState.Paused,
         _ when SilentFor > s_maxDelay => ConsumerGroupState.NotReading,
@@ -59,4 +59,9 @@ public sealed record ConsumerGroupStatus(
         { Lag: 0, Pending: 0 } => ConsumerGroupState.UpToDate,
         _ => ConsumerGroupState.Working,
     };
+
+    /// <summary>Gets the time for which the group needs no instance. It is zero unless the library deletes the group by itself.</summary>
+    internal TimeSpan RestPeriod { get; init; }
+
+    internal bool MayRest => (SilentFor ?? TimeSpan.Zero) < RestPeriod;
 }

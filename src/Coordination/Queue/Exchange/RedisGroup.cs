@@ -68,6 +68,7 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
             IsExternal = external >= 0,
             Consumers = Math.Max(0, external),
             LostEntries = lost,
+            RestPeriod = ChangeStream.RestPeriodOf(Part.Stream, Name),
         };
         return new GroupReading(status, Age(untilTimer));
 

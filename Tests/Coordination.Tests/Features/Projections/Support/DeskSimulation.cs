@@ -20,39 +20,43 @@ internal sealed class DeskSimulation(LocalDeployment servers, Random random, Pro
     private readonly List<DeskInstance> _instances = [];
     private readonly ShiftedClock _clock = new();
 
-    // The versions whose shared rows may still count the events of deleted tickets.
-    private readonly HashSet<int> _countingDeleted = [];
+    // The last known build of each version, and the histories that were deleted before it.
+    private readonly Dictionary<int, (string Id, HashSet<string> Lacking)> _builds = [];
     private TestHost _writer = null!;
-    private int _appends;
+    private DeskWriters _writers = null!;
 
     public async Task RunAsync(int rounds, Func<Random, Task> failOverAsync)
     {
-        _writer = await TestHost.StartAsync(servers.ConnectionString, redis => redis.AddHistories());
+        _writer = await TestHost.StartAsync(servers.ConnectionString, DeskWriters.Declare);
+        _writers = new DeskWriters(_writer.Store, Tickets);
         await _writer.Store.OpenAsync(Tickets);
         await StartInstanceAsync(version: 1);
         await StartInstanceAsync(version: 1);
-        await CompareAsync("start");
+        await CompareAsync("start", mayBuild: true);
 
-        (string Name, Func<Task> RunAsync)[] steps =
+        // Only the steps without a build have deletions. Otherwise, the model could not know which came first.
+        (string Name, bool MayBuild, Func<Task> RunAsync)[] steps =
         [
-            ("deletions", DeleteAsync),
-            ("kill -9", () => KillAsync(duringRebuild: false)),
-            ("kill -9 during a rebuild", () => KillAsync(duringRebuild: true)),
-            ("failover", () => FailOverAsync(failOverAsync)),
-            ("lost replies", LoseRepliesAsync),
-            ("release or rollback", ChangeVersionAsync),
-            ("release or rollback", ChangeVersionAsync),
-            ("rebuild", () => RebuildAsync(AnyInstance())),
-            ("frozen worker", () => FreezeAsync(duringRebuild: false)),
-            ("frozen worker during a rebuild", () => FreezeAsync(duringRebuild: true)),
+            ("paused group", false, PauseAsync),
+            ("kill -9", false, () => KillAsync(duringRebuild: false)),
+            ("kill -9 during a rebuild", true, () => KillAsync(duringRebuild: true)),
+            ("failover", false, () => FailOverAsync(failOverAsync, duringRebuild: false)),
+            ("failover during a rebuild", true, () => FailOverAsync(failOverAsync, duringRebuild: true)),
+            ("lost replies", false, () => LoseRepliesAsync(duringRebuild: false)),
+            ("lost replies during a rebuild", true, () => LoseRepliesAsync(duringRebuild: true)),
+            ("release or rollback", true, ChangeVersionAsync),
+            ("release or rollback", true, ChangeVersionAsync),
+            ("rebuild", true, () => RebuildAsync(AnyInstance())),
+            ("frozen worker", false, () => FreezeAsync(duringRebuild: false)),
+            ("frozen worker during a rebuild", true, () => FreezeAsync(duringRebuild: true)),
         ];
         for (var round = 0; round < rounds; round++)
         {
             random.Shuffle(steps);
-            foreach (var (name, runAsync) in steps)
+            foreach (var (name, mayBuild, runAsync) in steps)
             {
-                await WhileAppendingAsync(runAsync);
-                await CompareAsync(name);
+                await _writers.RunDuringAsync(runAsync, deletes: !mayBuild);
+                await CompareAsync(name, mayBuild);
             }
         }
     }
@@ -62,8 +66,6 @@ internal sealed class DeskSimulation(LocalDeployment servers, Random random, Pro
         await Task.WhenAll(_instances.Select(instance => instance.DisposeAsync().AsTask()));
         await _writer.DisposeAsync();
     }
-
-    private static string AnyTeam() => HelpDesk.Teams[Random.Shared.Next(HelpDesk.Teams.Count)];
 
     private static Task RepeatAsync(Func<Task> callAsync) => Eventually.HoldsAsync(callAsync, "the call succeeds", s_bound);
 
@@ -76,70 +78,21 @@ internal sealed class DeskSimulation(LocalDeployment servers, Random random, Pro
         _instances.Add(instance);
     }
 
-    private async Task WhileAppendingAsync(Func<Task> stepAsync)
-    {
-        using var stop = new CancellationTokenSource();
-        var writers = Task.WhenAll(Enumerable.Range(0, 3).Select(_ => Task.Run(() => AppendUntilAsync(stop.Token))));
-        try
-        {
-            await UntilAppendsAsync(30);
-            await stepAsync();
-            await UntilAppendsAsync(30);
-        }
-        finally
-        {
-            await stop.CancelAsync();
-            await writers;
-        }
-    }
+    private Task UntilAppendsAsync(int count) => _writers.UntilAppendsAsync(count);
 
-    private Task UntilAppendsAsync(int count)
+    /// <summary>Lets several deleted histories of one id wait.</summary>
+    private async Task PauseAsync()
     {
-        var goal = Volatile.Read(ref _appends) + count;
-        return Eventually.TrueAsync(() => Volatile.Read(ref _appends) >= goal, "the writers have appended", s_bound);
-    }
-
-    private async Task AppendUntilAsync(CancellationToken stop)
-    {
-        // The pause limits the length of the histories, which each comparison replays.
-        using var pace = new PeriodicTimer(TimeSpan.FromMilliseconds(20));
-        while (!stop.IsCancellationRequested && await pace.WaitForNextTickAsync(CancellationToken.None))
-        {
-            var id = $"t{Random.Shared.Next(1, Tickets)}";
-            object happened = Random.Shared.Next(2) == 0
-                ? new TimeLogged(id, AnyTeam(), Random.Shared.Next(1, 60))
-                : new TicketAssigned(id, Random.Shared.Next(2) == 0 ? "ann" : "bob");
-            try
-            {
-                await _writer.Store.TransactAsync(tx => AppendOrOpenAsync(tx, id, happened), cancellationToken: CancellationToken.None);
-                Interlocked.Increment(ref _appends);
-            }
-            catch (CoordinationException e) when (e.IsTransient)
-            {
-                // The replay shows whether this event exists.
-            }
-        }
-
-        static async Task AppendOrOpenAsync(IRedisTransaction tx, string id, object happened)
-        {
-            var exists = await tx.GetVersionAsync<Ticket>(id) > 0;
-            await tx.AppendAsync<Ticket>(id, exists ? happened : new TicketOpened(id, AnyTeam()));
-        }
-    }
-
-    private async Task DeleteAsync()
-    {
-        _countingDeleted.UnionWith([1, 2]);
-        for (var count = 0; count < 15; count++)
-        {
-            await _writer.Store.DeleteAsync($"t{random.Next(1, Tickets)}");
-        }
+        var instance = AnyInstance();
+        var group = $"team-figures@v{instance.Version}";
+        await instance.Host.Get<IConsumerGroups>().PauseAsync("ticket:changes", group);
+        await UntilAppendsAsync(200);
+        await instance.Host.Get<IConsumerGroups>().ResumeAsync("ticket:changes", group);
     }
 
     private async Task RebuildAsync(DeskInstance instance)
     {
         await RepeatAsync(() => instance.Host.Get<IProjections>().RebuildAsync<TeamFigures>());
-        _countingDeleted.Remove(instance.Version);
         if (random.Next(2) == 0)
         {
             await RepeatAsync(() => instance.Host.Get<IProjections>().RebuildAsync<TicketRow>());
@@ -161,9 +114,9 @@ internal sealed class DeskSimulation(LocalDeployment servers, Random random, Pro
         await process.WaitForExitAsync();
     }
 
-    private async Task FailOverAsync(Func<Random, Task> failOverAsync)
+    private async Task FailOverAsync(Func<Random, Task> failOverAsync, bool duringRebuild)
     {
-        if (random.Next(2) == 0)
+        if (duringRebuild)
         {
             await RebuildAsync(AnyInstance());
         }
@@ -173,11 +126,15 @@ internal sealed class DeskSimulation(LocalDeployment servers, Random random, Pro
         await servers.WaitUntilCompleteAsync();
     }
 
-    private async Task LoseRepliesAsync()
+    private async Task LoseRepliesAsync(bool duringRebuild)
     {
         _instances.ForEach(instance => instance.LosesReplies = true);
         await UntilAppendsAsync(100);
-        await RebuildAsync(AnyInstance());
+        if (duringRebuild)
+        {
+            await RebuildAsync(AnyInstance());
+        }
+
         await UntilAppendsAsync(100);
         _instances.ForEach(instance => instance.LosesReplies = false);
     }
@@ -217,7 +174,6 @@ internal sealed class DeskSimulation(LocalDeployment servers, Random random, Pro
         if (duringRebuild)
         {
             await other.Host.Get<IProjections>().RebuildAsync<TeamFigures>();
-            _countingDeleted.Remove(other.Version);
             await Eventually.TrueAsync(() => IsScanningAsync(other), "the rebuild has deleted all rows", s_bound);
         }
         else
@@ -240,7 +196,7 @@ internal sealed class DeskSimulation(LocalDeployment servers, Random random, Pro
         => _writer.Store.AppendAsync(QuietTicket, [.. HelpDesk.Teams.Select(team => new TimeLogged(QuietTicket, team, 1))]);
 
     /// <exception cref="WrongRowsException">All work is done, but the rows differ from the replay.</exception>
-    private async Task CompareAsync(string step)
+    private async Task CompareAsync(string step, bool mayBuild)
     {
         var start = Stopwatch.GetTimestamp();
         await Eventually.HoldsAsync(() => Task.WhenAll(_instances.Select(AssertIdleAsync)), $"all work is done after: {step}", s_bound);
@@ -248,22 +204,34 @@ internal sealed class DeskSimulation(LocalDeployment servers, Random random, Pro
 
         var replayed = await _writer.Store.ReplayAsync(Tickets);
         var versions = string.Join(" and ", _instances.Select(instance => instance.Version));
-        output.WriteLine($"{step}: idle after {time.TotalSeconds:0.0} s, {_appends} appends, versions {versions}");
+        var deleted = await _writers.ReadDeletedAsync();
+        output.WriteLine($"{step}: idle after {time.TotalSeconds:0.0} s, {_writers.Appends} appends, {deleted.Count} deletions, versions {versions}");
         try
         {
             foreach (var instance in _instances)
             {
                 await replayed.AssertTicketRowsAsync(instance.Host.Store);
-                if (!_countingDeleted.Contains(instance.Version))
+                var buildId = await ReadBuildIdAsync(instance);
+                if (mayBuild && _builds.GetValueOrDefault(instance.Version).Id != buildId)
                 {
-                    await replayed.AssertFiguresAsync(instance.Host.Store, instance.Version);
+                    _builds[instance.Version] = (buildId, [.. deleted.Keys]);
                 }
+
+                var counted = deleted.ExceptBy(_builds[instance.Version].Lacking, tally => tally.Key).Select(tally => tally.Value);
+                await replayed.AssertFiguresAsync(instance.Host.Store, instance.Version, counted);
             }
         }
         catch (Xunit.Sdk.XunitException e)
         {
             throw new WrongRowsException(step, e);
         }
+    }
+
+    private static async Task<string> ReadBuildIdAsync(DeskInstance instance)
+    {
+        var store = instance.Host.Get<DeploymentRoot>().Store;
+        var build = await new BuildStore(store, store.Records.Of<TeamFigures>()).ReadAsync(default);
+        return build!.Id;
     }
 
     private static async Task AssertIdleAsync(DeskInstance instance)

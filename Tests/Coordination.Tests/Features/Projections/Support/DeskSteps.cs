@@ -1,3 +1,4 @@
+using System.Text.Json;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Projecting;
 
@@ -58,21 +59,26 @@ internal sealed record Replayed(List<List<HistoryEntry>> Histories)
     {
         var expected = Histories.ConvertAll(RowOf);
         var ids = DeskSteps.Ids(Histories.Count).ToList();
-        Assert.Equal(expected, await Task.WhenAll(ids.Select(id => reader.GetAsync<TicketRow>(id))));
+        var rows = await Task.WhenAll(ids.Select(id => reader.GetAsync<TicketRow>(id)));
+        Assert.Equal(expected.Select(row => JsonSerializer.Serialize(row)), rows.Select(row => JsonSerializer.Serialize(row)));
 
         var ofAnn = ids.Where((_, number) => expected[number]?.Agent == "ann").Order(StringComparer.Ordinal);
         Assert.Equal(ofAnn, await reader.TicketsOfAsync("ann"));
     }
 
-    public async Task AssertFiguresAsync(IRedisStore reader, int version = 1)
+    /// <param name="reader">The store with the rows.</param>
+    /// <param name="version">The version of the figures.</param>
+    /// <param name="deleted">The deleted histories that the rows must still count.</param>
+    public async Task AssertFiguresAsync(IRedisStore reader, int version = 1, IEnumerable<Tally>? deleted = null)
     {
-        var events = Histories.SelectMany(history => history).Select(entry => entry.Event).ToList();
+        var tallies = Histories.Select(history => Tally.Of(history.Select(entry => entry.Event))).Concat(deleted ?? []).ToList();
         foreach (var team in HelpDesk.Teams)
         {
-            var opened = events.OfType<TicketOpened>().Count(e => e.Team == team);
-            var minutes = events.OfType<TimeLogged>().Where(e => e.Team == team).Sum(e => e.Minutes);
+            var parts = tallies.ConvertAll(tally => tally.ByTeam[team]);
+            var minutes = version * parts.Sum(part => part.Minutes);
+            var expected = (team, parts.Sum(part => part.Opened), minutes, parts.Sum(part => part.Watches));
             var row = await reader.GetAsync<TeamFigures>(team) ?? new TeamFigures();
-            Assert.Equal((team, opened, version * minutes), (team, row.Opened, row.Minutes));
+            Assert.Equal(expected, (team, row.Opened, row.Minutes, row.Watches));
         }
     }
 
@@ -83,7 +89,27 @@ internal sealed record Replayed(List<List<HistoryEntry>> Histories)
             return null;
         }
 
-        var agent = history.Select(entry => entry.Event).OfType<TicketAssigned>().LastOrDefault()?.Agent;
-        return history.Aggregate(new TicketRow(agent), (row, entry) => row.After(entry.Version));
+        var events = history.ConvertAll(entry => entry.Event);
+        var lastSet = events.FindLastIndex(happened => happened is WatchersSet);
+        var laterAgents = events.Skip(lastSet + 1).OfType<TicketAssigned>().Select(assigned => assigned.Agent);
+        var first = new TicketRow(events.OfType<TicketAssigned>().LastOrDefault()?.Agent)
+        {
+            Watchers = lastSet < 0 ? null : [.. ((WatchersSet)events[lastSet]).Teams, .. laterAgents],
+        };
+        return history.Aggregate(first, (row, entry) => row.After(entry.Version));
+    }
+}
+
+/// <summary>The figures that one history adds to each team in version 1.</summary>
+internal sealed record Tally(Dictionary<string, TeamFigures> ByTeam)
+{
+    public static Tally Of(IEnumerable<object> events)
+    {
+        return new Tally(HelpDesk.Teams.ToDictionary(team => team, FiguresOf));
+
+        TeamFigures FiguresOf(string team) => new(
+            Opened: events.OfType<TicketOpened>().Count(opened => opened.Team == team),
+            Minutes: events.OfType<TimeLogged>().Where(logged => logged.Team == team).Sum(logged => logged.Minutes),
+            Watches: events.OfType<WatchersSet>().SelectMany(set => set.Teams).Count(watcher => watcher == team));
     }
 }

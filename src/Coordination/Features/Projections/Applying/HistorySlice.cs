@@ -19,18 +19,21 @@ internal sealed record SliceStart(SourceRecord Record, string? Id, string Key, S
     public string Tag { get; } = HashTag.Of(Key);
 }
 
-/// <summary>The next few events of one record, as changes of rows.</summary>
+/// <summary>The next few events of one record.</summary>
 /// <param name="Start">The position before the events.</param>
 /// <param name="End">The position after the events.</param>
 /// <param name="Length">The number of events that the history had.</param>
-/// <param name="Changes">The changes, in the order of their events.</param>
 /// <param name="Evidence">The value from which the slice follows: its last event, or a key that a deletion has removed.</param>
-internal sealed record HistorySlice(
-    SliceStart Start,
-    HistoryPosition End,
-    long Length,
-    List<RowChange> Changes,
-    (string Key, StoredValue Value) Evidence);
+internal sealed record HistorySlice(SliceStart Start, HistoryPosition End, long Length, (string Key, StoredValue Value) Evidence)
+{
+    public IReadOnlyList<EncodedEvent> Events { get; init; } = [];
+
+    /// <summary>Gets the changes of rows, in the order of their events.</summary>
+    public IReadOnlyList<RowChange> Changes { get; init; } = [];
+
+    /// <summary>Gets the number of events that the position leaves behind, because their deleted history has expired.</summary>
+    public long LostEvents => Start.Position is { } position && position.First != End.First ? position.WaitingDeletedEvents : 0;
+}
 
 /// <summary>The effect of one event on one row.</summary>
 /// <param name="RowId">The id of the row.</param>

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Queue;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
@@ -58,17 +57,33 @@ internal sealed class ProjectionRoute(Projection projection, ProjectionSource so
 
     public override Task<DeliveryDecision> GiveUpAsync(Delivery delivery) => HandleAsync(delivery);
 
-    /// <summary>Warns if shared rows lack some events, because their history was deleted first.</summary>
+    /// <summary>Warns if shared rows lack some events, because their deleted history was no longer there.</summary>
     private async Task WarnIfUncountedAsync(HistoryChange deletion, CancellationToken token)
     {
         var key = projection.Keys.PositionOf(source.Type, deletion);
         var stored = await projection.Store.Storage.ReadAsync(key, token).ConfigureAwait(false);
-        if (ProjectionJson.Parse<HistoryPosition>(stored) is { Id: null } position && position.Count < deletion.DeletedEvents)
+        if (ProjectionJson.Parse<HistoryPosition>(stored) is not { } position)
         {
-            projection.FailureLogger.LogWarning(
-                "A '{Record}' was deleted before the projection {Projection} had applied its last {Count} events. "
-                + "If they must count, call CatchUpAsync before you delete.",
-                source.Type.Name, projection.Rows.Name, deletion.DeletedEvents - position.Count);
+            return;
         }
+
+        // A position that has moved on to a later history no longer has the count of this one.
+        var hasEnded = position.Id is null;
+        var hasCount = hasEnded && (deletion.KeptAs is null || deletion.KeptAs == position.LastDeletion);
+        if (hasCount || await HasExpiredAsync(deletion, token).ConfigureAwait(false))
+        {
+            Projector.WarnOfLostEvents(projection, source, deletion.DeletedEvents - (hasEnded ? position.Count : 0));
+        }
+    }
+
+    private async Task<bool> HasExpiredAsync(HistoryChange deletion, CancellationToken token)
+    {
+        if (deletion.KeptAs is not { } name)
+        {
+            return false;
+        }
+
+        var key = DeletedHistory.KeyOf(source.Type, deletion, name);
+        return await projection.Store.Storage.CountFieldsAsync(key, token).ConfigureAwait(false) == 0;
     }
 }

@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Queue;
 using Microsoft.Extensions.Logging;
 
@@ -14,12 +13,10 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
     private const int EventsPerRound = 1000;
     private const int MaxErrorLength = 500;
 
-    private static readonly TimeSpan s_readTimeout = TimeSpan.FromSeconds(10);
-
     // During a rolling update, a newer instance soon applies an event that this one cannot read.
     private static readonly TimeSpan s_waitForNewerInstance = TimeSpan.FromSeconds(30);
 
-    private readonly SliceReader _reader = new(projection, source, pass.CancellationToken);
+    private readonly SliceReader _reader = new(projection, source, pass);
 
     /// <summary>Does the same as <see cref="ApplyAsync"/> for the current build.</summary>
     /// <remarks>Does nothing if no build accepts changes yet, because the coming scan will read these histories.</remarks>
@@ -46,6 +43,18 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
         catch (BuildChangedException)
         {
             return [];
+        }
+    }
+
+    /// <summary>Logs that shared rows lack some events of a deleted record, unless their number is 0 or less.</summary>
+    public static void WarnOfLostEvents(Projection projection, ProjectionSource source, long count)
+    {
+        if (count > 0)
+        {
+            projection.FailureLogger.LogWarning(
+                "A '{Record}' was deleted before the projection {Projection} had applied its last {Count} events. They no longer count. "
+                + "A deleted history is kept for an hour, and only for the builds that had begun.",
+                source.Type.Name, projection.Rows.Name, count);
         }
     }
 
@@ -97,7 +106,7 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
         var goals = records.ToDictionary(record => record, _ => long.MaxValue);
         while (goals.Count > 0)
         {
-            var slices = await ReadInTimeAsync([.. goals.Keys], Math.Max(1, eventsPerRound / goals.Count)).ConfigureAwait(false);
+            var slices = await _reader.ReadAsync([.. goals.Keys], Math.Max(1, eventsPerRound / goals.Count)).ConfigureAwait(false);
             foreach (var slice in slices)
             {
                 goals[slice.Start.Record] = Math.Min(goals[slice.Start.Record], slice.Length);
@@ -105,26 +114,13 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
 
             foreach (var slice in await projection.Writer.WriteAsync(pass, slices).ConfigureAwait(false))
             {
+                WarnOfLostEvents(projection, source, slice.LostEvents);
                 if (slice.End.Count >= goals[slice.Start.Record])
                 {
                     goals.Remove(slice.Start.Record);
                 }
             }
         }
-    }
-
-    // A function that selects a row can hang. The transactions of the rows have their own timeout.
-    private async Task<List<HistorySlice>> ReadInTimeAsync(List<SourceRecord> records, int maxEvents)
-    {
-        var reading = Background.Start(() => Task.Run(() => _reader.ReadAsync(records, maxEvents))).Observed();
-        await ((Task)reading).WaitAsync(s_readTimeout, pass.CancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        pass.CancellationToken.ThrowIfCancellationRequested();
-        if (!reading.IsCompleted)
-        {
-            throw new TransactionTimeoutException(s_readTimeout);
-        }
-
-        return await reading.ConfigureAwait(false);
     }
 
     /// <summary>Stores the failure in the record's position.</summary>
@@ -138,10 +134,15 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
                 throw new InvalidDataException($"The deletion of a '{source.Type.Name}' cannot be applied. {cause.Message}", cause);
             }
 
-            var position = start.Position?.Id is null ? new HistoryPosition(Id: start.Id) : start.Position;
+            var position = start.Position ?? new HistoryPosition { LastDeletion = HistoryPosition.NoDeletion };
+            if (position.Id is null)
+            {
+                position = position with { Count = 0, Id = start.Id };
+            }
+
             var text = $"Event {position.Count + 1} of '{source.Type.KeyOf(start.Id)}' cannot be applied. {cause.Message}";
             var failure = FailureOf(text, cause, position.Failure);
-            var blocked = new HistorySlice(start, position with { Failure = failure }, Length: 0, Changes: [], Evidence: default);
+            var blocked = new HistorySlice(start, position with { Failure = failure }, Length: 0, Evidence: default);
             if (await projection.Writer.WriteAsync(pass, [blocked]).ConfigureAwait(false) is [])
             {
                 continue;

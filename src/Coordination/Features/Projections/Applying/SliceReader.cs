@@ -1,12 +1,16 @@
 using System.Text;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Reads the events that follow the positions of records.</summary>
+/// <summary>Reads the events that follow the positions of records, for one call of a <see cref="Projector"/>.</summary>
 /// <remarks>Events never change, so they are read outside the transaction of the rows, and may be in any partition.</remarks>
-internal sealed class SliceReader(Projection projection, ProjectionSource source, CancellationToken cancellationToken)
+internal sealed class SliceReader(Projection projection, ProjectionSource source, BuildPass pass)
 {
+    // The length of a slice after which the call must go on, because later histories may follow.
+    private const long Unfinished = long.MaxValue;
+
+    private readonly DeletionFinder _deletions = new(projection.Store.Storage, source, pass);
+
     private IStorage Storage => projection.Store.Storage;
 
     /// <summary>Returns up to <paramref name="maxEvents"/> events of each record. It omits a history that was replaced meanwhile.</summary>
@@ -22,7 +26,7 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
     public async Task<SliceStart> ReadStartAsync(SourceRecord record)
     {
         var key = projection.Keys.PositionOf(source.Type, record.Name);
-        var stored = await Storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
+        var stored = await Storage.ReadAsync(key, pass.CancellationToken).ConfigureAwait(false);
         var position = ProjectionJson.Parse<HistoryPosition>(stored);
         var id = record.Id ?? position?.Id;
         id ??= await ReadIdAsync(record).ConfigureAwait(false);
@@ -31,84 +35,134 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
 
     private async Task<string?> ReadIdAsync(SourceRecord record)
     {
-        var stored = await Storage.ReadAsync(record.Name.IdKeyIn(source.Type), cancellationToken).ConfigureAwait(false);
+        var stored = await Storage.ReadAsync(record.Name.IdKeyIn(source.Type), pass.CancellationToken).ConfigureAwait(false);
         return stored.Value is { } id ? Encoding.UTF8.GetString(id.Span) : null;
     }
 
     private async Task<HistorySlice> ReadAsync(SourceRecord record, int maxEvents)
     {
         var start = await ReadStartAsync(record).ConfigureAwait(false);
-        if (start.Id is not { } id)
+        if (await ContinueDeletedAsync(start, maxEvents).ConfigureAwait(false) is { } ofDeleted)
         {
-            return Deletion(start, record.Name.IdKeyIn(source.Type));
+            return ofDeleted;
         }
 
-        var history = RecordHistory.KeyOf(source.Type, id);
-        var length = await Storage.CountFieldsAsync(history, cancellationToken).ConfigureAwait(false);
-        var applied = start.Position?.First is null ? new HistoryPosition() : start.Position;
-        var count = (int)Math.Clamp(length - applied.Count, 0, maxEvents);
-
-        // One command reads the first event, the last applied one, and the next ones. So they all belong to one history.
-        List<long> versions = applied.Count == 0 && count > 0 ? [] : [1, Math.Max(1, applied.Count)];
-        versions.AddRange(Enumerable.Range(1, count).Select(offset => applied.Count + offset));
-        var events = await Storage.ReadFieldsAsync(history, versions, cancellationToken).ConfigureAwait(false);
-
-        var first = events[0];
-        if (first.Value is null)
+        var current = await ReadCurrentAsync(start, maxEvents).ConfigureAwait(false);
+        if (current is not null && start.Position is { DeletedLength: null } position && position.First == current.First.Version)
         {
-            return Deletion(start, RecordHistory.AddressOf(source.Type, id, 1));
+            return Continue(start, position, current);
         }
 
-        if (applied.First is not null && applied.First != first.Version)
+        // This read comes after that of the current history. So the position never reaches that history before an earlier one.
+        var deletions = await _deletions.FindAsync(start).ConfigureAwait(false);
+        if (deletions.Next is not null)
         {
-            // The record was deleted and has begun again. The next slice has its new events.
-            var restart = new HistoryPosition(0, id, first.Version, Failure: applied.Failure);
-            var evidence = (RecordHistory.AddressOf(source.Type, id, 1), first);
-            return new HistorySlice(start, restart, Math.Max(1, length), DeleteOwnRow(start), evidence);
+            return EnterDeleted(start, deletions.Next, deletions.IsAwaited);
         }
 
-        if (applied.Count > 0 && applied.Last != events[1].Version)
+        return current is null ? Leave(start, deletions.Latest) : EnterCurrent(start, current, deletions.Latest);
+    }
+
+    /// <summary>Returns null unless the position is in a deleted history that has further events, and has not expired.</summary>
+    private async Task<HistorySlice?> ContinueDeletedAsync(SliceStart start, int maxEvents)
+    {
+        if (start.Position is not { WaitingDeletedEvents: > 0, DeletedLength: { } length } position)
+        {
+            return null;
+        }
+
+        var key = DeletedHistory.KeyOf(source.Type, start.Record.Name, position.LastDeletion!);
+        var window = await ReadWindowAsync(key, length, position.Count, maxEvents).ConfigureAwait(false);
+        return window is null ? null : Continue(start, position, window with { Length = Unfinished });
+    }
+
+    private async Task<HistoryWindow?> ReadCurrentAsync(SliceStart start, int maxEvents)
+    {
+        if (start.Id is null)
+        {
+            return null;
+        }
+
+        var key = RecordHistory.KeyOf(source.Type, start.Id);
+        var length = await Storage.CountFieldsAsync(key, pass.CancellationToken).ConfigureAwait(false);
+        var applied = start.Position?.First is null ? 0 : start.Position.Count;
+        return await ReadWindowAsync(key, length, applied, maxEvents).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns null if the history does not exist. One command reads all events, so they belong to one history.</summary>
+    private async Task<HistoryWindow?> ReadWindowAsync(string key, long length, long applied, int maxEvents)
+    {
+        var count = (int)Math.Clamp(length - applied, 0, maxEvents);
+        var lastApplied = Math.Max(1, applied);
+        var next = Enumerable.Range(1, count).Select(offset => applied + offset);
+        List<long> versions = [.. new[] { 1, lastApplied }.Union(next)];
+        var values = await Storage.ReadFieldsAsync(key, versions, pass.CancellationToken).ConfigureAwait(false);
+        var events = versions.Zip(values).ToDictionary();
+        if (events[1].Value is null)
+        {
+            return null;
+        }
+
+        return new HistoryWindow(key, length, events[1], events[lastApplied], [.. next.Select(version => events[version])]);
+    }
+
+    private HistorySlice Continue(SliceStart start, HistoryPosition applied, HistoryWindow window)
+    {
+        if (applied.Count > 0 && applied.Last != window.LastApplied.Version)
         {
             throw new InvalidDataException("Redis has lost earlier events that the rows already contain. Rebuild the projection.");
         }
 
-        var last = events[^1];
-        var end = new HistoryPosition(applied.Count + count, id, first.Version, last.Version);
-        if (end.Count < length)
+        var last = window.Next.LastOrDefault(window.LastApplied);
+        var end = applied with { Count = applied.Count + window.Next.Length, Last = last.Version };
+
+        // The failure stays until the end. Otherwise, a build could finish while this record is still incomplete.
+        if (end.Count >= window.Length)
         {
-            // Otherwise, a build could finish while this record is still incomplete.
-            end = end with { Failure = start.Position?.Failure };
+            end = end with { Failure = null };
         }
 
-        var changes = Decode(id, applied.Count, events[^count..]);
-        return new HistorySlice(start, end, length, changes, (RecordHistory.AddressOf(source.Type, id, Math.Max(1, end.Count)), last));
+        var evidence = (RecordHistory.AddressIn(window.Key, Math.Max(1, end.Count)), last);
+        var events = window.Next.Select((stored, index) => new EncodedEvent(source.Type, end.Id!, applied.Count + index + 1, stored));
+        return new HistorySlice(start, end, window.Length, evidence) { Events = [.. events] };
     }
 
-    private List<RowChange> Decode(string id, long after, StoredValue[] events)
+    /// <summary>Moves the position into a deleted history. The next slice has its events.</summary>
+    private HistorySlice EnterDeleted(SliceStart start, FoundDeletion deleted, bool isAwaited)
     {
-        List<RowChange> changes = [];
-        foreach (var (index, stored) in events.Index())
+        var applied = start.Position;
+        if (applied?.First != deleted.First.Version)
         {
-            var entry = RecordHistory.Decode(source.Type, id, after + index + 1, stored, source.EventTypes, isStrict: false);
-            if (entry.Event is not UnknownEvent skipped)
-            {
-                changes.AddRange(source.ChangesOf(id, entry));
-            }
-            else if (source.IsFirstUncheckedSkip(skipped))
-            {
-                projection.Logger.LogInformation(
-                    "The projection {Projection} skips the events '{Event}' of '{Record}', because it has no function for that name.",
-                    projection.Rows.Name, skipped.TypeName, source.Type.Name);
-            }
+            applied = new HistoryPosition(0, deleted.History.Id, deleted.First.Version, Failure: applied?.Failure);
         }
 
-        return changes;
+        var end = applied with { LastDeletion = deleted.Name, DeletedLength = deleted.History.Length };
+        var evidence = (RecordHistory.AddressIn(deleted.Key, 1), deleted.First);
+        return new HistorySlice(start, end, isAwaited ? Unfinished : 0, evidence) { Changes = DeleteOwnRow(start) };
     }
 
-    private HistorySlice Deletion(SliceStart start, string missingKey)
+    private HistorySlice EnterCurrent(SliceStart start, HistoryWindow window, string lastDeletion)
     {
-        var end = new HistoryPosition(start.Position?.Count ?? 0);
-        return new HistorySlice(start, end, Length: 0, DeleteOwnRow(start), (missingKey, StoredValue.Missing));
+        var beginning = new HistoryPosition(0, start.Id, window.First.Version, Failure: start.Position?.Failure)
+        {
+            LastDeletion = lastDeletion,
+        };
+        if (start.Position?.First is null)
+        {
+            return Continue(start, beginning, window);
+        }
+
+        // The record was deleted and has begun again. The next slice has its new events.
+        var evidence = (RecordHistory.AddressIn(window.Key, 1), window.First);
+        return new HistorySlice(start, beginning, Math.Max(1, window.Length), evidence) { Changes = DeleteOwnRow(start) };
+    }
+
+    /// <summary>Ends the position of a record that no longer exists.</summary>
+    private HistorySlice Leave(SliceStart start, string lastDeletion)
+    {
+        var end = new HistoryPosition(start.Position?.Count ?? 0) { LastDeletion = lastDeletion };
+        var missingKey = start.Id is null ? start.Record.Name.IdKeyIn(source.Type) : RecordHistory.AddressOf(source.Type, start.Id, 1);
+        return new HistorySlice(start, end, Length: 0, (missingKey, StoredValue.Missing)) { Changes = DeleteOwnRow(start) };
     }
 
     private List<RowChange> DeleteOwnRow(SliceStart start)
@@ -121,11 +175,11 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
         return [new RowChange(id, start.Tag, Version: 0, Apply: _ => null)];
     }
 
-    /// <summary>Returns the slices of one partition whose evidence the replicas have.</summary>
+    /// <summary>Returns the slices of one partition whose evidence the replicas have, with the changes that their events cause.</summary>
     /// <remarks>The rows may be on another shard. They would keep an event that a failover has removed from its history.</remarks>
     private Task<List<HistorySlice>> ConfirmAsync(IEnumerable<HistorySlice> slices)
     {
-        return projection.Store.RunSystemAsync(CheckAsync, options: null, cancellationToken);
+        return projection.Store.RunSystemAsync(CheckAsync, options: null, pass.CancellationToken);
 
         async Task<List<HistorySlice>> CheckAsync(Transaction tx)
         {
@@ -135,17 +189,34 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
                 tx.Prefetch(key);
             }
 
+            // The timeout can end the wait for a function that hangs only if that runs on another thread.
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+
             List<HistorySlice> confirmed = [];
             foreach (var slice in slices)
             {
                 var stored = await tx.ReadStoredAsync(slice.Evidence.Key).ConfigureAwait(false);
                 if (stored.Version == slice.Evidence.Value.Version)
                 {
-                    confirmed.Add(slice);
+                    confirmed.Add(slice with { Changes = [.. slice.Changes, .. ChangesOf(slice)] });
                 }
             }
 
             return confirmed;
         }
     }
+
+    private IEnumerable<RowChange> ChangesOf(HistorySlice slice)
+    {
+        var isDeleted = slice.End.DeletedLength is not null;
+        return slice.Events.SelectMany(encoded => source.Functions.ChangesOf(encoded, pass.Build.Phase, isDeleted));
+    }
+
+    /// <summary>A part of a history, as it was at one moment.</summary>
+    /// <param name="Key">The key of the history.</param>
+    /// <param name="Length">The number of its events.</param>
+    /// <param name="First">The first event, which identifies the history.</param>
+    /// <param name="LastApplied">The last event that the position counts; the first event if it counts none.</param>
+    /// <param name="Next">The events that follow the position.</param>
+    private sealed record HistoryWindow(string Key, long Length, StoredValue First, StoredValue LastApplied, StoredValue[] Next);
 }

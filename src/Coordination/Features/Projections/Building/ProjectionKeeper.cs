@@ -13,6 +13,7 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
     private static readonly TimeSpan s_progressInterval = TimeSpan.FromSeconds(1);
 
     private readonly ProjectionVersions _versions = new(projection.Store, groups, projection.Rows.NameWithoutVersion, projection.Logger);
+    private readonly DeletionSubscription _deletions = new(projection.Store, projection.Rows.Name, projection.Builds);
     private readonly BlockedRecords _blocked = new(projection);
     private readonly SemaphoreSlim _checking = new(1);
     private readonly ChangeSignal _rebuildRequested = new();
@@ -164,6 +165,9 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
         if (build is { AcceptsChanges: true })
         {
             await projection.Identity.AdoptAsync(build, cancellationToken).ConfigureAwait(false);
+
+            // Version 0.2 of the library may have begun this build.
+            await SubscribeAsync(build, cancellationToken).ConfigureAwait(false);
             await _blocked.RetryAsync(cancellationToken).ConfigureAwait(false);
         }
 
@@ -228,6 +232,7 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
             await groups.CreateAsync(group.Stream.Name, Name, StartPosition.End, cancellationToken).ConfigureAwait(false);
         }
 
+        await SubscribeAsync(clearing, cancellationToken).ConfigureAwait(false);
         var scanning = clearing with { Phase = BuildPhase.Scanning, Generations = generations };
         await projection.Builds.AdvanceAsync(clearing, scanning, cancellationToken).ConfigureAwait(false);
         return scanning;
@@ -238,6 +243,13 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
         var clearing = projection.Identity.CreateSuccessorOf(current);
         await projection.Builds.ReplaceAsync(current, clearing, cancellationToken).ConfigureAwait(false);
         return clearing;
+    }
+
+    /// <summary>Makes the sources keep their deleted histories for a build. Rows with the id of their record need none.</summary>
+    private Task SubscribeAsync(BuildState build, CancellationToken cancellationToken)
+    {
+        var sources = projection.Sources.Where(source => source.HasSharedRows).Select(source => source.Type.Layout);
+        return _deletions.UpdateAsync(sources, build, cancellationToken);
     }
 
     /// <summary>Returns false if the rows of a build may lack changes for ever.</summary>

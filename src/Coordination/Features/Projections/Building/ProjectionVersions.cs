@@ -76,11 +76,10 @@ internal sealed class ProjectionVersions(RedisStore store, IConsumerGroups group
         return versions.Count > 0;
     }
 
-    // Deleting a row needs only its header, so any class can stand for the one that has written it.
     private static RecordType RowsOf(ProjectionVersion version)
     {
         var declaration = new RecordDeclaration { Name = version.Name, Partitions = version.Partitions };
-        return new RecordType(typeof(ScanProgress), declaration, ProjectionJson.Default.Options);
+        return new RecordType(typeof(RemovedRow), declaration, ProjectionJson.Default.Options);
     }
 
     private async Task DeleteAsync(ProjectionVersion version, CancellationToken cancellationToken)
@@ -89,6 +88,8 @@ internal sealed class ProjectionVersions(RedisStore store, IConsumerGroups group
         var removal = BuildState.New(BuildPhase.Removing, checksum: "");
         var current = await builds.ReadAsync(cancellationToken).ConfigureAwait(false);
         await builds.ReplaceAsync(current, removal, cancellationToken).ConfigureAwait(false);
+        var sources = version.Sources.Select(source => new PartitionLayout(source.Name, source.Partitions));
+        await new DeletionSubscription(store, version.Name, builds).UpdateAsync(sources, removal, cancellationToken).ConfigureAwait(false);
         await builds.ClearAsync(removal, cancellationToken).ConfigureAwait(false);
         foreach (var stream in StreamsOf(version))
         {
@@ -149,3 +150,6 @@ internal sealed record ProjectionVersion(string Name, Partitions? Partitions, St
 }
 
 internal sealed record StoredSource(string Name, Partitions? Partitions);
+
+/// <summary>A row of a version whose class this code lacks. It has no properties, because a deletion reads only the header.</summary>
+internal sealed record RemovedRow;

@@ -150,7 +150,7 @@ internal sealed class StreamMaintenance(
 
     // Only its own instances measure a projection. Otherwise, the backlog of an unused version would raise alerts.
     private bool IsMeasuredHere(ConsumerGroupStatus status)
-        => !ChangeStream.MayRest(status.Stream, status.Group, status.SilentFor) || ownGroups.Contains(new(status.Stream, status.Group));
+        => !status.MayRest || ownGroups.Contains(new(status.Stream, status.Group));
 
     private void LogNewLoss(StreamPart part, ConsumerGroupStatus status, ConsumerGroupStatus? previous)
     {
@@ -220,7 +220,7 @@ internal sealed class StreamMaintenance(
         List<string> problems = [];
         foreach (var status in await monitor.ReadAsync(stream, part, stopping).ConfigureAwait(false))
         {
-            var isExcused = status.IsPaused || ChangeStream.MayRest(status.Stream, status.Group, status.SilentFor);
+            var isExcused = status.IsPaused || status.MayRest;
             if (!isExcused && status.SilentFor > period && status.SilentFor > s_minSilence)
             {
                 problems.Add(

@@ -1,0 +1,85 @@
+using System.Collections.Concurrent;
+using System.Text;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Finds the deleted histories that a position has not reached, for one call of a <see cref="Projector"/>.</summary>
+/// <remarks>Safe for concurrent use.</remarks>
+internal sealed class DeletionFinder(IStorage storage, ProjectionSource source, BuildPass pass)
+{
+    private readonly ConcurrentDictionary<string, FoundDeletion> _byName = [];
+
+    // The latest deletion of each record when this call first looked.
+    private readonly ConcurrentDictionary<SourceRecord, string> _latestAtStart = [];
+
+    /// <summary>Follows the deletions of an id back in time, until the position.</summary>
+    public async Task<Deletions> FindAsync(SliceStart start)
+    {
+        var latest = await ReadLatestAsync(start.Record).ConfigureAwait(false);
+        var latestAtStart = _latestAtStart.GetOrAdd(start.Record, latest);
+        var found = new Deletions(latest);
+        var name = latest;
+        while (name != HistoryPosition.NoDeletion && name != start.Position?.LastDeletion)
+        {
+            var deletion = await ReadAsync(start.Record, name).ConfigureAwait(false);
+            if (deletion is null || !deletion.History.Builds.Contains(pass.Build.Id))
+            {
+                break;
+            }
+
+            var previous = deletion.History.Previous ?? HistoryPosition.NoDeletion;
+            found = new Deletions(latest, deletion, found.IsAwaited || name == latestAtStart || previous == latestAtStart);
+            if (deletion.First.Version == start.Position?.First)
+            {
+                return found;
+            }
+
+            name = previous;
+        }
+
+        // Version 0.2 of the library may have applied a part of these histories, and no event may count twice.
+        return start.Position is { LastDeletion: null } ? new Deletions(latest) : found;
+    }
+
+    private async Task<string> ReadLatestAsync(SourceRecord record)
+    {
+        if (!source.HasSharedRows)
+        {
+            return HistoryPosition.NoDeletion;
+        }
+
+        var stored = await storage.ReadAsync(record.Name.LastDeletionKeyIn(source.Type), pass.CancellationToken).ConfigureAwait(false);
+        return stored.Value is { } name ? Encoding.UTF8.GetString(name.Span) : HistoryPosition.NoDeletion;
+    }
+
+    /// <summary>Returns null if the history has expired, or lacks its first event.</summary>
+    private async Task<FoundDeletion?> ReadAsync(SourceRecord record, string name)
+    {
+        if (_byName.TryGetValue(name, out var known))
+        {
+            return known;
+        }
+
+        var key = DeletedHistory.KeyOf(source.Type, record.Name, name);
+        var fields = await storage.ReadFieldsAsync(key, [DeletedHistory.Field, 1], pass.CancellationToken).ConfigureAwait(false);
+        if (fields is not [{ Value: { } json }, { Value: not null } first])
+        {
+            return null;
+        }
+
+        // Only the version of the first event matters, and its value can be large.
+        var version = new StoredValue(first.Version, ReadOnlyMemory<byte>.Empty);
+        return _byName.GetOrAdd(name, new FoundDeletion(name, key, DeletedHistory.Parse(json), version));
+    }
+}
+
+/// <summary>The deletions of one id.</summary>
+/// <param name="Latest">The name of the latest deleted history, or <see cref="HistoryPosition.NoDeletion"/>.</param>
+/// <param name="Next">The oldest deleted history that the position has not reached; null if there is none.</param>
+/// <param name="IsAwaited">
+/// false if that history began after the call, which must not wait for it. Otherwise, a busy id could keep the call running.
+/// </param>
+internal sealed record Deletions(string Latest, FoundDeletion? Next = null, bool IsAwaited = false);
+
+/// <summary>A deleted history with its name, its key and its first event.</summary>
+internal sealed record FoundDeletion(string Name, string Key, DeletedHistory History, StoredValue First);
