@@ -1,5 +1,8 @@
+using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Benchmarks;
 
@@ -24,6 +27,14 @@ internal sealed record Disk(string Name, string Title)
 
     /// <summary>Gets a primary and its replicas. Sentinels take no part in a write, and some peers do not support them.</summary>
     public RedisTopologyOptions Servers => new() { Replicas = this == None ? 0 : 2, Sentinels = 0, Persistence = Persistence };
+
+    /// <summary>Returns the builder of a host that also starts on a server that saves nothing.</summary>
+    public static HostApplicationBuilder CreateHostBuilder()
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.Configure<ServerHealthOptions>(health => health.RequireAppendOnlyFile = false);
+        return builder;
+    }
 
     public async Task<SuiteResult> RunAsync(ISuite suite, bool quick)
     {

@@ -66,7 +66,7 @@ internal sealed class RedisTickets(string connectionString, IHost writer, List<s
 
     private static async Task<IHost> StartHostAsync(string connectionString, Action<RedisCoordinationBuilder> addProjection)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = Disk.CreateHostBuilder();
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
         addProjection(builder.Services.AddRedisCoordinationCore().Record<Ticket>(record => record
             .StartsWith<TicketOpened>(Ticket.Create)

@@ -18,7 +18,7 @@ internal static class WaitingSagas
     {
         await using var redis = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
         await using var admin = await ConnectionMultiplexer.ConnectAsync($"{redis.ConnectionString},allowAdmin=true");
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = Disk.CreateHostBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
         builder.Services.AddRedisCoordinationCore().AddSaga<Trip>(trip => trip
             .Group(group => group.MaxConcurrency = 64)

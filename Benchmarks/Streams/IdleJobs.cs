@@ -34,7 +34,7 @@ internal static class IdleJobs
 
     private static async Task<IHost> StartAsync(string connectionString)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = Disk.CreateHostBuilder();
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
         builder.Services.AddRedisCoordinationCore().AddRecurringJob<Job>(Name, cron: null);
         var host = builder.Build();

@@ -69,7 +69,7 @@ internal sealed class MigrationSuite : ISuite
 
     private static async Task<IHost> StartAsync(RedisTopology topology, Action<RecordBuilder<Member>> declare)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = Disk.CreateHostBuilder();
         builder.Configuration["ConnectionStrings:redis"] = topology.ConnectionString;
         builder.Services.AddRedisCoordinationCore().Record(declare);
         var host = builder.Build();

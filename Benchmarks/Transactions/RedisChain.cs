@@ -28,7 +28,7 @@ internal sealed class RedisChain(LocalRedis redis, IHost host) : IAsyncDisposabl
     {
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = replicas, Sentinels = 0 });
         var redis = await LocalRedis.StartAsync(topology);
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = Disk.CreateHostBuilder();
         builder.Configuration["ConnectionStrings:redis"] = topology.ConnectionString;
         builder.Services.Configure<DurableWriterOptions>(options => options.Replicas = Math.Max(1, replicas));
         builder.Services.AddRedisCoordinationCore()

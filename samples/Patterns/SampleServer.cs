@@ -24,7 +24,8 @@ internal static class SampleServer
         catch (CoordinationException)
         {
             var address = connectionString.Split(',')[0];
-            await Console.Error.WriteLineAsync($"Redis does not answer at {address}. Start redis-server, or pass a connection string.");
+            await Console.Error.WriteLineAsync(
+                $"Redis does not answer at {address}. Start redis-server --appendonly yes, or pass a connection string.");
             Environment.Exit(1);
         }
 

@@ -47,6 +47,13 @@ internal sealed class TestHost(IHost host, LogLines log) : IAsyncDisposable
         }
     }
 
+    /// <summary>Lets a host commit to a server that has neither an append-only file nor a replica.</summary>
+    public static RedisCoordinationBuilder AcceptDataLoss(RedisCoordinationBuilder redis)
+    {
+        redis.Services.Configure<ServerHealthOptions>(health => health.RequireAppendOnlyFile = false);
+        return redis;
+    }
+
     public T Get<T>()
         where T : notnull
         => host.Services.GetRequiredService<T>();

@@ -10,8 +10,8 @@ internal static class SagasSample
 {
     public static async Task RunAsync(string connectionString)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(settings: null);
-        builder.Logging.AddConsole().SetMinimumLevel(LogLevel.Warning);
+        var builder = Host.CreateApplicationBuilder();
+        builder.Logging.SetMinimumLevel(LogLevel.Warning);
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
         builder.Services.AddSingleton<Bank>();
         var redis = builder.AddRedisCoordination();

@@ -22,6 +22,8 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
 
     private RedisBackend Redis => services.GetRequiredKeyedService<RedisBackend>(root.Id.Name);
 
+    private bool ReportsRelease => name == Connection && !root.Backend.IsInMemory;
+
     private ServerHealthOptions ServerLimits => root.Id.OptionsIn<ServerHealthOptions>(services).Value;
 
     private ConsumerHealthOptions ConsumerLimits => services.GetRequiredService<IOptions<ConsumerHealthOptions>>().Value;
@@ -73,13 +75,24 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
+        // This is read before the hold, which the release check sets before it admits the instance.
+        var awaitsAdmission = ReportsRelease && !Redis.Deployment.Admission.IsGranted;
+        if (ReportsRelease && services.GetRequiredKeyedService<ReleaseGate>(root.Id.Name).Hold is { } hold)
+        {
+            return HealthCheckResult.Unhealthy(hold);
+        }
+
         using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(2), root.Clock);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
         try
         {
             var result = await CheckAsync(deadline.Token).ConfigureAwait(false);
-            var isOutage = name == Connection && result.Status == HealthStatus.Unhealthy;
-            return isOutage ? new HealthCheckResult(context.Registration.FailureStatus, result.Description) : result;
+            if (name == Connection && result.Status == HealthStatus.Unhealthy)
+            {
+                return new HealthCheckResult(context.Registration.FailureStatus, result.Description);
+            }
+
+            return awaitsAdmission ? new HealthCheckResult(context.Registration.FailureStatus, "The release check has not passed.") : result;
         }
         catch (Exception e) when (e.IsRedisError() || timeout.IsCancellationRequested)
         {

@@ -54,12 +54,14 @@ internal sealed class DeploymentRegistration(IServiceCollection services, Deploy
         Add(provider => RootOf(provider).Jobs);
         Add(provider => RedisOf(provider).Commands);
         Add(provider => RootOf(provider).CreateReporter(RedisOf(provider)));
+        Add(provider => RootOf(provider).CreateReleaseGate(RedisOf(provider)));
     }
 
     private void AddHostedServices()
     {
-        // The reporter must start before the services that the application has already added, and stop after them.
-        services.Insert(0, ServiceDescriptor.Singleton(ReporterOf));
+        // These must start before the services that the application has already added, and stop after them.
+        services.Insert(0, ServiceDescriptor.Singleton(UnlessInMemory<ReleaseGate>));
+        services.Insert(1, ServiceDescriptor.Singleton(UnlessInMemory<InstanceReporter>));
 
         // Services stop in reverse order. The jobs and the consumers need the others until they have stopped.
         services.AddSingleton<IHostedService>(provider => new HostedServiceGroup(CreateServerServices(provider)));
@@ -72,9 +74,9 @@ internal sealed class DeploymentRegistration(IServiceCollection services, Deploy
         ? []
         : RootOf(provider).CreateServerServices(RedisOf(provider));
 
-    private IHostedService ReporterOf(IServiceProvider provider) => BackendOf(provider).IsInMemory
-        ? new HostedServiceGroup([])
-        : provider.GetRequiredKeyedService<InstanceReporter>(id.Name);
+    private IHostedService UnlessInMemory<T>(IServiceProvider provider)
+        where T : IHostedService
+        => BackendOf(provider).IsInMemory ? new HostedServiceGroup([]) : provider.GetRequiredKeyedService<T>(id.Name);
 
     private DeploymentTypes CreateTypes(IServiceProvider provider)
         => new(provider.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(id.Name));

@@ -1,4 +1,5 @@
 using AspireRedis.Coordination.Queue;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -75,12 +76,15 @@ internal sealed class DeploymentRoot
             backend.ListWritersAsync,
             Jobs,
             Logger<RecordMigrations>());
+        Store.TimerOwners = new TimerOwners(Store, Service);
         Projections = new ProjectionService(Store, backend.ConsumerGroups, backend.Region, Logger<ProjectionService>());
         Store.Projections = Projections;
         MigrationsAndBuilds = new MigrationsAndBuilds(Migrations, Projections);
         GroupWatcher = new GroupWatcher(
-            Migrations.DescribeInstance().Service,
+            Service,
             types.Options.Handlers,
+            types.Options.Release.Leaders,
+            types.Options.Release.Shared,
             types.Events,
             backend.GroupDirectory,
             backend.SampleGroupAsync,
@@ -118,6 +122,8 @@ internal sealed class DeploymentRoot
     /// <summary>Gets the service that trims the streams; null in memory, and before the host has started.</summary>
     public StreamMaintenance? Maintenance { get; private set; }
 
+    private string Service => Migrations.DescribeInstance().Service;
+
     /// <summary>Creates the background work that monitors and maintains the servers.</summary>
     public IHostedService[] CreateServerServices(RedisBackend redis)
     {
@@ -135,10 +141,8 @@ internal sealed class DeploymentRoot
             Clock,
             Logger<StreamMaintenance>());
 
-        // The connection monitor comes first, because the other services need the connection when they start.
         return
         [
-            new ConnectionMonitor(deployment, Logger<ConnectionMonitor>()),
             new ServerMonitor(deployment, redis.Readings, redis.Durability, Clock, Logger<ServerMonitor>(), Id.ServiceKey),
             new ServerRequirements(deployment, Types.Options.Durability ?? Durability.Memory, Logger<ServerRequirements>()),
             Maintenance,
@@ -159,6 +163,28 @@ internal sealed class DeploymentRoot
         LeaseOptions options,
         Func<IServiceProvider, BackgroundService> create)
         => new(leaseName, options, create, _jobEnvironment, _application.GetService<IHostApplicationLifetime>(), Logger<LeaderService>());
+
+    public ReleaseGate CreateReleaseGate(RedisBackend redis)
+    {
+        var options = Types.Options;
+        var release = options.Release;
+        var check = new ReleaseCheck(Service, release, Store, redis.Deployment, Logger<ReleaseCheck>())
+        {
+            Groups = new GroupRules(Service, release, GroupWatcher, redis.GroupDirectory, redis.Instances),
+            Projections = new ProjectionRules(Service, Projections.All, redis.Instances),
+            Servers = new ServerRules(redis.Deployment, RequiresAppendOnlyFile()),
+            DeclaresData = options.Records.Count > 0 || options.Handlers.Count > 0 || JobStore.Jobs.Any() || release.HasOutbox,
+            TimersOfOutbox = release.HasOutbox ? [.. options.Handlers.Select(handler => Types.Events.Of(handler.Event)).Distinct()] : [],
+        };
+        var connection = new ConnectionMonitor(redis.Deployment, Logger<ConnectionMonitor>());
+        var isDevelopment = _application.GetService<IHostEnvironment>()?.IsDevelopment() == true;
+        var host = _application.GetService<IHostApplicationLifetime>();
+        return new ReleaseGate(check, redis.Deployment, connection, host, Logger<ReleaseCheck>())
+        {
+            IsTool = release.IsTool,
+            OnlyWarns = options.ReleaseCheckOnlyWarns ?? isDevelopment,
+        };
+    }
 
     public InstanceReporter CreateReporter(RedisBackend redis) => new(
         redis.Deployment,
@@ -187,6 +213,22 @@ internal sealed class DeploymentRoot
         _scopes,
         _pipeline,
         _application.GetService<IHostApplicationLifetime>());
+
+    private bool RequiresAppendOnlyFile()
+    {
+        var writer = Id.OptionsIn<DurableWriterOptions>(_application).Value;
+        var namesReplicas = Types.Options.Durability > Durability.Memory || writer.Replicas > 1;
+        if (namesReplicas || !Id.OptionsIn<ServerHealthOptions>(_application).Value.RequireAppendOnlyFile)
+        {
+            return false;
+        }
+
+        // AddRedisCoordinationCore binds no settings, but the refusal names this one as a remedy.
+        const string Key = $"Health:{nameof(ServerHealthOptions.RequireAppendOnlyFile)}";
+        var configuration = _application.GetService<IConfiguration>();
+        var setting = configuration?[$"Redis:{Id.Name}:{Key}"] ?? configuration?[$"Redis:{Key}"];
+        return !bool.TryParse(setting, out var isRequired) || isRequired;
+    }
 
     private ConsumerGroupOptions OptionsOf(string group)
         => _application.GetRequiredService<IOptionsFactory<ConsumerGroupOptions>>().Create(Id.OptionsNameOf(group));

@@ -165,7 +165,7 @@ public sealed class RedisCoordinationBuilder
         Services.AddBackgroundWork(provider => provider.Deployment(ConnectionName)
             .CreateLeaderService(leaseName, options, scope => scope.GetRequiredService<TService>()));
         Services.TryAddScoped<TService>();
-        return this;
+        return Configure(coordination => coordination.Release.AddLeader(name, typeof(TService)));
     }
 
     /// <summary>
@@ -237,6 +237,26 @@ public sealed class RedisCoordinationBuilder
         return this;
     }
 
+    /// <summary>Confirms to the release check that this service no longer writes a record type, or no longer has a group.</summary>
+    /// <remarks>This deletes no data. Delete the call once each environment has run the release. See docs/guides/releases.md.</remarks>
+    /// <param name="name">The name of the record type, such as <c>seat</c>, or of the consumer group.</param>
+    /// <exception cref="ArgumentException">The name is empty.</exception>
+    public RedisCoordinationBuilder Removed(string name)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        return Configure(options => options.Release.Removed.Add(name));
+    }
+
+    /// <summary>Lets this service run a group or a leader service of another service, for example to take over that work.</summary>
+    /// <remarks>Only one of the services does each piece of work. See docs/guides/releases.md.</remarks>
+    /// <param name="name">The name of the consumer group or the leader service.</param>
+    /// <exception cref="ArgumentException">The name is empty.</exception>
+    public RedisCoordinationBuilder Shares(string name)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        return Configure(options => options.Release.Shared.Add(name));
+    }
+
     internal void ConfigureGroup(string group, Action<ConsumerGroupOptions> configure)
         => Services.Configure(Services.IdOf(ConnectionName).OptionsNameOf(group), configure);
 
@@ -252,7 +272,7 @@ public sealed class RedisCoordinationBuilder
             ConfigureGroup(handler.Group, configure);
         }
 
-        var ofApplication = handler with { Assembly = typeof(THandler).Assembly.GetName().Name, ReportsStrandedWork = true };
+        var ofApplication = handler with { Class = typeof(THandler), ReportsStrandedWork = true };
         return Configure(options => options.Handlers.Add(ofApplication));
     }
 

@@ -35,6 +35,14 @@ public sealed class RedisCoordinationOptions
         NumberHandling = JsonNumberHandling.Strict,
     };
 
+    /// <summary>
+    /// Gets or sets a value indicating whether the host starts with a warning, instead of a <see cref="ReleaseRefusedException"/>.
+    /// The default is null, which means true only in the environment Development.
+    /// </summary>
+    public bool? ReleaseCheckOnlyWarns { get; set; }
+
+    internal ReleaseDeclaration Release { get; } = new();
+
     internal Action<StackExchange.Redis.ConfigurationOptions>? ConfigureConnection { get; set; }
 
     internal Dictionary<Type, RecordDeclaration> Records { get; } = [];

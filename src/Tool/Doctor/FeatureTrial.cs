@@ -84,11 +84,14 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
             .ConfigureEvent<TrialEvent>(events => events.Stream = _name)
             .ConfigureChannel<TrialMessage>(channel => channel.Name = _name)
             .AddHandler<TrialEvent, FeatureTrial>(_name)
-            .Configure(LeaveNoListOfGroups);
+            .Configure(LeaveNoKeys);
         return builder.Build();
 
-        static void LeaveNoListOfGroups(RedisCoordinationOptions options)
-            => options.Handlers[0] = options.Handlers[0] with { ReportsStrandedWork = false };
+        static void LeaveNoKeys(RedisCoordinationOptions options)
+        {
+            options.Handlers[0] = options.Handlers[0] with { ReportsStrandedWork = false };
+            options.Release.IsTool = true;
+        }
     }
 
     private T Get<T>()

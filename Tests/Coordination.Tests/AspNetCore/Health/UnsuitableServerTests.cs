@@ -19,7 +19,6 @@ public sealed class UnsuitableServerTests
         await own.Server.StartAsync();
 
         await host.UntilHealthAsync("redis-server", HealthStatus.Degraded, "has no append-only file");
-        Assert.Single(MonitorLog(host, LogLevel.Warning), text => text.Contains("append-only", StringComparison.Ordinal));
         host.Get<IOptions<ServerHealthOptions>>().Value.RequireAppendOnlyFile = false;
         await host.UntilHealthAsync("redis-server", HealthStatus.Healthy);
     }

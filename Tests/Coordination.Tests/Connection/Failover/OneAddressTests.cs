@@ -94,6 +94,8 @@ public sealed class OneAddressTests(ITestOutputHelper output)
         var tokens = new TokenProvider();
         await using var app = await StartAsync(redis, builder =>
         {
+            // The imitation of the cluster has neither an append-only file nor replicas.
+            builder.Configuration["Redis:Health:RequireAppendOnlyFile"] = "false";
             if (throughAspire)
             {
                 builder.AddRedisClient("redis", settings => settings.DisableHealthChecks = true);

@@ -300,7 +300,13 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         await AssertFoundAsync(promoted, Ids(300));
     }
 
-    protected override void Connect(HostApplicationBuilder builder) => builder.Configuration["ConnectionStrings:redis"] = _connectionString;
+    protected override void Connect(HostApplicationBuilder builder)
+    {
+        builder.Configuration["ConnectionStrings:redis"] = _connectionString;
+
+        // Some tests start outdated code, to show what it does if it runs.
+        builder.Configuration["Redis:ReleaseCheckOnlyWarns"] = "true";
+    }
 
     protected override Task ReportAsync(IHost host) => host.Services.SkipWaitForReportsAsync();
 

@@ -223,10 +223,12 @@ public abstract partial class ProjectionCases : TestHosts
     {
         await StartWriterAsync();
         var old = await StartReaderAsync();
-        var changed = await StartAsync(redis => redis.AddSources().Partition("teams", 4).Record<TeamFigures>(record => record
-            .OrderedIndex("all")
-            .Projects<Ticket>(new TeamFigures(), ticket => ticket
-                .On<TicketOpened>(e => e.Event.Team, (_, _) => new TeamFigures(Stars: 5)))));
+        var changed = await StartAsync(redis => redis
+            .Configure(options => options.ReleaseCheckOnlyWarns = true)
+            .AddSources().Partition("teams", 4).Record<TeamFigures>(record => record
+                .OrderedIndex("all")
+                .Projects<Ticket>(new TeamFigures(), ticket => ticket
+                    .On<TicketOpened>(e => e.Event.Team, (_, _) => new TeamFigures(Stars: 5)))));
         Assert.Equal(HealthStatus.Degraded, await CheckHealthAsync(changed));
         await Store.OpenAsync(10);
 

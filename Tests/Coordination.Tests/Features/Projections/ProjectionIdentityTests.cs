@@ -96,17 +96,16 @@ public sealed class ProjectionIdentityTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Changed_json_is_outdated_and_the_message_says_what_differs()
+    public async Task Changed_json_is_refused_and_the_message_says_what_differs()
     {
         await using var old = await BuildAsync(new Row(7));
 
-        await using var next = await StartAsync(new CityRow(new("Oslo")));
+        var refusal = await Assert.ThrowsAsync<ReleaseRefusedException>(() => StartAsync(new CityRow(new("Oslo"))));
 
-        var status = Assert.Single(await next.Get<IRecordMigrations>().ListAsync());
         Assert.Equal(
             "The projection 'row@v1' differs from its rows: this code adds the property $.city (custom), "
             + "drops the property $.grams (integer). Add .Version(2) to Record<CityRow>, which builds new rows.",
-            status.Description);
+            Assert.Single(refusal.Differences));
     }
 
     private static async Task<string> ReadTextAsync(TestHost host, string key)

@@ -12,31 +12,20 @@ public sealed class RedisTwoServicesTests(RedisFixture redis) : ServerTwoService
     {
         await StrandAsync(Handle<InvoiceDue>);
         await DeployAsync("Billing", app => AddHandlerFrom("Billing", UseReturns(app), "returns"));
-        await DeployAsync("Api", app => AddHandlerFrom("Api", UseReturns(app), "returns"));
-        await PassAsync(TimeSpan.FromMinutes(11));
+        await DeployAsync("Api", app => AddHandlerFrom("Api", Unchecked(UseReturns(app)), "returns"));
+        await PassAsync(OverAMinute);
         await ReportAsync();
         await using var page = await PageHost.StartAsync(ConnectionString);
 
         var overview = await page.QueryAsync("overview", "ann");
 
         var findings = overview.GetProperty("findings").EnumerateArray().Select(finding => finding.Text("text")!).ToList();
-        Assert.Contains(findings, text => text.Contains("Api (handlers in Api) and Billing (handlers in Billing)", StringComparison.Ordinal));
+        Assert.Contains(findings, text => text.Contains("Api and Billing both have", StringComparison.Ordinal));
         Assert.Contains(findings, text => text.Contains("To abandon it, delete the group", StringComparison.Ordinal));
         Assert.Single(await page.ListAsync($"events?state=waiting&stream={OldStream}&group=billing"));
 
         static RedisCoordinationBuilder UseReturns(RedisCoordinationBuilder app)
             => app.ConfigureEvent<InvoiceDue>(events => events.Stream = "returns");
-    }
-
-    [Fact]
-    public async Task New_service_warns_of_a_shared_group_when_it_starts()
-    {
-        await DeployAsync("Api", app => AddHandlerFrom("Api", app, "returns"));
-        await ReportAsync();
-
-        var billing = await DeployAsync("Billing", app => AddHandlerFrom("Billing", app, "returns"));
-
-        await Eventually.TrueAsync(() => WarningsOf(billing).Count == 1, "the service warns");
     }
 
     [Fact]

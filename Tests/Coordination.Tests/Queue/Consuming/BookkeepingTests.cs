@@ -162,7 +162,7 @@ public sealed class BookkeepingTests(ITestOutputHelper output)
     {
         await using var servers = await StartServerAsync("maxmemory 3mb");
         var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
-        await using var publisher = await TestHost.StartAsync(servers.ConnectionString, redis => redis
+        await using var publisher = await TestHost.StartAsync(servers.ConnectionString, redis => TestHost.AcceptDataLoss(redis)
             .ConfigureEvent<Numbered>(events => events.RetentionPeriod = TimeSpan.FromSeconds(1))
             .Services.AddSingleton<TimeProvider>(clock));
         await using (await StartWorkerAsync())
@@ -189,7 +189,8 @@ public sealed class BookkeepingTests(ITestOutputHelper output)
 
         Task<TestHost> StartWorkerAsync() => TestHost.StartAsync(
             servers.ConnectionString,
-            redis => redis.AddHandler<Numbered, Committing>("g", group => group.DeduplicationPeriod = TimeSpan.FromSeconds(1)));
+            redis => TestHost.AcceptDataLoss(redis)
+                .AddHandler<Numbered, Committing>("g", group => group.DeduplicationPeriod = TimeSpan.FromSeconds(1)));
 
         Task<ConsumerGroupStatus?> DescribeAsync() => publisher.Get<IConsumerGroups>().DescribeAsync("events:numbered", "g");
     }

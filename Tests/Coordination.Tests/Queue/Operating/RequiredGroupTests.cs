@@ -242,7 +242,7 @@ public sealed class RequiredGroupTests(ClusterFixture cluster) : IClassFixture<C
 
     private Task<TestHost> StartWithStoppedClockAsync(string connectionString) => TestHost.StartAsync(connectionString, redis =>
     {
-        Require(redis);
+        Require(TestHost.AcceptDataLoss(redis));
         redis.Services.AddSingleton<TimeProvider>(_clock);
     });
 

@@ -21,6 +21,7 @@ internal sealed class EventType
     {
         Type = type;
         Name = TypeName.Of(type, options.Name);
+        HasConfiguredName = options.Name is not null;
         Version = options.Version;
         Stream = stream;
         _partitionKeyOf = options.PartitionKeyOf;
@@ -45,6 +46,8 @@ internal sealed class EventType
     public Type Type { get; }
 
     public string Name { get; }
+
+    public bool HasConfiguredName { get; }
 
     public int Version { get; }
 

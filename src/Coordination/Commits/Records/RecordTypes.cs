@@ -8,6 +8,7 @@ internal sealed class RecordTypes
 {
     private readonly ConcurrentDictionary<Type, RecordType> _types = new();
     private readonly ConcurrentDictionary<(string Name, bool IsProjection), Type> _names = new();
+    private readonly ConcurrentDictionary<RecordType, bool> _written = new();
     private readonly IReadOnlyDictionary<Type, RecordDeclaration> _configured;
 
     // The keys of these begin like those of a record type with the same name. The id 'dead' would select the dead letters.
@@ -33,6 +34,9 @@ internal sealed class RecordTypes
     /// <summary>Gets the types that were declared or used so far.</summary>
     public IEnumerable<RecordType> All => _types.Values.Distinct();
 
+    /// <summary>Gets the types of which this instance has stored a record, or was about to.</summary>
+    public IEnumerable<RecordType> Written => _written.Keys;
+
     /// <summary>Gets the types that declare an index, or the removal of one.</summary>
     public IEnumerable<RecordType> Indexed
         => All.Where(type => type.Options.Indexes.Count + type.Options.RemovedIndexes.Count > 0);
@@ -53,6 +57,8 @@ internal sealed class RecordTypes
     public RecordType? Find(Type type) => _types.GetValueOrDefault(type);
 
     public RecordType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);
+
+    public void NoteWrite(RecordType type) => _written.GetOrAdd(type, true);
 
     private RecordType Create(Type type)
     {

@@ -75,9 +75,14 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
         }
     }
 
+    public bool IsComplete(RecordIndex index) => !IsRemoved(index.Name) && IsAppliedToAllRecords(TypeChange.Add(index));
+
+    /// <summary>Returns the reason why each write of this instance would be refused; null if it may write.</summary>
+    public string? FindRefusalOfWrites() => FindNewerVersion(ChangeStage.Required) ?? FindUndeclaredIndex();
+
     public void ThrowIfWriterIsOutdated()
     {
-        if ((FindNewerVersion(ChangeStage.Required) ?? FindUndeclaredIndex()) is { } problem)
+        if (FindRefusalOfWrites() is { } problem)
         {
             throw new InvalidDataException($"Nothing was written. {problem}");
         }

@@ -36,14 +36,21 @@ internal sealed class CommitSender
 
     /// <summary>Sends a commit. Returns the numbers of the checks that have failed; an empty text if it was applied.</summary>
     /// <inheritdoc cref="DurableWriter.EvaluateAsync" path="/exception"/>
-    public ValueTask<string> SendAsync(CommitCall call)
+    public async ValueTask<string> SendAsync(CommitCall call)
     {
         var commit = call.Commit;
-        return _deployment.PrimaryOf(commit.Partition).TraceAsync(s_commitScript.Name, _ =>
+        var admission = _deployment.Admission;
+        await admission.WaitAsync(_writer.RetryTimeout, CancellationToken.None).ConfigureAwait(false);
+        if (commit.HasChanges && admission.CommitRefusal is { } createRefusal)
+        {
+            throw createRefusal();
+        }
+
+        return await _deployment.PrimaryOf(commit.Partition).TraceAsync(s_commitScript.Name, _ =>
         {
             _batcher.Add((commit.Partition, commit.Durability), call);
             return new ValueTask<string>(call.Result.Task);
-        });
+        }).ConfigureAwait(false);
     }
 
     private static void Complete(List<CommitCall> calls, string reply, NotDurableException? notDurable)

@@ -57,6 +57,9 @@ public interface IRedisTransaction
     /// partitions, the key must be the event's partition key, optionally followed by a slash and more text.
     /// </param>
     /// <param name="headers">Texts that handlers find in <see cref="EventContext.Headers"/>; null for none.</param>
+    /// <exception cref="InvalidOperationException">
+    /// The timer has a key, its event has no configured name, and only other services with other classes have scheduled that name.
+    /// </exception>
     void Schedule<T>(T message, TimeSpan delay, string? key = null, IReadOnlyDictionary<string, string>? headers = null)
         where T : class;
 

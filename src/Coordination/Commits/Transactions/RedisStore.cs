@@ -30,6 +30,12 @@ internal sealed partial class RedisStore(
     /// <summary>Gets or sets the projections. They need this store, so they are set afterwards.</summary>
     public IProjectionRows Projections { get; set; } = null!;
 
+    public TimerOwners TimerOwners
+    {
+        get => field ??= new TimerOwners(this, service: "");
+        set;
+    }
+
     public OutgoingHeaders Headers { get; init; } = new(() => []);
 
     public TimeProvider Clock => clock;

@@ -124,7 +124,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             delay = TimeSpan.Zero;
         }
 
-        Schedule(EventTypeOf(message), message, now + delay, delay, key, Store.Headers.Collect(headers));
+        Schedule(TimerTypeOf(message, key), message, now + delay, delay, key, Store.Headers.Collect(headers));
     }
 
     public void Schedule<T>(
@@ -133,7 +133,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         string? key = null,
         IReadOnlyDictionary<string, string>? headers = null)
         where T : class
-        => Schedule(EventTypeOf(message), message, dueAt, null, key, Store.Headers.Collect(headers));
+        => Schedule(TimerTypeOf(message, key), message, dueAt, null, key, Store.Headers.Collect(headers));
 
     public void CancelScheduled<T>(string key)
         where T : class
@@ -301,6 +301,22 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     {
         ArgumentNullException.ThrowIfNull(message);
         return Store.Events.Of(message.GetType());
+    }
+
+    /// <summary>Returns the type of an application's timer. With a key, the commit first checks that the name is this service's.</summary>
+    private EventType TimerTypeOf(object message, string? key)
+    {
+        var type = EventTypeOf(message);
+        if (key is not null)
+        {
+            Store.TimerOwners.BeginClaim(type);
+            lock (Lock)
+            {
+                _deferred.Add(() => Store.TimerOwners.EndClaimAsync(type));
+            }
+        }
+
+        return type;
     }
 
     private RedisValue[] Encode(

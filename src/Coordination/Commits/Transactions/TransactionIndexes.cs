@@ -85,6 +85,11 @@ internal sealed class TransactionIndexes(Transaction tx)
             await CheckCatalogAsync(type).ConfigureAwait(false);
         }
 
+        if (write.Json is not null)
+        {
+            tx.Store.Records.NoteWrite(type);
+        }
+
         var before = Memberships.Of(earlier);
         var lists = await UpdateListsAsync(write, before.Lists).ConfigureAwait(false);
         var expiresAt = await ExpiryOfAsync(write, earlier, before).ConfigureAwait(false);

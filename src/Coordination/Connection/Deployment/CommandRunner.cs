@@ -132,6 +132,11 @@ internal static class CommandRunner
         try
         {
             await primary.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
+            if (key is not null && !primary.Admission.IsGranted)
+            {
+                var remaining = Math.Max(0, (timeout - primary.Clock.GetElapsedTime(start)).Ticks);
+                await primary.Admission.WaitAsync(TimeSpan.FromTicks(remaining), cancellationToken).ConfigureAwait(false);
+            }
 
             // The Sentinels of a standby region report no primary. The guard then throws, instead of waiting for one.
             var epoch = -1L;

@@ -108,6 +108,8 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>Gets the topology that the options have selected. It owns the connections.</summary>
     internal DeploymentTopology Topology { get; }
 
+    internal Admission Admission => Topology.Any.Admission;
+
     internal ChangeSignal Reconnected { get; } = new();
 
     /// <summary>
@@ -186,7 +188,7 @@ public sealed class RedisDeployment : IAsyncDisposable
         RedisConnectionDefaults.Apply(own);
         if (isCluster)
         {
-            return new(new ClusterTopology(own, loggers));
+            return new(new ClusterTopology(own, loggers, new Admission()));
         }
 
         if (!string.IsNullOrEmpty(own.ServiceName))

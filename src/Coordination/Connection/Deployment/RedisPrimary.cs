@@ -32,6 +32,9 @@ internal sealed class RedisPrimary(
     /// </summary>
     public Task Starting { get; set; } = Task.CompletedTask;
 
+    /// <summary>Gets the admission of the instance, which all primaries of a deployment share.</summary>
+    public Admission Admission { get; init; } = new();
+
     /// <summary>Gets or sets the time for which a failed command is retried. Tests shorten it.</summary>
     public TimeSpan RetryTimeout { get; set; } = DefaultRetryTimeout;
 

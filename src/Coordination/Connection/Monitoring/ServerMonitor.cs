@@ -158,13 +158,6 @@ internal sealed class ServerMonitor(
             logger.LogError("The server {Primary} is not supported. {Reason}", reading.Node, reason);
         }
 
-        if (reading.LacksAppendOnlyFile && before?.LacksAppendOnlyFile != true)
-        {
-            logger.LogWarning(
-                "{Primary} has no append-only file, so a crash can lose committed data. Set appendonly to yes.",
-                reading.Node);
-        }
-
         if (reading.EvictionPolicy is { } policy && policy != before?.EvictionPolicy)
         {
             logger.LogWarning(

@@ -45,6 +45,7 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
 
         var type = types.Of(typeof(T));
         await deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
+        await deployment.Admission.WaitAsync(RedisPrimary.DefaultRetryTimeout, cancellationToken).ConfigureAwait(false);
 
         // Every node receives the messages of a channel. Its subscription follows a slot anyway,
         // because a shard without slots may leave the cluster.

@@ -31,9 +31,10 @@ internal sealed class ProjectionIdentity
 
     private RecordType Rows => _projection.Rows;
 
-    private string Remedy => $"Add .Version({Rows.Options.Version + 1}) to Record<{Rows.Schema.Json.Type.Name}>, which builds new rows.";
+    private string Mismatch => $"The projection '{Rows.Name}' has other events, properties or indexes than its rows. {RemedyFor(Rows)}";
 
-    private string Mismatch => $"The projection '{Rows.Name}' has other events, properties or indexes than its rows. {Remedy}";
+    public static string RemedyFor(RecordType rows)
+        => $"Add .Version({rows.Options.Version + 1}) to Record<{rows.Schema.Json.Type.Name}>, which builds new rows.";
 
     /// <summary>Returns true if the rows belong to code that has the same version, but another declaration.</summary>
     public bool IsOutdated(BuildState? build)
@@ -80,7 +81,7 @@ internal sealed class ProjectionIdentity
 
         // A second function for an event only repeats a line.
         var changes = string.Join(", ", added.Concat(dropped).DefaultIfEmpty("has another number of functions for an event"));
-        return $"The projection '{Rows.Name}' differs from its rows: this code {changes}. {Remedy}";
+        return $"The projection '{Rows.Name}' differs from its rows: this code {changes}. {RemedyFor(Rows)}";
     }
 
     /// <summary>Returns a new build for this code.</summary>

@@ -28,6 +28,8 @@ internal sealed class ProjectionService : BackgroundService, IProjections, IProj
         }
     }
 
+    public IReadOnlyList<Projection> All => _keepers.ConvertAll(keeper => keeper.Projection);
+
     /// <summary>Gets the consumer groups of all projections.</summary>
     public IEnumerable<GroupContext> Groups => _keepers.SelectMany(keeper => keeper.Groups);
 

@@ -14,13 +14,15 @@ internal sealed class GroupWatcher : BackgroundService
     private readonly RegionRole _region;
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
-    private readonly GroupClashes _clashes;
     private readonly StrandedGroups _stranded;
+    private volatile string[] _clashes = [];
     private bool _hasLoggedDenial;
 
     public GroupWatcher(
         string service,
         IReadOnlyList<HandlerRegistration> handlers,
+        IReadOnlyDictionary<string, Type> leaders,
+        IReadOnlySet<string> shared,
         EventTypes events,
         IGroupDirectory directory,
         GroupSampler sampleAsync,
@@ -28,8 +30,12 @@ internal sealed class GroupWatcher : BackgroundService
         TimeProvider clock,
         ILogger<GroupWatcher> logger)
     {
-        var groups = handlers.GroupBy(handler => new ConsumerGroupRegistration(events.Of(handler.Event).Stream.Name, handler.Group));
-        OwnGroups = [.. groups.Select(group => new ServiceGroup(service, group.Key, AssembliesOf(group)))];
+        var ofHandlers = handlers
+            .GroupBy(handler => new ConsumerGroupRegistration(events.Of(handler.Event).Stream.Name, handler.Group))
+            .Select(group => new ServiceGroup(service, group.Key, ClassesOf(group)));
+        var ofLeaders = leaders.Select(
+            leader => new ServiceGroup(service, new(ServiceGroup.Leaders, leader.Key), [ClassName.Of(leader.Value)]));
+        OwnGroups = [.. ofHandlers.Concat(ofLeaders).Select(own => own with { IsShared = shared.Contains(own.Group.Group) })];
         var remembered = handlers
             .Where(handler => handler.ReportsStrandedWork)
             .Select(handler => new KnownGroup(StreamReport.Of(events.Of(handler.Event).Stream), handler.Group));
@@ -38,14 +44,13 @@ internal sealed class GroupWatcher : BackgroundService
         _region = region;
         _clock = clock;
         _logger = logger;
-        _clashes = new GroupClashes(OwnGroups, clock, logger);
         _stranded = new StrandedGroups(service, [.. remembered], directory, events, sampleAsync, clock, logger);
     }
 
-    public IReadOnlyList<ServiceGroup> OwnGroups { get; }
+    public IReadOnlyList<ServiceGroup> OwnGroups { get; set; }
 
     /// <summary>Gets the messages that degrade the health.</summary>
-    public IEnumerable<string> Problems => _clashes.Problems.Concat(_stranded.Problems).Order(StringComparer.Ordinal);
+    public IEnumerable<string> Problems => _clashes.Concat(_stranded.Problems).Order(StringComparer.Ordinal);
 
     /// <inheritdoc cref="StrandedGroups.Streams"/>
     public IEnumerable<StreamReport> StrandedStreams => _stranded.Streams;
@@ -56,21 +61,34 @@ internal sealed class GroupWatcher : BackgroundService
         if (_region.IsStandby)
         {
             // A standby may have another release than the active region, and runs no group.
-            _clashes.Clear();
+            _clashes = [];
             _stranded.Clear();
             return;
         }
 
         var active = await _directory.ListActiveAsync(cancellationToken).ConfigureAwait(false);
-        _clashes.Update(active);
+        UpdateClashes(active);
         await _stranded.UpdateAsync(active, cancellationToken).ConfigureAwait(false);
     }
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken)
         => Loop.EveryAsync(s_interval, _clock, () => CheckAsync(stoppingToken), LogFailure, stoppingToken, startNow: true);
 
-    private static string[] AssembliesOf(IEnumerable<HandlerRegistration> handlers)
-        => [.. handlers.Select(handler => handler.Assembly).OfType<string>().Distinct()];
+    private static string[] ClassesOf(IEnumerable<HandlerRegistration> handlers)
+        => [.. handlers.Select(handler => handler.Class).OfType<Type>().Distinct().Select(ClassName.Of)];
+
+    // The release check misses two services that start at the same time.
+    private void UpdateClashes(ActiveGroups active)
+    {
+        var clashes = OwnGroups.SelectMany(own => own.FindClashes(active.Groups)).ToList();
+        foreach (var clash in clashes.Except(_clashes))
+        {
+            _logger.LogWarning("{Problem}", clash);
+        }
+
+        // After an outage, the other service may not have reported yet.
+        _clashes = active.IsComplete ? [.. clashes] : [.. clashes.Union(_clashes)];
+    }
 
     private void LogFailure(Exception failure)
     {

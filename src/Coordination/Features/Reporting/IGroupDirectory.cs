@@ -18,12 +18,6 @@ internal interface IGroupDirectory
 /// <param name="IsComplete">false if instances may be missing, for example just after an outage.</param>
 internal sealed record ActiveGroups(IReadOnlyList<ServiceGroup> Groups, bool IsComplete);
 
-/// <summary>A consumer group as one instance of a service runs it.</summary>
-/// <param name="Service">The name of the service.</param>
-/// <param name="Group">The group and its stream.</param>
-/// <param name="Assemblies">The assemblies of the application's handlers; empty for the library's own groups.</param>
-internal sealed record ServiceGroup(string Service, ConsumerGroupRegistration Group, string[] Assemblies);
-
 /// <summary>A group that a service has run. It includes the partitions, because a later release may not declare them.</summary>
 internal sealed record KnownGroup(StreamReport Stream, string Group)
 {

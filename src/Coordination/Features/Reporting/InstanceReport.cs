@@ -23,8 +23,11 @@ internal sealed record InstanceReport(
     /// <summary>Gets the waiters for locks. Most of them wait inside the instance, where Redis cannot see them.</summary>
     public LockContention[]? Locks { get; init; }
 
-    /// <summary>Gets the assemblies of the application's handlers in each group.</summary>
+    /// <summary>Gets the assemblies of the application's handlers. Only version 0.2 of the library reports them.</summary>
     public HandlerReport[]? Handlers { get; init; }
+
+    /// <summary>Gets the application's classes in each group or leader service that it does not share.</summary>
+    public ClassReport[]? Classes { get; init; }
 
     /// <summary>Gets the time at which Redis stored the report, by the server's clock.</summary>
     public DateTimeOffset? At { get; init; }
@@ -58,6 +61,7 @@ internal sealed record InstanceReport(
             && Extensions.All(extension => IsName(extension?.Name) && extension.Steps.All(IsName))
             && Groups.All(group => group is not null)
             && (Handlers ?? []).All(handler => handler is not null)
+            && (Classes ?? []).All(handler => handler is not null)
             && Jobs.All(job => IsName(job?.Name))
             && RecordChanges.Values.All(changes => changes?.All(change => change is not null) == true)
             && Migrations.All(migration => migration?.BlockingRecords?.All(record => record is not null) == true)
@@ -89,6 +93,8 @@ internal sealed record StreamReport(string Name, Partitions? Partitions, bool Us
 }
 
 internal sealed record HandlerReport(ConsumerGroupRegistration Group, string Assembly);
+
+internal sealed record ClassReport(ConsumerGroupRegistration Group, string Name);
 
 /// <summary>The options that another instance needs to change a job.</summary>
 internal sealed record JobReport(string Name, TimeSpan OverdueAfter, bool FreesMemory);

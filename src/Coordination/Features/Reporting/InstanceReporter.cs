@@ -44,7 +44,9 @@ internal sealed class InstanceReporter(
     public InstanceReport Describe()
     {
         var streamReports = events.Streams.Select(StreamReport.Of).UnionBy(groups.StrandedStreams, stream => stream.Name);
-        var handlers = groups.OwnGroups.SelectMany(own => own.Assemblies, (own, assembly) => new HandlerReport(own.Group, assembly));
+        var classes = groups.OwnGroups
+            .Where(own => own.IsExclusive)
+            .SelectMany(own => own.Classes, (own, name) => new ClassReport(own.Group, name));
         var jobReports = jobs.Monitors
             .Select(monitor => monitor.Job)
             .Where(job => !migrations.IsIdleJob(job))
@@ -63,7 +65,7 @@ internal sealed class InstanceReporter(
             Migrations: progress.Unfinished,
             FailedChecks: _failedChecks)
         {
-            Handlers = [.. handlers],
+            Classes = [.. classes],
             Uptime = _startBeganAt is { } began ? clock.GetElapsedTime(began) : null,
 
             // The name of a lock can contain personal data, and all services can read the reports.

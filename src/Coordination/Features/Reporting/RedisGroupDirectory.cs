@@ -6,7 +6,8 @@ namespace AspireRedis.Coordination;
 /// <summary>Takes the running groups from the reports of the instances, and keeps each service's groups in a hash.</summary>
 internal sealed class RedisGroupDirectory(RedisDeployment deployment, InstanceReports instances) : IGroupDirectory
 {
-    private static readonly RedisScript s_change = RedisScript.Load<RedisGroupDirectory>("change-known-group", repeatable: true);
+    /// <summary>Gets the script that sets a field of a hash, or deletes it, even if Redis is full.</summary>
+    public static RedisScript ChangeScript { get; } = RedisScript.Load<RedisGroupDirectory>("change-known-group", repeatable: true);
 
     public async Task<ActiveGroups> ListActiveAsync(CancellationToken cancellationToken)
     {
@@ -34,10 +35,12 @@ internal sealed class RedisGroupDirectory(RedisDeployment deployment, InstanceRe
     public Task ForgetAsync(string service, KnownGroup group, CancellationToken cancellationToken)
         => ChangeAsync(service, group, json: "", cancellationToken);
 
-    private static IEnumerable<ServiceGroup> GroupsOf(InstanceReport report)
+    public static IEnumerable<ServiceGroup> GroupsOf(InstanceReport report)
     {
-        var handlers = (report.Handlers ?? []).ToLookup(handler => handler.Group, handler => handler.Assembly);
-        return report.Groups.Select(group => new ServiceGroup(report.Service, group, [.. handlers[group]]));
+        var reported = report.Classes ?? (report.Handlers ?? []).Select(handler => new ClassReport(handler.Group, handler.Assembly));
+        var classes = reported.ToLookup(handler => handler.Group, handler => handler.Name);
+        var groupsAndLeaders = report.Groups.Union(classes.Select(ofGroup => ofGroup.Key));
+        return groupsAndLeaders.Select(group => new ServiceGroup(report.Service, group, [.. classes[group]]));
     }
 
     /// <returns>null for a value that this version cannot read, so that it does not hide the others.</returns>
@@ -56,6 +59,6 @@ internal sealed class RedisGroupDirectory(RedisDeployment deployment, InstanceRe
     private Task<RedisResult> ChangeAsync(string service, KnownGroup group, string json, CancellationToken cancellationToken)
     {
         var field = $"{group.Stream.Name}:{StreamKeys.Escape(group.Group)}";
-        return deployment.EvaluateAsync(s_change, [deployment.UserKeys.GroupsOf(service)], [field, json], cancellationToken);
+        return deployment.EvaluateAsync(ChangeScript, [deployment.UserKeys.GroupsOf(service)], [field, json], cancellationToken);
     }
 }

@@ -10,11 +10,8 @@ namespace AspireRedis.Coordination;
 internal sealed record HandlerRegistration(
     Type Event, string Group, Func<EventType, IServiceScopeFactory, EventRoute> CreateRoute)
 {
-    /// <summary>
-    /// Gets the simple name of the assembly with the application's handler. It is null for the library's own handlers, whose groups
-    /// any service may run.
-    /// </summary>
-    public string? Assembly { get; init; }
+    /// <summary>Gets the class of the application's handler; null for the library's own, whose groups any service may run.</summary>
+    public Type? Class { get; init; }
 
     /// <summary>Gets a value indicating whether a later release reports the work that it leaves in the group.</summary>
     public bool ReportsStrandedWork { get; init; }

@@ -5,6 +5,8 @@ metadata:
   name: api
 spec:
   replicas: 2
+  # A new pod is not ready until it has built its new projections.
+  progressDeadlineSeconds: 3600
   strategy:
     rollingUpdate: {maxUnavailable: 0}
   selector:
@@ -95,6 +97,8 @@ metadata:
   name: worker
 spec:
   replicas: 2
+  # A new pod is not ready until it has built its new projections.
+  progressDeadlineSeconds: 3600
   strategy:
     rollingUpdate: {maxUnavailable: 0}
   selector:

@@ -81,7 +81,7 @@ internal sealed class AddressTopology : OwnConnectionTopology
         await NodeTls.UseSeedNameIfNeededAsync(options, _stopping.Token).ConfigureAwait(false);
         try
         {
-            _cluster = new ClusterTopology(options, loggers);
+            _cluster = new ClusterTopology(options, loggers, Any.Admission);
             await _cluster.WaitUntilConnectedAsync().WaitAsync(_stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
         catch (ArgumentException e)

@@ -14,7 +14,7 @@ internal sealed class ClusterTopology : DeploymentTopology
     // Each health check waits for this task, but only the first ones may be delayed.
     private Task? _firstAttempt;
 
-    public ClusterTopology(ConfigurationOptions options, ILoggerFactory loggers)
+    public ClusterTopology(ConfigurationOptions options, ILoggerFactory loggers, Admission admission)
     {
         if (!string.IsNullOrEmpty(options.ServiceName) || options.Proxy != Proxy.None || options.DefaultDatabase is not (null or 0))
         {
@@ -26,7 +26,10 @@ internal sealed class ClusterTopology : DeploymentTopology
 
         Cluster = new ClusterFollower(options, loggers.CreateSafeLogger<ClusterFollower>(), TimeProvider.System);
         _unknownShard = new RedisPrimary(
-            () => throw RedisFailure.NotConnected(ExplainMissingShard()), () => options, owner: PrimaryOf, index: -1);
+            () => throw RedisFailure.NotConnected(ExplainMissingShard()), () => options, owner: PrimaryOf, index: -1)
+        {
+            Admission = admission,
+        };
     }
 
     public ClusterFollower Cluster { get; }
@@ -84,7 +87,11 @@ internal sealed class ClusterTopology : DeploymentTopology
     private RedisPrimary PrimaryOf(ClusterShard shard) => _primaries.GetOrAdd(shard, CreatePrimary);
 
     private RedisPrimary CreatePrimary(ClusterShard shard)
-        => new(() => shard.Connection, () => shard.Options, owner: PrimaryOf, index: shard.Index) { Source = shard };
+        => new(() => shard.Connection, () => shard.Options, owner: PrimaryOf, index: shard.Index)
+        {
+            Source = shard,
+            Admission = _unknownShard.Admission,
+        };
 
     private string ExplainMissingShard()
     {

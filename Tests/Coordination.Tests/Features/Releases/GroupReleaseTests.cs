@@ -1,0 +1,171 @@
+using AspireRedis.Coordination.Tests.Features.Releases.Support;
+using AspireRedis.Harness;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Coordination.Tests.Features.Releases;
+
+/// <summary>Tests the rules of the release check for consumer groups and leader services.</summary>
+public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, IClassFixture<RedisFixture>
+{
+    private readonly Type _ofBilling = OtherAssembly.Declare<Counting>("Billing", "Billing.Handler");
+    private readonly Type _ofShipping = OtherAssembly.Declare<Counting>("Shipping", "Shipping.Handler");
+
+    public override Task InitializeAsync()
+    {
+        ConnectionString = servers.ConnectionString;
+        return OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+    }
+
+    [Fact]
+    public async Task Renamed_group_is_refused_and_an_additional_group_gets_all_events()
+    {
+        await RunAsync(1, redis => Handle(redis, "billing"), async host =>
+        {
+            await PublishAsync(host, 50);
+            await UntilCountedAsync(host, "billing", 50);
+        });
+
+        var difference = await RefuseAsync(2, redis => Handle(redis, "credits"));
+        var next = await DeployAsync(3, redis => Handle(Handle(redis, "billing"), "audit"));
+
+        Assert.Contains("pass \"billing\" to AddHandler again", difference, StringComparison.Ordinal);
+        await UntilCountedAsync(next, "audit", 50);
+        await UntilCountedAsync(next, "billing", 50);
+        Assert.Null(await next.Store().GetAsync<Account>("credits"));
+    }
+
+    [Fact]
+    public async Task Removed_group_may_be_replaced_and_the_earlier_build_may_return()
+    {
+        await RunAsync(1, redis => AddHandler(redis, _ofBilling, "billing"));
+        var difference = await RefuseAsync(2, redis => AddHandler(redis, _ofShipping, "shipping"));
+
+        await RunAsync(3, redis => AddHandler(redis.Removed("billing"), _ofShipping, "shipping"));
+
+        await RunAsync(4, redis => AddHandler(Handle(redis, "audit"), _ofShipping, "shipping"));
+        await RunAsync(1, redis => AddHandler(redis, _ofBilling, "billing"));
+        Assert.Contains("redis.Removed(\"billing\")", difference, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Group_that_is_renamed_with_the_update_of_the_library_is_refused()
+    {
+        var old = await DeployAsync(1, redis => Handle(redis, "billing"));
+        await old.Services.Deployment().GroupWatcher.CheckAsync(default);
+        await old.StopAsync();
+        await OnEachPrimaryAsync(servers.Redis, "DEL", new UserKeys("default").GroupsOf("releases:Cinema"));
+
+        await RefuseAsync(2, redis => Handle(redis, "credits"));
+
+        await RunAsync(2, redis => Handle(redis, "billing"));
+    }
+
+    [Fact]
+    public async Task Conditional_handlers_and_a_moved_or_dropped_handler_are_no_difference()
+    {
+        await RunAsync(1, redis => Handle(redis, "by-mail"));
+
+        await RunAsync(2, redis => AddHandler(redis, _ofBilling, "by-phone"));
+        await RunAsync(3, redis => Handle(redis, "by-mail"));
+        await RunAsync(4, redis => AddHandler(redis, _ofShipping, "by-mail"));
+        await RunAsync(5);
+
+        Assert.Empty(Warnings);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Group_of_another_service_is_refused_so_that_each_service_gets_all_events(bool isScaledToZero)
+    {
+        Service = "Billing";
+        var billing = await DeployAsync(1, redis => AddHandler(redis, _ofBilling, "orders"));
+        await ReportAsync(billing);
+        await PublishAsync(billing, 200);
+        await UntilCountedAsync(billing, "orders", 200);
+        await (isScaledToZero ? billing.StopAsync() : Task.CompletedTask);
+
+        Service = "Shipping";
+        var difference = await RefuseAsync(1, redis => AddHandler(redis, _ofShipping, "orders"));
+        var shipping = await DeployAsync(2, redis => AddHandler(redis, _ofShipping, "shipping"));
+
+        Assert.StartsWith("The services Billing and Shipping both have the group 'orders'", difference, StringComparison.Ordinal);
+        await UntilCountedAsync(shipping, "shipping", 200);
+    }
+
+    [Fact]
+    public async Task Service_that_shares_a_group_starts_and_blocks_no_release_of_the_other_service()
+    {
+        Service = "Billing";
+        await ReportAsync(await DeployAsync(1, redis => AddHandler(redis, _ofBilling, "orders")));
+
+        Service = "Shipping";
+        var shipping = await DeployAsync(1, redis => AddHandler(redis.Shares("orders"), _ofShipping, "orders"));
+        await ReportAsync(shipping);
+        Service = "Billing";
+        var billing = await DeployAsync(2, redis => AddHandler(redis, _ofBilling, "orders"));
+
+        await AssertNoClashAsync(billing, shipping);
+    }
+
+    [Fact]
+    public async Task Moving_a_class_that_two_services_share_is_no_clash()
+    {
+        Service = "Billing";
+        var billing = await DeployAsync(1, redis => AddHandler(redis, _ofBilling, "orders"));
+        await ReportAsync(billing);
+        Service = "Shipping";
+        await RunAsync(1, redis => AddHandler(redis, _ofBilling, "orders"));
+
+        var shipping = await DeployAsync(2, redis => AddHandler(redis, _ofShipping, "orders"));
+        await ReportAsync(shipping);
+
+        await AssertNoClashAsync(billing, shipping);
+    }
+
+    [Theory]
+    [InlineData("Billing", true)]
+    [InlineData("Shipping", false)]
+    public async Task Report_of_format_2_is_compared_by_the_assembly(string assembly, bool isClash)
+    {
+        var report = $$"""
+            1000,1000 {"Id":"a","Service":"Billing","Process":"p","IsRunning":false,"Streams":[],"Extensions":[],"Jobs":[],
+            "Groups":[{"Stream":"{{Stream}}","Group":"orders"}],"RecordChanges":{},"Migrations":[],"FailedChecks":[],
+            "Handlers":[{"Group":{"Stream":"{{Stream}}","Group":"orders"},"Assembly":"{{assembly}}"}]}
+            """;
+        await OnEachPrimaryAsync(servers.Redis, "SADD", UserKeys.Reporters, "default");
+        await OnEachPrimaryAsync(servers.Redis, "HSET", new UserKeys("default").Reports, "a", report);
+
+        var refusal = await Record.ExceptionAsync(() => DeployAsync(1, redis => AddHandler(redis, _ofShipping, "orders")));
+
+        Assert.Equal(isClash ? typeof(ReleaseRefusedException) : null, refusal?.GetType());
+    }
+
+    [Fact]
+    public async Task Leader_service_of_another_service_is_refused_unless_it_has_the_same_class_or_is_shared()
+    {
+        var other = OtherAssembly.Declare<Leader>("Shipping", "Shipping.Cleanup");
+        Service = "Billing";
+        await ReportAsync(await DeployAsync(1, redis => redis.AddLeaderService<Leader>("cleanup")));
+
+        Service = "Shipping";
+        var difference = await RefuseAsync(1, redis => OtherAssembly.Call(redis.AddLeaderService<Leader>, other, "cleanup", null));
+        await RunAsync(2, redis => OtherAssembly.Call(redis.Shares("cleanup").AddLeaderService<Leader>, other, "cleanup", null));
+        Service = "Invoices";
+        await RunAsync(1, redis => redis.AddLeaderService<Leader>("cleanup"));
+
+        Assert.Contains("both have the leader service 'cleanup'", difference, StringComparison.Ordinal);
+    }
+
+    private static RedisCoordinationBuilder Handle(RedisCoordinationBuilder redis, string group)
+        => redis.AddHandler<Credited, Counting>(group);
+
+    private static async Task AssertNoClashAsync(params IHost[] hosts)
+    {
+        foreach (var watcher in hosts.Select(host => host.Services.Deployment().GroupWatcher))
+        {
+            await watcher.CheckAsync(default);
+            Assert.Empty(watcher.Problems);
+        }
+    }
+}

@@ -1,0 +1,285 @@
+using AspireRedis.Coordination.Tests.Features.Releases.Support;
+using AspireRedis.Harness;
+using AspireRedis.LocalServers;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Coordination.Tests.Features.Releases;
+
+public sealed class RedisRecordReleaseTests(RedisFixture redis) : RecordReleaseCases, IClassFixture<RedisFixture>
+{
+    protected override LocalDeployment Servers => redis.Redis;
+}
+
+public sealed class ClusterRecordReleaseTests(ClusterFixture redis) : RecordReleaseCases, IClassFixture<ClusterFixture>
+{
+    protected override LocalDeployment Servers => redis.Cluster;
+}
+
+/// <summary>Tests the rules of the release check for records, indexes and projections.</summary>
+public abstract class RecordReleaseCases : ReleaseHosts
+{
+    private readonly Type _seat = OtherAssembly.Declare<SeatProperties>("Cinema", "Cinema.Seat");
+    private readonly Type _cinemaSeat = OtherAssembly.Declare<SeatProperties>("Cinema", "Cinema.CinemaSeat");
+
+    protected abstract LocalDeployment Servers { get; }
+
+    public override Task InitializeAsync()
+    {
+        ConnectionString = Servers.ConnectionString;
+        return OnEachPrimaryAsync(Servers, "FLUSHALL");
+    }
+
+    [Fact]
+    public async Task Renamed_record_class_is_refused_until_it_declares_its_name()
+    {
+        await RunAsync(1, workAsync: host => HoldSeatAsync(host, _seat, "ann"));
+
+        var difference = await RefuseAsync(2);
+        var named = await DeployAsync(3, redis => NameRecord(redis, _cinemaSeat, "seat"));
+
+        Assert.Contains("'seat' as [Cinema.Seat, Cinema]", difference, StringComparison.Ordinal);
+        Assert.Contains("record.Name(\"seat\")", difference, StringComparison.Ordinal);
+        Assert.Equal("ann", await HoldSeatAsync(named, _cinemaSeat, "bob"));
+    }
+
+    [Fact]
+    public async Task Removed_record_type_is_forgotten_so_that_a_later_build_needs_no_declaration()
+    {
+        await RunAsync(1, workAsync: host => HoldSeatAsync(host, _seat, "ann"));
+        Assert.Contains("redis.Removed(\"seat\")", await RefuseAsync(2), StringComparison.Ordinal);
+
+        await RunAsync(3, redis => redis.Removed("seat"));
+
+        await RunAsync(4);
+    }
+
+    [Fact]
+    public async Task Rollback_and_restart_pass_although_a_later_build_has_added_a_record_type()
+    {
+        await RunAsync(1);
+        await RunAsync(2, workAsync: host => HoldSeatAsync(host, _seat, "ann"));
+
+        await RunAsync(1);
+        await RunAsync(2);
+        await RefuseAsync(3);
+    }
+
+    [Fact]
+    public async Task Class_without_a_declaration_that_still_exists_is_no_difference()
+    {
+        await RunAsync(1, workAsync: host => CreditAsync(host.Store()));
+
+        await RunAsync(2);
+
+        Assert.Empty(Warnings);
+    }
+
+    [Fact]
+    public async Task Written_type_is_refused_with_another_name_or_other_partitions()
+    {
+        await RunAsync(1, workAsync: host => CreditAsync(host.Store()));
+
+        var renamed = await RefuseAsync(2, redis => redis.Record<Account>(record => record.Name("wallet")));
+        var moved = await RefuseAsync(2, redis => redis.Partition("accounts", 4).Record<Account>());
+
+        Assert.Contains("no class has this name now", renamed, StringComparison.Ordinal);
+        Assert.Contains("but this process uses 4 partitions", moved, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Changed_index_function_is_refused_until_the_index_has_a_new_name()
+    {
+        await RunAsync(1, redis => redis.Record<Member>(record => record.Unique("email", member => member.Email)), AddMembersAsync);
+
+        var difference = await RefuseAsync(2, redis => redis.Record<Member>(record => record.Unique("email", Normalize)));
+        await RunAsync(3, redis => redis.Record<Member>(record => record.Unique("address", Normalize).RemoveIndex("email")));
+
+        Assert.Contains("Give the index a new name, and add .RemoveIndex(\"email\")", difference, StringComparison.Ordinal);
+        Assert.DoesNotContain("example.com", difference, StringComparison.Ordinal);
+
+        static string Normalize(Member member) => member.Email.ToLowerInvariant();
+    }
+
+    [Fact]
+    public async Task Changed_sort_key_or_filter_is_refused_but_an_unchanged_or_added_index_is_not()
+    {
+        await RunAsync(1, redis => Declare(redis, member => member.Joined), AddMembersAsync);
+
+        await RefuseAsync(2, redis => Declare(redis, member => member.Seen));
+        await RefuseAsync(2, redis => Declare(redis, member => member.Joined > 1 ? member.Joined : null));
+        await RunAsync(2, redis => Declare(redis, member => member.Joined));
+        await RunAsync(3, redis => Declare(redis, member => member.Joined).Record<Member>(record => record.OrderedIndex("new")));
+
+        Assert.Empty(Warnings);
+
+        static RedisCoordinationBuilder Declare(RedisCoordinationBuilder redis, Func<Member, object?> orderBy)
+        {
+            redis.Partition("members", 3).Record<Member>(record => record.OrderedIndex("all", orderBy));
+            return redis;
+        }
+    }
+
+    [Fact]
+    public async Task Index_is_no_difference_while_an_older_instance_keeps_moving_its_records()
+    {
+        var old = await DeployAsync(1, Declare);
+        using var stop = new CancellationTokenSource();
+        var writing = Task.Run(async () =>
+        {
+            for (var seen = 0; !stop.IsCancellationRequested; seen++)
+            {
+                await old.Store().WriteAsync(tx => tx.Set($"{seen % 3}", new Member($"{seen}@example.com", Seen: seen)));
+            }
+        });
+
+        for (var build = 2; build < 8; build++)
+        {
+            await RunAsync(build, Declare);
+        }
+
+        await stop.CancelAsync();
+        await writing;
+        Assert.Empty(Warnings);
+
+        static void Declare(RedisCoordinationBuilder redis) => redis.Record<Member>(
+            record => record.OrderedIndex("recent", member => member.Seen).Unique("email", member => member.Email));
+    }
+
+    [Fact]
+    public async Task Rollback_is_refused_after_a_migration_but_a_service_that_only_reads_starts()
+    {
+        await RunAsync(1, redis => AddBoxes(redis), host => SendAsync(host, "a"));
+        await RunAsync(2, redis => AddBoxes(redis, version: 2), async host =>
+        {
+            var store = host.Services.Deployment().Store;
+            await new Migration(store, store.Records.Of<Box>()).RequireChangesAsync(default);
+        });
+
+        Assert.Contains("Deploy code with version 2 or higher", await RefuseAsync(1, redis => AddBoxes(redis)), StringComparison.Ordinal);
+
+        Service = "Reports";
+        await RunAsync(1, redis => AddBoxes(redis));
+    }
+
+    [Fact]
+    public async Task Writer_without_the_unique_index_of_another_service_is_refused()
+    {
+        await RunAsync(1, workAsync: AddMembersAsync);
+        Service = "Members";
+        await RunAsync(1, redis => redis.Record<Member>(record => record.Unique("email", member => member.Email)), async host =>
+        {
+            var store = host.Services.Deployment().Store;
+            await new Migration(store, store.Records.Of<Member>()).RequireChangesAsync(default);
+        });
+
+        Service = "Cinema";
+        Assert.Contains("does not declare the index email", await RefuseAsync(2), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Instance_counts_as_a_writer_from_its_start_if_its_service_has_written_the_type()
+    {
+        await RunAsync(1, workAsync: AddMembersAsync);
+
+        var restarted = await DeployAsync(1);
+
+        Assert.Contains("member", restarted.Services.GetRequiredService<InstanceReporter>().Describe().RecordChanges.Keys);
+    }
+
+    [Fact]
+    public async Task Changed_projection_is_refused_until_it_has_a_new_version()
+    {
+        await RunAsync(1, redis => AddTally(redis, version: 1), async host =>
+        {
+            await SendAsync(host, "a");
+            await UntilTallyAsync(host);
+        });
+
+        var difference = await RefuseAsync(2, redis => AddNoted(redis, version: 1));
+        var moved = await RefuseAsync(2, redis => AddBoxes(redis).Record<Moved.Tally>(row => row
+            .Projects<Box>(new Moved.Tally(0), box => box.On<Sent>(e => e.Event.City, (tally, _) => tally))));
+        await RunAsync(3, redis => AddNoted(redis, version: 2));
+
+        Assert.Equal(
+            "The projection 'tally@v1' differs from its rows: this code adds the property $.note (string). "
+            + "Add .Version(2) to Record<NotedTally>, which builds new rows.",
+            difference);
+        Assert.Contains("add .Name(\"tally\")", moved, StringComparison.Ordinal);
+
+        static void AddNoted(RedisCoordinationBuilder redis, int version) => AddBoxes(redis).Record<NotedTally>(row => row
+            .Name("tally")
+            .Version(version)
+            .Projects<Box>(new NotedTally(0, ""), box => box.On<Sent>(e => e.Event.City, (tally, _) => tally)));
+    }
+
+    [Fact]
+    public async Task Instance_is_unhealthy_until_its_new_version_is_ready_and_never_again()
+    {
+        using var gate = new ManualResetEventSlim();
+        var old = await DeployAsync(1, redis => AddTally(redis, version: 1));
+        await SendAsync(old, "a");
+        await UntilTallyAsync(old);
+        await ReportAsync(old);
+
+        var next = await DeployAsync(2, redis => AddTally(redis, version: 2, gate));
+        var whileBuilding = await ReadinessOfAsync(next);
+        gate.Set();
+        await UntilReadyAsync(next);
+        Assert.Equal(new Tally(1), await next.Store().GetAsync<Tally>("Oslo"));
+
+        gate.Reset();
+        await next.Services.GetRequiredService<IProjections>().RebuildAsync<Tally>();
+        await Eventually.TrueAsync(async () => (await ReadinessOfAsync(next)).Status == HealthStatus.Degraded, "the rebuild is reported");
+        gate.Set();
+
+        Assert.Equal(HealthStatus.Unhealthy, whileBuilding.Status);
+        Assert.Contains("'tally@v2' is being built", whileBuilding.Description, StringComparison.Ordinal);
+        await UntilReadyAsync(old);
+    }
+
+    [Fact]
+    public async Task Instance_that_builds_serves_once_no_other_instance_of_its_service_runs()
+    {
+        using var gate = new ManualResetEventSlim();
+        var old = await DeployAsync(1, redis => AddBoxes(redis));
+        await SendAsync(old, "a");
+        await ReportAsync(old);
+        Service = "Reports";
+        await ReportAsync(await DeployAsync(1));
+        Service = "Cinema";
+        var next = await DeployAsync(2, redis => AddTally(redis, version: 1, gate));
+        var besideOld = await ReadinessOfAsync(next);
+
+        await old.StopAsync();
+
+        await UntilReadyAsync(next);
+        gate.Set();
+        Assert.Equal(HealthStatus.Unhealthy, besideOld.Status);
+    }
+
+    private static Task AddMembersAsync(IHost host) => Task.WhenAll(
+        host.Store().WriteAsync(tx => tx.Set("ann", new Member("Ann@example.com", Joined: 1, Seen: 9))),
+        host.Store().WriteAsync(tx => tx.Set("bob", new Member("bob@example.com", Joined: 2, Seen: 2))));
+
+    private static void AddTally(RedisCoordinationBuilder redis, int version, ManualResetEventSlim? gate = null)
+        => AddBoxes(redis).Record<Tally>(row => row.Version(version).Projects<Box>(new Tally(0), box => box.On<Sent>(
+            e => e.Event.City,
+            (tally, _) =>
+            {
+                gate?.Wait(Eventually.DefaultBound);
+                return new Tally(tally.Count + 1);
+            })));
+
+    private static Task UntilTallyAsync(IHost host)
+        => Eventually.TrueAsync(async () => await host.Store().GetAsync<Tally>("Oslo") is not null, "the row exists");
+
+    private static Task UntilReadyAsync(IHost host)
+        => Eventually.TrueAsync(async () => (await ReadinessOfAsync(host)).Status != HealthStatus.Unhealthy, "the instance is ready");
+
+    private static class Moved
+    {
+        public sealed record Tally(int Count);
+    }
+}

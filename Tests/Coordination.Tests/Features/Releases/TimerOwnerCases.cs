@@ -1,0 +1,125 @@
+using System.Collections.Concurrent;
+using AspireRedis.Coordination.Tests.Features.Releases.Support;
+using AspireRedis.Harness;
+using AspireRedis.Testing;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Coordination.Tests.Features.Releases;
+
+[Trait("Speed", "Fast")]
+public sealed class MemoryTimerOwnerTests : TimerOwnerCases
+{
+    private readonly InMemoryRedis _redis = new(TimeProvider.System);
+
+    protected override void Connect(HostApplicationBuilder builder)
+    {
+        base.Connect(builder);
+        builder.Services.UseInMemoryRedis(_redis);
+    }
+}
+
+public sealed class RedisUserTimerOwnerTests(RedisFixture servers) : TimerOwnerCases, IClassFixture<RedisFixture>
+{
+    public override async Task InitializeAsync()
+    {
+        await OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+        var rules = new RedisAccessRules("shop").Handles("timers", "events:payment-overdue", "events:invoice-overdue");
+        ConnectionString = $"{servers.ConnectionString},{await servers.Redis.AddUserAsync(rules)}";
+    }
+}
+
+/// <summary>Orders and Billing each have a class PaymentOverdue, and use the id of the order as the key of its timer.</summary>
+public abstract class TimerOwnerCases : ReleaseHosts
+{
+    private static readonly TimeSpan s_day = TimeSpan.FromDays(1);
+
+    [Fact]
+    public async Task Second_service_cannot_replace_the_timer_of_the_first()
+    {
+        var orders = await StartAsync("Orders");
+        await orders.Store().WriteAsync(tx => tx.Schedule(new OfOrders.PaymentOverdue("1"), TimeSpan.Zero, key: "1"));
+        var billing = await StartAsync("Billing");
+
+        for (var call = 0; call < 2; call++)
+        {
+            var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => ScheduleAsync(billing, new OfBilling.PaymentOverdue("1")));
+            Assert.Contains("The service Orders schedules 'payment-overdue'", refusal.Message, StringComparison.Ordinal);
+            Assert.Contains("ConfigureEvent<PaymentOverdue>", refusal.Message, StringComparison.Ordinal);
+        }
+
+        await StartAsync("Orders", redis => redis.AddHandler<OfOrders.PaymentOverdue, Canceller>("timers"));
+        await Eventually.HoldsAsync(() => Task.Run(() => Assert.Equal(["1"], Notes)), "the timer of Orders has fired");
+    }
+
+    [Theory]
+    [InlineData("invoice-overdue")]
+    [InlineData("payment-overdue")]
+    public async Task Event_with_a_name_is_never_refused_and_blocks_no_earlier_service(string name)
+    {
+        await ScheduleAsync(await StartAsync("Orders"), new OfOrders.PaymentOverdue("1"));
+        var billing = await StartAsync("Billing", redis => redis.ConfigureEvent<OfBilling.PaymentOverdue>(events => events.Name = name));
+
+        Assert.Null(await Record.ExceptionAsync(() => ScheduleAsync(billing, new OfBilling.PaymentOverdue("1"))));
+
+        await ScheduleAsync(await StartAsync("Orders"), new OfOrders.PaymentOverdue("1"));
+    }
+
+    [Fact]
+    public async Task Service_may_move_its_class_and_services_may_share_one()
+    {
+        await ScheduleAsync(await StartAsync("Orders"), new OfOrders.PaymentOverdue("1"));
+        var moved = new OfBilling.PaymentOverdue("1");
+
+        var afterMove = await Record.ExceptionAsync(async () => await ScheduleAsync(await StartAsync("Orders"), moved));
+        var shared = await Record.ExceptionAsync(async () => await ScheduleAsync(await StartAsync("Billing"), moved));
+
+        Assert.Equal((null, null), (afterMove, shared));
+    }
+
+    [Fact]
+    public async Task Publishing_and_timers_without_a_key_are_not_checked()
+    {
+        await ScheduleAsync(await StartAsync("Orders"), new OfOrders.PaymentOverdue("1"));
+        var billing = await StartAsync("Billing");
+
+        var failure = await Record.ExceptionAsync(() => billing.Store().WriteAsync(tx =>
+        {
+            tx.Publish(new OfBilling.PaymentOverdue("1"));
+            tx.Schedule(new OfBilling.PaymentOverdue("1"), s_day);
+        }));
+
+        Assert.Null(failure);
+    }
+
+    private static Task ScheduleAsync(IHost host, object timer) => host.Store().WriteAsync(tx => tx.Schedule(timer, s_day, key: "1"));
+
+    private Task<IHost> StartAsync(string service, Action<RedisCoordinationBuilder>? configure = null)
+    {
+        Service = service;
+        return DeployAsync(1, redis =>
+        {
+            redis.Services.AddSingleton(Notes);
+            configure?.Invoke(redis);
+        });
+    }
+
+    private static class OfOrders
+    {
+        public sealed record PaymentOverdue(string OrderId);
+    }
+
+    private static class OfBilling
+    {
+        public sealed record PaymentOverdue(string OrderId);
+    }
+
+    private sealed class Canceller(ConcurrentQueue<string> cancelled) : IEventHandler<OfOrders.PaymentOverdue>
+    {
+        public Task HandleAsync(OfOrders.PaymentOverdue message, EventContext context, CancellationToken cancellationToken)
+        {
+            cancelled.Enqueue(message.OrderId);
+            return Task.CompletedTask;
+        }
+    }
+}

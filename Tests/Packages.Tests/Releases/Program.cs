@@ -1,0 +1,135 @@
+// The application of RollingUpdateTests. Each symbol stands for a change of its code, and each build is a release.
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using AspireRedis.Coordination;
+using Parcels;
+#if REFACTORED
+using CityTotal = Domain.CityFigures;
+using Parcel = Domain.Shipment;
+using ParcelSent = Domain.ShipmentSent;
+using Receipt = Domain.Invoice;
+using Billing = Domain.Invoicing;
+#endif
+
+var builder = WebApplication.CreateBuilder(args);
+var redis = builder.AddRedisCoordination();
+redis.Record<Parcel>(record => record.StartsWith<ParcelSent>(sent => new Parcel(sent.Grams)));
+redis.Record<CityTotal>(record => record.Projects<Parcel>(new CityTotal(new CityId(""), 0), parcel => parcel
+    .On<ParcelSent>(e => e.Event.City, (total, e) => Add(total, e.Event))));
+#if CHANGED_INDEX
+redis.Record<Receipt>(record => record.Index("by-city", receipt => receipt.City.ToLowerInvariant()));
+#else
+redis.Record<Receipt>(record => record.Index("by-city", receipt => receipt.City));
+#endif
+#if RENAMED_GROUP
+redis.AddHandler<ParcelSent, Billing>("invoicing");
+#else
+redis.AddHandler<ParcelSent, Billing>("billing");
+#endif
+#if REFACTORED
+redis.Record<Parcel>(record => record.Name("parcel"));
+redis.Record<CityTotal>(record => record.Name("city-total"));
+redis.ConfigureEvent<ParcelSent>(events => events.Name = "parcel-sent");
+#if !FORGOTTEN_NAME
+redis.Record<Receipt>(record => record.Name("receipt"));
+#endif
+#endif
+#if NEW_VERSION
+redis.Record<CityTotal>(record => record.Version(2));
+#endif
+
+var app = builder.Build();
+app.MapHealthChecks("/health");
+#if UNRELATED
+app.MapGet("/about", () => "Parcels");
+#endif
+app.MapPost("/parcels/{id}", async (string id, int grams, IRedisStore store) =>
+{
+    await store.TransactAsync(tx => tx.AppendAsync<Parcel>(id, new ParcelSent(id, "Oslo", grams)));
+    await store.CatchUpAsync<Parcel>(id);
+    var total = await store.GetAsync<CityTotal>("Oslo");
+    return total!.Grams;
+});
+app.MapGet("/billed", async (IRedisStore store) =>
+{
+    var billed = 0;
+    string? cursor = null;
+    do
+    {
+        var page = await store.ListAsync<Receipt>("by-city", "Oslo", cursor, count: 1000);
+        billed += page.Items.Sum(item => item.Value.Grams);
+        cursor = page.Next;
+    }
+    while (cursor is not null);
+    return billed;
+});
+app.Run();
+
+static CityTotal Add(CityTotal total, ParcelSent sent)
+{
+#if COUNTED_ROW
+    // The build must outlast a read's wait of 5 s, as it does with many histories.
+    Thread.Sleep(sent.Id == "first" ? 7000 : 0);
+    total = total with { Count = total.Count + 1 };
+#endif
+    return total with { City = new CityId(sent.City), Grams = total.Grams + sent.Grams };
+}
+
+namespace Parcels
+{
+    [JsonConverter(typeof(CityIdConverter))]
+    public readonly record struct CityId(string Value);
+
+    public sealed class CityIdConverter : JsonConverter<CityId>
+    {
+        public override CityId Read(ref Utf8JsonReader reader, Type type, JsonSerializerOptions options) => new(reader.GetString()!);
+
+        public override void Write(Utf8JsonWriter writer, CityId id, JsonSerializerOptions options) => writer.WriteStringValue(id.Value);
+    }
+
+    /// <summary>Adds the weight to the receipt, so that an event that is handled twice shows in the sum.</summary>
+    public abstract class BillingHandler : ITransactionalHandler<ParcelSent>
+    {
+        public async Task HandleAsync(ParcelSent sent, IRedisTransaction tx, EventContext context)
+        {
+            var receipt = await tx.GetAsync<Receipt>(sent.Id) ?? new Receipt(sent.City, 0);
+            tx.Set(sent.Id, receipt with { Grams = receipt.Grams + sent.Grams });
+        }
+    }
+}
+
+#if REFACTORED
+namespace Domain
+{
+    public sealed record Shipment(int Grams);
+
+    public sealed record ShipmentSent(string Id, string City, int Grams);
+
+    public sealed class Invoicing : BillingHandler;
+
+#if NEW_PROPERTY
+    public sealed record Invoice(string City, int Grams, string Currency = "EUR");
+#else
+    public sealed record Invoice(string City, int Grams);
+#endif
+
+#if COUNTED_ROW
+    public sealed record CityFigures(CityId City, int Grams, int Count = 0);
+#else
+    public sealed record CityFigures(CityId City, int Grams);
+#endif
+}
+#else
+namespace Parcels
+{
+    public sealed record Parcel(int Grams);
+
+    public sealed record ParcelSent(string Id, string City, int Grams);
+
+    public sealed class Billing : BillingHandler;
+
+    public sealed record Receipt(string City, int Grams);
+
+    public sealed record CityTotal(CityId City, int Grams);
+}
+#endif

@@ -1,0 +1,212 @@
+using AspireRedis.Coordination.Common;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Runs the <see cref="ReleaseCheck"/> before all other hosted services start, and admits or refuses the instance.</summary>
+/// <remarks>It uses the real clock, so that a test of an application need not advance its own.</remarks>
+internal sealed class ReleaseGate(
+    ReleaseCheck check,
+    RedisDeployment deployment,
+    ConnectionMonitor connection,
+    IHostApplicationLifetime? host,
+    ILogger<ReleaseCheck> logger) : BackgroundService, IHostedLifecycleService
+{
+    private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_risksInterval = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_rememberInterval = TimeSpan.FromSeconds(10);
+
+    private readonly TaskCompletionSource _admitted = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile string? _hold;
+    private bool _hasBegun;
+    private int _rememberedCount = -1;
+    private Deadline _nextRemembering = new(TimeProvider.System, TimeSpan.Zero);
+
+    /// <inheritdoc cref="ReleaseDeclaration.IsTool"/>
+    public required bool IsTool { get; init; }
+
+    /// <summary>Gets a value indicating whether a difference is logged, instead of failing the start.</summary>
+    public required bool OnlyWarns { get; init; }
+
+    /// <summary>Gets the reason why this instance must not replace others yet; null if it may. It then stays null.</summary>
+    public string? Hold => _hold;
+
+    /// <exception cref="ReleaseRefusedException">The release cannot work with Redis.</exception>
+    public async Task StartingAsync(CancellationToken cancellationToken)
+    {
+        _hasBegun = true;
+        if (!IsTool)
+        {
+            deployment.Admission.HoldUntil(_admitted.Task);
+        }
+
+        await connection.StartAsync(cancellationToken).ConfigureAwait(false);
+        if (!IsTool && (check.KnowsShards || !deployment.IsDisconnected))
+        {
+            await TryAdmitAsync(cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    public override async Task StartAsync(CancellationToken cancellationToken)
+    {
+        // A host without lifecycle events calls only this method.
+        if (!_hasBegun)
+        {
+            await StartingAsync(cancellationToken).ConfigureAwait(false);
+        }
+
+        if (!IsTool)
+        {
+            await TryRememberSoonAsync().ConfigureAwait(false);
+            await base.StartAsync(CancellationToken.None).ConfigureAwait(false);
+        }
+    }
+
+    public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    // The other services can write until they have stopped.
+    public override Task StopAsync(CancellationToken cancellationToken) => connection.StopAsync(cancellationToken);
+
+    public async Task StoppedAsync(CancellationToken cancellationToken)
+    {
+        await base.StopAsync(cancellationToken).ConfigureAwait(false);
+
+        // A short-lived instance must also remember what it has written.
+        if (check.OwnFacts.Count != _rememberedCount)
+        {
+            await TryRememberSoonAsync().ConfigureAwait(false);
+        }
+    }
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        try
+        {
+            await AdmitWhenConnectedAsync(stoppingToken).ConfigureAwait(false);
+        }
+        catch (ReleaseRefusedException refusal)
+        {
+            logger.LogCritical(refusal, "The host stops, because the release check has failed.");
+            Environment.ExitCode = 1;
+            host?.StopApplication();
+            return;
+        }
+
+        await Task.WhenAll(
+            RepeatAsync(UpdateHoldAsync, s_pollInterval),
+            RepeatAsync(RememberAsync, s_pollInterval),
+            RepeatAsync(UpdateRisksAsync, s_risksInterval)).ConfigureAwait(false);
+
+        Task RepeatAsync(Func<CancellationToken, Task> stepAsync, TimeSpan interval)
+            => Loop.EveryAsync(interval, TimeProvider.System, () => stepAsync(stoppingToken), LogFailure, stoppingToken);
+    }
+
+    private async Task AdmitWhenConnectedAsync(CancellationToken stopping)
+    {
+        while (!_admitted.Task.IsCompleted && !stopping.IsCancellationRequested)
+        {
+            await TryAdmitAsync(stopping).ConfigureAwait(false);
+            await _admitted.Task.WaitAsync(s_retryInterval, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>Admits the instance, unless Redis is unavailable or the host stops.</summary>
+    /// <exception cref="ReleaseRefusedException">The release cannot work with Redis.</exception>
+    private async Task TryAdmitAsync(CancellationToken cancellationToken)
+    {
+        if (await TryCheckAsync(cancellationToken).ConfigureAwait(false) is not { } verdict)
+        {
+            return;
+        }
+
+        List<string> problems = [.. verdict.Differences, .. verdict.Risks];
+        if (OnlyWarns)
+        {
+            problems.ForEach(problem => logger.LogWarning("The release check only warns. {Problem}", problem));
+        }
+        else if (verdict.Differences.Count > 0 || (verdict.Risks.Count > 0 && check.DeclaresData))
+        {
+            throw new ReleaseRefusedException(check.Service, problems);
+        }
+        else
+        {
+            RefuseCommitsFor(verdict.Risks);
+        }
+
+        _hold = verdict.Hold;
+        _admitted.SetResult();
+    }
+
+    private async Task<ReleaseVerdict?> TryCheckAsync(CancellationToken cancellationToken)
+    {
+        Admission.ExemptCaller();
+        try
+        {
+            if (deployment.Guard is { } guard)
+            {
+                // This asks the servers for the role of the region.
+                await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
+            }
+
+            if (!deployment.IsStandby)
+            {
+                return await check.RunAsync(cancellationToken).ConfigureAwait(false);
+            }
+        }
+        catch (Exception e) when (RedisFailure.IsOutage(e) || cancellationToken.IsCancellationRequested)
+        {
+            // The connection already logs that Redis is unavailable.
+            deployment.Admission.Outage = e.InnerException ?? e;
+        }
+
+        // If a standby waited for its promotion, the check could stop the last working region.
+        return deployment.IsStandby ? new ReleaseVerdict([], []) : null;
+    }
+
+    private void RefuseCommitsFor(List<string> risks)
+        => deployment.Admission.CommitRefusal = risks is [] ? null : () => new ReleaseRefusedException(check.Service, risks);
+
+    private async Task UpdateRisksAsync(CancellationToken cancellationToken)
+    {
+        if (deployment.Admission.CommitRefusal is not null)
+        {
+            RefuseCommitsFor(await check.FindRisksAsync(cancellationToken).ConfigureAwait(false));
+        }
+    }
+
+    private async Task UpdateHoldAsync(CancellationToken cancellationToken)
+    {
+        if (_hold is not null)
+        {
+            _hold = await check.Projections.FindHoldAsync(cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Stores new facts at once. It repeats the others, because a failover can lose them.</summary>
+    private async Task RememberAsync(CancellationToken cancellationToken)
+    {
+        var facts = check.OwnFacts;
+        var isDue = facts.Count != _rememberedCount || _nextRemembering.HasPassed;
+        if (!isDue || !_admitted.Task.IsCompleted || deployment.IsStandby)
+        {
+            return;
+        }
+
+        await check.RememberAsync(facts, cancellationToken).ConfigureAwait(false);
+        _rememberedCount = facts.Count;
+        _nextRemembering = new Deadline(TimeProvider.System, s_rememberInterval);
+    }
+
+    /// <summary>Remembers the facts without delaying the start or the shutdown during an outage.</summary>
+    private async Task TryRememberSoonAsync()
+    {
+        using var timeout = new CancellationTokenSource(s_pollInterval);
+        await RememberAsync(timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private void LogFailure(Exception failure) => logger.LogDebug(failure, "A step of the release check failed and will be retried.");
+}

@@ -1,0 +1,81 @@
+using System.Globalization;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Something that an admitted release of a service has done. Its text is a stored format.</summary>
+/// <param name="Kind">One of the constants.</param>
+/// <param name="Name">The name of the record type or the group, or the <see cref="ReleaseDeclaration.Build"/>.</param>
+/// <param name="Value">The class of the records or of a handler, or the time at which the build was admitted.</param>
+/// <param name="Stream">The stream of a group.</param>
+internal sealed record Fact(string Kind, string Name, string Value, string Stream = "")
+{
+    public const string Record = "record";
+    public const string Group = "group";
+    public const string Build = "build";
+
+    public string Text => string.Join('\t', Kind, Uri.EscapeDataString(Name), Value, Uri.EscapeDataString(Stream));
+
+    // Several instances admit one build at the same time.
+    public string Field => Kind == Build ? $"{Kind}\t{Name}" : Text;
+
+    /// <returns>null for a text that this version cannot read, so that it does not hide the others.</returns>
+    public static Fact? Parse(string text)
+    {
+        if (text.Split('\t') is not [var kind, var name, var value, var stream])
+        {
+            return null;
+        }
+
+        return new Fact(kind, Uri.UnescapeDataString(name), value, Uri.UnescapeDataString(stream));
+    }
+}
+
+/// <summary>Keeps the facts of one service in a hash.</summary>
+internal sealed class ServiceFacts(string service, ReleaseDeclaration release, RedisDeployment deployment)
+{
+    private const int MaxBuilds = 20;
+
+    // The rules of each Redis user already allow this key.
+    private string Key => deployment.UserKeys.GroupsOf($"releases:{service}");
+
+    /// <summary>Returns true if this code was admitted before, so that it is restarted or rolled back.</summary>
+    public bool HasThisBuild(List<Fact> facts) => facts.Exists(IsThisBuild);
+
+    public async Task<List<Fact>> ReadAsync(CancellationToken cancellationToken)
+    {
+        var key = Key;
+        var values = await deployment
+            .RunAsync(key, database => database.HashValuesAsync(key, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
+            .ConfigureAwait(false);
+        return [.. values.Select(value => Fact.Parse(value.ToString())).OfType<Fact>()];
+    }
+
+    /// <summary>Adds the facts and the build of this instance, and deletes the removed names and the oldest builds.</summary>
+    public async Task UpdateAsync(List<Fact> own, bool addsBuild, CancellationToken cancellationToken)
+    {
+        var stored = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        var now = DateTime.UtcNow.ToString("O", CultureInfo.InvariantCulture);
+        var build = stored.Find(IsThisBuild) ?? new Fact(Fact.Build, release.Build, now);
+        var added = addsBuild ? own.Append(build) : own;
+        foreach (var fact in added.Except(stored))
+        {
+            await ChangeAsync(fact.Field, fact.Text, cancellationToken).ConfigureAwait(false);
+        }
+
+        var removed = stored.Where(fact => fact.Kind != Fact.Build && release.Removed.Contains(fact.Name)).Except(own);
+        var oldestBuilds = stored
+            .Where(fact => fact.Kind == Fact.Build && fact != build)
+            .OrderByDescending(fact => fact.Value, StringComparer.Ordinal)
+            .Skip(MaxBuilds);
+        foreach (var fact in removed.Concat(oldestBuilds))
+        {
+            await ChangeAsync(fact.Field, text: "", cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    private bool IsThisBuild(Fact fact) => fact.Kind == Fact.Build && fact.Name == release.Build;
+
+    private Task<RedisResult> ChangeAsync(string field, string text, CancellationToken cancellationToken)
+        => deployment.EvaluateAsync(RedisGroupDirectory.ChangeScript, [Key], [field, text], cancellationToken);
+}

@@ -1,0 +1,45 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>A consumer group or a leader service, as one instance of a service runs it.</summary>
+/// <param name="Service">The name of the service.</param>
+/// <param name="Group">The group and its stream, or the name of the leader service and <see cref="Leaders"/>.</param>
+/// <param name="Classes">The classes of the application that do the work; empty for the library's own groups.</param>
+/// <param name="IsShared">true if the application lets other services do the work too.</param>
+internal sealed record ServiceGroup(string Service, ConsumerGroupRegistration Group, string[] Classes, bool IsShared = false)
+{
+    /// <summary>The stream under which leader services are listed, because their names clash as those of groups do.</summary>
+    public const string Leaders = "{leaders}";
+
+    public bool IsLeader => Group.Stream == Leaders;
+
+    public bool IsExclusive => Classes.Length > 0 && !IsShared;
+
+    /// <summary>Describes each other service that uses this name for other classes.</summary>
+    public IEnumerable<string> FindClashes(IEnumerable<ServiceGroup> all)
+        => all.Where(ClashesWith).Select(other => DescribeClash(other.Service)).Distinct();
+
+    private bool ClashesWith(ServiceGroup other)
+    {
+        if (other.Group != Group || other.Service == Service)
+        {
+            return false;
+        }
+
+        return IsExclusive && other.IsExclusive && !other.Classes.Any(HasClass);
+    }
+
+    // Version 0.2 of the library reports only the assembly.
+    private bool HasClass(string reported)
+        => Classes.Any(own => own == reported || own.EndsWith($", {reported}", StringComparison.Ordinal));
+
+    // Both services produce the same text, so that the page for operators shows it once.
+    private string DescribeClash(string otherService)
+    {
+        var services = string.Join(" and ", new[] { Service, otherService }.Order(StringComparer.Ordinal));
+        var problem = IsLeader
+            ? $"the leader service '{Group.Group}', so only one would run. Pass another name to AddLeaderService"
+            : $"the group '{Group.Group}' of {Group.Stream}, so each would get only some events. Pass another group name to AddHandler";
+        return $"The services {services} both have {problem} in the newer service. "
+            + $"If that service takes over the work, or was renamed, add redis.Shares(\"{Group.Group}\") instead.";
+    }
+}
