@@ -30,9 +30,9 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
         .OperatorPage()
         .Handles("payments", "events:order-placed", "events:payments")
         .Handles("timeouts", "events:reservation-overdue", "events:payments")
-        .Publishes("events:order-paid", "events:order-ended", "events:items-sold", "email_stream")
-        // The page for operators shows the lag of the sales figures. This stream has no sales, and only names changed histories.
-        .Publishes("monthly-sales:changes")
+        .Publishes("events:order-paid", "events:order-ended", "email_stream")
+        // Only the page for operators needs these streams.
+        .Observes("events:items-sold", "monthly-sales:changes")
         .Channels("order-changed")
         .RateLimits("orders")
         .IdempotencyKeys("orders"));

@@ -53,7 +53,11 @@ public sealed class RedisUserTests(RedisUserTests.Servers servers) : IClassFixtu
     [InlineData("HGET monthly-sales:history:{products:0}:a/2027-01 1", "inventory")]
     [InlineData("GET product-sales@v1:{products:0}:a", "inventory")]
     [InlineData("XINFO GROUPS monthly-sales:changes:{products:0}", "inventory", "orders")]
+    [InlineData("XADD monthly-sales:changes:{products:0} * id 1", "inventory")]
     // Events.
+    [InlineData("XRANGE events:items-sold:{products:0} - +", "inventory", "orders")]
+    [InlineData("XADD events:items-sold:{products:0} * sku 1", "inventory")]
+    [InlineData("XTRIM events:items-sold:{products:0} MAXLEN 0", "inventory")]
     [InlineData("XADD events:payments:{orders:0} * orderId 1", "orders")]
     [InlineData("XADD events:order-placed:{orders:0} * orderId 1", "orders")]
     [InlineData("XADD events:order-ended:{orders:0} * orderId 1", "inventory", "orders")]

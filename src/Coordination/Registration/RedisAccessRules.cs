@@ -25,6 +25,10 @@ public sealed class RedisAccessRules
         = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers "
         + "+xack +xinfo|stream +rename +xgroup|create +unlink";
     private const string Queues = "+hkeys +hlen +zlexcount +zmscore +zscan +zremrangebylex +zremrangebyscore";
+    private const string StreamReads
+        = "+type +exists +get +hget +hmget +hgetall +hlen +zcard +zcount +zlexcount +zrange +zrank +zscore "
+        + "+xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers +xinfo|stream";
+    private const string HoldsOfGroups = "%R~group:*:holds";
     private const string Groups
         = "+xreadgroup +xclaim +xgroup|delconsumer +xgroup|destroy";
 
@@ -116,6 +120,20 @@ public sealed class RedisAccessRules
     {
         AccessNames.CheckStreams(streams);
         return WithStreams(streams);
+    }
+
+    /// <summary>
+    /// Allows reading the events, timers, groups and dead letters of streams, for example on the page for operators. It allows no change.
+    /// </summary>
+    /// <param name="streams">The names of the streams, such as <c>events:order-placed</c>.</param>
+    public RedisAccessRules Observes(params string[] streams)
+    {
+        AccessNames.CheckStreams(streams);
+        return With(StreamReads, streams, PatternsOf)
+            .With("+zrange +zscore", streams, _ => [HoldsOfGroups]);
+
+        static string[] PatternsOf(string stream)
+            => [.. KeysOf(stream).Select(key => $"%R{key}"), $"%R~{stream}:partitions", $"%R~{StreamKeys.RetentionOf(stream)}"];
     }
 
     /// <summary>
@@ -293,7 +311,7 @@ public sealed class RedisAccessRules
         return With($"{Strings} {Hashes} {SortedSets} {Streams} {Queues} {Messages}", streams, PatternsOf)
             .With($"{Strings} {Hashes}", streams, SettingsOf)
             .With("+xsetid +xgroup|create +xgroup|createconsumer +xclaim +persist", streams, CopiesOf)
-            .With("+zrange +zscore", streams, _ => ["%R~group:*:holds"]);
+            .With("+zrange +zscore", streams, _ => [HoldsOfGroups]);
 
         static string[] PatternsOf(string stream) => [.. KeysOf(stream), $"&*stream-wake:{stream}", $"&*stream-wake:{stream}:{{*"];
 
