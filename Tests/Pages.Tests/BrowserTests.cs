@@ -264,7 +264,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
 
         servers.Server.Kill();
 
-        await tab.ShowsAsync("The stream mails cannot be read");
+        await Expect(tab.Page.Locator(".findings a")).ToHaveTextAsync([HealthProblem.Outage]);
         await Expect(tab.Page.Locator(".tile b")).ToHaveTextAsync(["?", "?", "?", "?"]);
         await servers.Server.StartAsync();
         await tab.ShowsAsync("No problem found");

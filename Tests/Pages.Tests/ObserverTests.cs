@@ -19,8 +19,9 @@ public sealed class ObserverTests
         await owner.QueueAsync("north", 2);
         await owner.Store.WriteAsync(tx => tx.Schedule(new MailRequested("south", "Timer"), TimeSpan.FromDays(7)));
         await owner.Get<InstanceReporter>().ReportAsync(default);
-        var login = await servers.Redis.AddUserAsync(new RedisAccessRules("page").OperatorPage().Observes(Mails));
-        await using var page = await StartWithoutWorkAsync($"{servers.ConnectionString},{login}");
+        var rules = new RedisAccessRules("page").OperatorPage().Observes(Mails);
+        await servers.Server.ExecuteAsync(default, ["ACL", "SETUSER", "page", "on", ">secret", .. $"{rules}".Split(' ')]);
+        await using var page = await StartWithoutWorkAsync($"{servers.ConnectionString},user=page,password=secret");
 
         var streams = (await page.QueryAsync("overview")).GetProperty("streams").EnumerateArray();
         Assert.Null(streams.Single(stream => stream.Text("name") == Mails).Text("error"));

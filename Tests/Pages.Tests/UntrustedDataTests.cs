@@ -22,7 +22,8 @@ public sealed class UntrustedDataTests
          "Jobs":[{"Name":"j","OverdueAfter":"00:01:00","FreesMemory":false}],
          "RecordChanges":{"r":["c"]},
          "Migrations":[{"RecordName":"r","State":"Running","Description":"d","BlockingRecords":[{"Id":"1","Reason":"r"}]}],
-         "FailedChecks":[{"Name":"c","Description":"d"}],
+         "FailedChecks":[{"Name":"c","Description":"d","Findings":[
+           {"Severity":"Warning","Title":"t","Key":"k","Text":"t","View":"v","Parameters":{"state":"pending"}}]}],
          "Locks":[{"Waiters":1,"Peak":1,"Lock":"l","LongestQueue":1,"Queues":{"q":1}}]}
         """;
 

@@ -14,7 +14,7 @@ public sealed partial class LayerTests
     {
         ["src/Coordination"] =
         [
-            "Common < Connection < Locking < Commits < Queue",
+            "Common < Connection < Locking < Commits < Findings < Queue",
             "Locking < RateLimiting < Queue < Features < Registration",
         ],
         ["src/Coordination/Connection"] =

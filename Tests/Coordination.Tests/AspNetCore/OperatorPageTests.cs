@@ -48,7 +48,8 @@ public sealed class OperatorPageTests
         await worker.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Export("a"));
 
         await Eventually.TrueAsync(
-            async () => await BacklogsAsync() == """[{"group":"exporters","key":"a","count":1,"isPaused":true}]""", "the page lists the key");
+            async () => await BacklogsAsync() == """[{"group":"exporters","key":"a","count":1,"isPaused":true,"isHeld":false}]""",
+            "the page lists the key");
         Assert.Equal(1, (await host.ActAsync("keys/delete", key)).GetProperty("count").GetInt32());
         await host.ActAsync("keys/resume", key);
         Assert.Equal("[]", await BacklogsAsync());

@@ -20,7 +20,8 @@ public sealed class StartTests
 
         var health = await host.ConsumerHealthAsync().WaitAsync(Eventually.DefaultBound);
 
-        Assert.Equal("Background work is waiting because Redis is unavailable.", health.Description);
+        Assert.Equal(
+            "Background work is waiting because Redis is unavailable. See docs/guides/runbooks.md#no-primary.", health.Description);
     }
 
     [Fact]

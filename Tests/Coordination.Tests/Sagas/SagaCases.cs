@@ -696,7 +696,7 @@ public abstract class SagaCases : SagaHosts
         await BeginAsync();
         await ApproveAsync();
         Assert.Contains("did not finish", (await UntilAsync(Stuck)).Error);
-        await Eventually.HoldsAsync(async () => Assert.Contains("1 dead letters", await ProblemsAsync()), "the dead letter exists");
+        await Eventually.HoldsAsync(async () => Assert.Contains("1 dead letter.", await ProblemsAsync()), "the dead letter exists");
 
         On.Clear();
         await Latest.Services.GetRequiredService<IDeadLetters>().RequeueAllAsync($"saga:{Name}");

@@ -32,7 +32,7 @@ public sealed class StandbyGroupTests
 
         await Eventually.TrueAsync(() => !ProblemsOf(first).Any(), "the new standby has cleared the alarm", s_bound);
         await Eventually.TrueAsync(() => ProblemsOf(second).Any(), "the new active region reports the event", s_bound);
-        Assert.Contains(Stream, Assert.Single(ProblemsOf(second)), StringComparison.Ordinal);
+        Assert.Contains(Stream, Assert.Single(ProblemsOf(second)).Text, StringComparison.Ordinal);
         await Task.WhenAll(first.StopAsync(), second.StopAsync());
     }
 
@@ -55,7 +55,8 @@ public sealed class StandbyGroupTests
         await Eventually.HoldsAsync(() => AssertGroupsAsync(standby, "of-active", "of-standby"), "both groups exist", s_bound);
         var warnings = log.Lines.Where(line => line.Level >= LogLevel.Warning);
         Assert.DoesNotContain(warnings, line => line.Category == typeof(StreamMaintenance).FullName);
-        Assert.Empty(ProblemsOf(standby).Concat(standby.Services.Deployment().Maintenance!.Problems));
+        Assert.Empty(ProblemsOf(standby));
+        Assert.Empty(standby.Services.Deployment().Maintenance!.Findings);
         await Task.WhenAll(active.StopAsync(), standby.StopAsync());
 
         static RedisCoordinationBuilder Require(RedisCoordinationBuilder redis, string group)
@@ -68,7 +69,7 @@ public sealed class StandbyGroupTests
         }
     }
 
-    private static IEnumerable<string> ProblemsOf(IHost host) => host.Services.Deployment().GroupWatcher.Problems;
+    private static IEnumerable<Finding> ProblemsOf(IHost host) => host.Services.Deployment().GroupWatcher.Findings;
 
     /// <summary>Leaves a group with a waiting event, as an earlier release of the service would.</summary>
     private static async Task StrandAnEventAsync(DeploymentRoot root)

@@ -29,13 +29,13 @@ public sealed class StandbyJobTests
         var jobs = service.Services.GetRequiredService<DeploymentRoot>().JobService;
 
         await Eventually.TrueAsync(() => clock.Calls >= 2, "a check was refused as in a switch", TwoRegions.Bound);
-        Assert.Empty(jobs.Problems);
+        Assert.Empty(jobs.Findings);
 
         clock.Failure = new IOException();
-        await Eventually.TrueAsync(() => jobs.Problems.Count > 0, "another failure raises an alarm", TwoRegions.Bound);
+        await Eventually.TrueAsync(() => jobs.Findings.Count > 0, "another failure raises an alarm", TwoRegions.Bound);
         await regions.CreateOperator(TwoRegions.A).SwitchAsync(TwoRegions.B);
 
-        await Eventually.TrueAsync(() => jobs.Problems.Count == 0, "the standby has cleared the alarm", TwoRegions.Bound);
+        await Eventually.TrueAsync(() => jobs.Findings.Count == 0, "the standby has cleared the alarm", TwoRegions.Bound);
         await service.StopAsync();
     }
 
@@ -51,7 +51,7 @@ public sealed class StandbyJobTests
         });
         await service.StartAsync();
         var jobs = service.Services.GetRequiredService<DeploymentRoot>().JobService;
-        await Eventually.TrueAsync(() => jobs.Problems.Count > 0, "the failure raises an alarm", TwoRegions.Bound);
+        await Eventually.TrueAsync(() => jobs.Findings.Count > 0, "the failure raises an alarm", TwoRegions.Bound);
 
         regions.Kill(TwoRegions.A);
         var operation = await regions.UntilLeaseExpiresAsync();
@@ -60,7 +60,7 @@ public sealed class StandbyJobTests
         await Task.Delay(TimeSpan.FromSeconds(15));
         await regions.ReviveAsync(TwoRegions.A);
 
-        await Eventually.TrueAsync(() => jobs.Problems.Count == 0, "the standby has cleared the alarm", TwoRegions.Bound);
+        await Eventually.TrueAsync(() => jobs.Findings.Count == 0, "the standby has cleared the alarm", TwoRegions.Bound);
         await service.StopAsync();
     }
 

@@ -61,7 +61,7 @@ public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopF
         // The health check must report the dead letters, because they need an operator.
         var consumers = (await _shop.Inventory.GetFromJsonAsync<JsonElement>("/health")).GetProperty("checks").GetProperty("consumers");
         Assert.Equal("Degraded", consumers.GetProperty("status").GetString());
-        Assert.Contains("dead letters", consumers.GetProperty("description").GetString(), StringComparison.Ordinal);
+        Assert.Matches(@"has \d+ dead letter", consumers.GetProperty("description").GetString());
     }
 
     [Fact]

@@ -9,14 +9,20 @@ namespace AspireRedis.AspNetCore;
 /// </summary>
 internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOptions options)
 {
+    private readonly FindingLimits _limits = new(options.MaxLag, options.MaxPendingAge, options.MaxSilence, options.MaxDeadLetters);
+
     public async Task<HealthCheckResult> CheckAsync(CancellationToken deadline)
     {
-        var queries = root.Consumers.Registrations.Select(own => FindProblemsAsync(own.Stream, own.Group, deadline));
-        var found = await Task.WhenAll(queries).ConfigureAwait(false);
-        var problems = found.SelectMany(ofGroup => ofGroup);
-        var forgottenGroups = root.Maintenance?.Problems ?? [];
-        return DeploymentHealthCheck.ResultOf(
-            [.. root.Consumers.Failures, .. root.GroupWatcher.Problems, .. problems, .. forgottenGroups, .. FindStuckChannels()]);
+        var queries = root.Consumers.Registrations.Select(own => ExamineAsync(own.Stream, own.Group, deadline));
+        var ofGroups = await Task.WhenAll(queries).ConfigureAwait(false);
+        return HealthFindings.ResultOf(
+        [
+            .. root.Consumers.Failures.Concat(FindStuckChannels()).Select(ServiceFindings.OfWork),
+            .. root.GroupWatcher.Findings,
+            .. root.GroupWatcher.Unhandled.SelectMany(ExamineDeadLetters),
+            .. root.Maintenance?.Findings ?? [],
+            .. ofGroups.SelectMany(findings => findings),
+        ]);
     }
 
     private IEnumerable<string> FindStuckChannels()
@@ -27,53 +33,25 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
             .Select(channel => $"A handler of channel {channel.Name} is stuck, or cannot subscribe.");
     }
 
-    private async Task<IEnumerable<string>> FindProblemsAsync(string stream, string group, CancellationToken deadline)
+    private async Task<IEnumerable<Finding>> ExamineAsync(string stream, string group, CancellationToken deadline)
     {
         try
         {
             var status = await root.Backend.SampleGroupAsync(root.Types.Events.StreamOf(stream), group, deadline).ConfigureAwait(false);
-            return FindProblems(stream, group, status);
+
+            // A sample does not count the instances, but this is one of them.
+            return status is null ? [] : [.. GroupFindings.Of(status with { Consumers = 1 }, _limits), .. ExamineDeadLetters(status)];
         }
         catch (OperationCanceledException)
         {
-            return [HealthProblem.Outage];
+            return [ServiceFindings.Outage];
         }
         catch (Exception e) when (e.IsRedisError())
         {
-            return [HealthProblem.Of(e, $"The state of group {group} of {stream} is unavailable.")];
+            return [ServiceFindings.OfWork(HealthProblem.Of(e, $"The state of group {group} of {stream} is unavailable."))];
         }
     }
 
-    private IEnumerable<string> FindProblems(string stream, string group, ConsumerGroupStatus? status)
-    {
-        if (status is { IsPaused: true })
-        {
-            yield return $"Group {group} of {stream} is paused.";
-        }
-
-        if (status?.Lag > options.MaxLag)
-        {
-            yield return $"Group {group} of {stream} is {status.Lag} entries behind.";
-        }
-
-        if (status?.OldestPendingAge > options.MaxPendingAge)
-        {
-            yield return $"Group {group} of {stream} has had a pending entry for {status.OldestPendingAge.Value.TotalSeconds:0} s.";
-        }
-
-        if (status?.SilentFor > options.MaxSilence)
-        {
-            yield return $"No consumer of group {group} of {stream} has read entries for {status.SilentFor.Value.TotalSeconds:0} s.";
-        }
-
-        if (status?.LostEntries > 0)
-        {
-            yield return $"At least {status.LostEntries} entries of {stream} were deleted before group {group} had handled them.";
-        }
-
-        if (status?.DeadLetters > options.MaxDeadLetters)
-        {
-            yield return $"{stream} has {status.DeadLetters} dead letters.";
-        }
-    }
+    private IEnumerable<Finding> ExamineDeadLetters(ConsumerGroupStatus status)
+        => StreamFindings.OfDeadLetters(status.Stream, status.DeadLetters, _limits);
 }

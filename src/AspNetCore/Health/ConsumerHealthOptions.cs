@@ -20,7 +20,7 @@ internal sealed class ConsumerHealthOptions
     /// yet. This includes the consumers in other instances of the service. The same limit applies to a channel handler
     /// that takes no more messages. Default 1 min.
     /// </summary>
-    internal TimeSpan MaxSilence { get; set; } = TimeSpan.FromMinutes(1);
+    internal TimeSpan MaxSilence { get; set; } = FindingLimits.DefaultMaxSilence;
 
     /// <summary>Gets or sets the maximum number of dead letters in a stream; null for no limit. Default 0.</summary>
     public long? MaxDeadLetters { get; set; } = 0;

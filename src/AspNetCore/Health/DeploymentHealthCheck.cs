@@ -116,9 +116,12 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
         "redis-server" => new ServerHealthCheck(Redis, root.Clock, ServerLimits).Check(),
         "consumers" => await new ConsumerHealthCheck(root, ConsumerLimits).CheckAsync(deadline).ConfigureAwait(false),
         "sagas" => await new SagaHealthCheck(root.Store, root.Clock).CheckAsync(deadline).ConfigureAwait(false),
-        "jobs" => ResultOf(root.JobService.Problems),
-        "records" => ResultOf(
-            root.Types.Records.Refusals.Concat(root.MigrationsAndBuilds.Unfinished.Select(migration => migration.Description))),
+        "jobs" => HealthFindings.ResultOf(root.JobService.Findings),
+        "records" => HealthFindings.ResultOf(
+        [
+            .. root.Types.Records.Refusals.Select(ServiceFindings.OfWork),
+            .. root.MigrationsAndBuilds.Unfinished.Select(ProjectionFindings.Of),
+        ]),
         _ => throw new UnreachableException(),
     };
 }

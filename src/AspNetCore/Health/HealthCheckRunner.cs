@@ -46,7 +46,10 @@ internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<He
             return null;
         }
 
-        return new FailedCheck(check.Name, result.Description, result.Status == HealthStatus.Unhealthy);
+        return new FailedCheck(check.Name, result.Description, result.Status == HealthStatus.Unhealthy)
+        {
+            Findings = (result.Data as HealthFindings)?.Reported,
+        };
 
         async Task<HealthCheckResult> RunInScopeAsync()
         {

@@ -13,12 +13,12 @@ internal sealed class SagaHealthCheck(RedisStore records, TimeProvider clock)
     {
         var queries = SagaWriter.AllOf(records)
             .Where(saga => saga.Definition.Steps.Count > 0)
-            .Select(saga => FindProblemAsync(saga, deadline));
-        var problems = await Task.WhenAll(queries).WaitAsync(deadline).ConfigureAwait(false);
-        return DeploymentHealthCheck.ResultOf(problems.OfType<string>());
+            .Select(saga => ExamineAsync(saga, deadline));
+        var ofTypes = await Task.WhenAll(queries).WaitAsync(deadline).ConfigureAwait(false);
+        return HealthFindings.ResultOf(ofTypes.SelectMany(findings => findings));
     }
 
-    private async Task<string?> FindProblemAsync(SagaWriter saga, CancellationToken cancellationToken)
+    private async Task<IEnumerable<Finding>> ExamineAsync(SagaWriter saga, CancellationToken cancellationToken)
     {
         var store = saga.Store;
         var stuck = await store.CountAsync(SagaStatus.Stuck, cancellationToken: cancellationToken).ConfigureAwait(false);
@@ -27,11 +27,6 @@ internal sealed class SagaHealthCheck(RedisStore records, TimeProvider clock)
         var deadline = clock.GetUtcNow() - s_overdueAfter - saga.Definition.Steps.Max(step => step.Options.Timeout);
         var queries = s_active.Select(status => store.CountAsync(status, step: null, deadline, cancellationToken));
         var overdue = await Task.WhenAll(queries).ConfigureAwait(false);
-        if (stuck + overdue.Sum() == 0)
-        {
-            return null;
-        }
-
-        return $"Sagas of the type '{store.Type.Name}' cannot continue: {stuck} stuck, {overdue.Sum()} overdue.";
+        return WorkflowFindings.Of("saga", store.Type.Name, stuck, overdue.Sum());
     }
 }

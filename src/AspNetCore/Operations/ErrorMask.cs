@@ -49,6 +49,12 @@ internal sealed partial class ErrorMask(bool hidesMessages)
 
     private FailedCheck Apply(FailedCheck check)
     {
+        if (check.Findings is { } findings)
+        {
+            Finding[] masked = [.. findings.Select(finding => finding with { Error = Apply(finding.Error) })];
+            return hidesMessages ? check with { Findings = masked, Description = string.Join<Finding>(' ', masked) } : check;
+        }
+
         var isAboutServers = check.Name is "redis-coordination" or "redis-server";
         return isAboutServers ? check : check with { Description = ApplyAfterColon(check.Description) };
     }

@@ -22,13 +22,12 @@ internal static class PageQueries
     {
         // A standby has no primary to read from, so its page shows only the name of the active region.
         StreamOverview[] streams = [];
-        List<Finding> findings = [];
+        List<FindingView> findings = [];
         if (scope.Standby is null)
         {
             var names = scope.Events.Streams.Select(stream => stream.Name).Order(StringComparer.Ordinal);
             streams = await Task.WhenAll(names.Select(name => StreamOverview.ReadAsync(scope, name))).ConfigureAwait(false);
-            findings.AddRange(ServiceFindings.Of(scope));
-            findings.AddRange(await StreamFindings.FindAsync(scope, streams).ConfigureAwait(false));
+            findings = await OverviewFindings.CollectAsync(scope, streams).ConfigureAwait(false);
         }
 
         return new

@@ -196,7 +196,7 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
         }
         catch (Exception e) when (PageProblem.IsAboutRedis(e))
         {
-            result = Results.Problem(e.Message, statusCode: StatusCodes.Status503ServiceUnavailable);
+            result = Results.Problem(HealthProblem.Of(e, e.Message), statusCode: StatusCodes.Status503ServiceUnavailable);
         }
 
         await result.ExecuteAsync(context).ConfigureAwait(false);

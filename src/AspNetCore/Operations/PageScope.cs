@@ -97,7 +97,7 @@ internal sealed class PageScope(
         catch (Exception e) when (PageProblem.IsAboutRedis(e))
         {
             // The page can still show this instance's health checks, which describe the outage.
-            Failure = e.Message;
+            Failure = HealthProblem.Of(e, e.Message);
         }
 
         var streams = Instances
@@ -147,7 +147,7 @@ internal sealed class PageScope(
 
         if (!PermissionDenied.Is(failure))
         {
-            return failure.Message;
+            return HealthProblem.Of(failure, failure.Message);
         }
 
         var user = redis.Deployment.UserKeys.User;

@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
 
 namespace AspireRedis.AspNetCore.Operations;
@@ -26,6 +27,9 @@ internal sealed record StreamOverview(string Name)
     /// <summary>Gets the largest and the paused fairness keys of each group.</summary>
     public IReadOnlyList<object> Backlogs { get; private init; } = [];
 
+    [JsonIgnore]
+    public IReadOnlyList<Finding> TenantFindings { get; private init; } = [];
+
     public static async Task<StreamOverview> ReadAsync(PageScope scope, string name)
     {
         try
@@ -42,10 +46,12 @@ internal sealed record StreamOverview(string Name)
             var groups = statuses.OfType<ConsumerGroupStatus>().ToList();
 
             List<object> backlogs = [];
+            List<Finding> tenantFindings = [];
             foreach (var status in groups)
             {
-                var keys = await consumers.ListBacklogsAsync(name, status.Group, MaxKeys, scope.Aborted).ConfigureAwait(false);
-                backlogs.AddRange(keys.Select(key => new { status.Group, key.Key, key.Count, key.IsPaused }));
+                var tenants = await consumers.ListTenantsAsync(name, status.Group, MaxKeys, scope.Aborted).ConfigureAwait(false);
+                backlogs.AddRange(tenants.Select(tenant => CreateView(status.Group, tenant)));
+                tenantFindings.AddRange(tenants.Select(tenant => tenant.Examine(status)).OfType<Finding>());
             }
 
             var parts = scope.Events.StreamOf(name).Parts;
@@ -58,6 +64,7 @@ internal sealed record StreamOverview(string Name)
                 Scheduled = scheduled,
                 Groups = groups,
                 Backlogs = backlogs,
+                TenantFindings = tenantFindings,
             };
         }
         catch (Exception e) when (PageProblem.IsOfOnePart(e))
@@ -65,5 +72,11 @@ internal sealed record StreamOverview(string Name)
             // A failed shard or a missing permission must not hide the other streams.
             return new StreamOverview(name) { Error = scope.Explain(e, $"the stream {name}") };
         }
+    }
+
+    private static object CreateView(string group, TenantStatus tenant)
+    {
+        var (key, count, isPaused) = tenant.Backlog;
+        return new { group, key, count, isPaused, IsHeld = GroupFindings.IsHeld(tenant.HeldFor) };
     }
 }

@@ -9,10 +9,12 @@ namespace AspireRedis.Hosting.Rows;
 /// <summary>Shows the sums for all streams of a consumer group. Its commands also apply to all of them.</summary>
 internal sealed class GroupRow : StatusRow
 {
+    private const int MaxTenants = 10;
+
     private readonly RecentPeak _lag = new(PeakPeriod);
     private readonly RecentPeak _pending = new(PeakPeriod);
     private volatile ConsumerGroupStatus[] _streams = [];
-    private IConsumerGroups _groups = null!;
+    private RedisConsumerGroups _groups = null!;
     private IDeadLetters _deadLetters = null!;
 
     public GroupRow(IDistributedApplicationBuilder application, string redis, string group)
@@ -37,7 +39,8 @@ internal sealed class GroupRow : StatusRow
 
     public async Task UpdateAsync(
         ConsumerGroupStatus[] streams,
-        IConsumerGroups groups,
+        IEnumerable<Finding> reported,
+        RedisConsumerGroups groups,
         IDeadLetters deadLetters,
         CancellationToken cancellationToken)
     {
@@ -48,8 +51,8 @@ internal sealed class GroupRow : StatusRow
         _streams = Array.FindAll(streams, status => !status.IsExternal);
 
         // The status also counts the dead letters of the stream's other groups.
-        var counting = streams
-            .Where(status => status.DeadLetters > 0)
+        var withDeadLetters = Array.FindAll(streams, status => status.DeadLetters > 0);
+        var counting = withDeadLetters
             .Select(status => deadLetters.CountAsync(status.Stream, FilterFor(status), cursor: null, cancellationToken));
         var batches = await Task.WhenAll(counting);
         var dead = batches.Sum(batch => batch.Count);
@@ -60,7 +63,6 @@ internal sealed class GroupRow : StatusRow
 
         IsHidden = streams.Length == 0;
         Figures = $"lag {lag}, pending {pending}";
-        Problem = ProblemOf(streams.Select(status => status.State).DefaultIfEmpty().Max());
         if (_streams.Length == 0)
         {
             Figures += ", another program";
@@ -70,8 +72,31 @@ internal sealed class GroupRow : StatusRow
         {
             // This figure comes first, because the dashboard cuts off a long text.
             Figures = $"dead letters {dead}{more}, {Figures}";
-            Problem = "Dead letters";
         }
+
+        var limits = FindingLimits.OfObservers;
+        var withOwnDeadLetters = withDeadLetters.Where((_, index) => batches[index].Count > 0);
+        List<Finding> current =
+        [
+            .. withOwnDeadLetters.SelectMany(status => StreamFindings.OfDeadLetters(status.Stream, status.DeadLetters, limits)),
+            .. streams.SelectMany(status => GroupFindings.Of(status, limits)),
+            .. await ExamineTenantsAsync(streams, groups, cancellationToken),
+        ];
+        Show(Finding.Merge(reported, current));
+    }
+
+    /// <summary>Reads only the tenants of delayed groups, so that the rows cost an idle Redis nothing more.</summary>
+    private static async Task<List<Finding>> ExamineTenantsAsync(
+        ConsumerGroupStatus[] streams, RedisConsumerGroups groups, CancellationToken cancellationToken)
+    {
+        List<Finding> findings = [];
+        foreach (var status in streams.Where(status => status is { State: ConsumerGroupState.Delayed, IsExternal: false }))
+        {
+            var tenants = await groups.ListTenantsAsync(status.Stream, status.Group, MaxTenants, cancellationToken);
+            findings.AddRange(tenants.Select(tenant => tenant.Examine(status)).OfType<Finding>());
+        }
+
+        return findings;
     }
 
     private static string Record(long value, RecentPeak peak)
@@ -79,15 +104,6 @@ internal sealed class GroupRow : StatusRow
         peak.Record(value);
         return WithPeak(value, peak.Value);
     }
-
-    private static string? ProblemOf(ConsumerGroupState state) => state switch
-    {
-        ConsumerGroupState.NoInstance => "No running instance",
-        ConsumerGroupState.Paused => "Paused",
-        ConsumerGroupState.NotReading => "Not reading",
-        ConsumerGroupState.Delayed => "Delayed",
-        _ => null,
-    };
 
     private static DeadLetterFilter FilterFor(ConsumerGroupStatus status) => new() { Groups = [status.Group] };
 

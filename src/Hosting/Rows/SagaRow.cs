@@ -29,24 +29,20 @@ internal sealed class SagaRow : StatusRow
         var running = await CountAsync(SagaStatus.Running);
         var waiting = await CountAsync(SagaStatus.Waiting);
         var undoing = await CountAsync(SagaStatus.Undoing);
-        var stuck = await CountAsync(SagaStatus.Stuck);
+        var stuck = await CountByTypeAsync(SagaStatus.Stuck);
 
         IsHidden = _stores.Length == 0;
-        Figures = $"running {running}, waiting {waiting}, undoing {undoing}, stuck {stuck}";
-        Problem = stuck > 0 ? "Stuck" : FindProblem(reports);
+        Figures = $"running {running}, waiting {waiting}, undoing {undoing}, stuck {stuck.Sum()}";
+        var current = _stores.Zip(stuck, (one, count) => WorkflowFindings.Of("saga", one.Type.Name, count, overdue: 0));
 
-        async Task<long> CountAsync(SagaStatus status)
-        {
-            var counts = await Task.WhenAll(_stores.Select(one => one.CountAsync(status, cancellationToken: cancellationToken)));
-            return counts.Sum();
-        }
-    }
+        // Only the services know the time limits of their steps, so only they can find overdue sagas.
+        var reported = reports.SelectMany(report => report.ListFindings()).Where(finding => finding.View == "sagas");
+        Show(Finding.Merge(reported, current.SelectMany(findings => findings)));
 
-    // Only the services know the time limits of their steps, so only they can find overdue sagas.
-    private static string? FindProblem(List<InstanceReport> reports)
-    {
-        var checks = reports.Where(report => report.IsRunning).SelectMany(report => report.FailedChecks);
-        return checks.Any(check => check.Name == "sagas") ? "Failed health check" : null;
+        Task<long[]> CountByTypeAsync(SagaStatus status)
+            => Task.WhenAll(_stores.Select(one => one.CountAsync(status, cancellationToken: cancellationToken)));
+
+        async Task<long> CountAsync(SagaStatus status) => (await CountByTypeAsync(status)).Sum();
     }
 
     private async Task<ExecuteCommandResult> RetryStuckAsync(CancellationToken token)

@@ -1,4 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Hosting.Rows;
@@ -13,6 +14,7 @@ internal abstract class StatusRow(string name, string type, string icon, string 
     protected static readonly TimeSpan PeakPeriod = TimeSpan.FromSeconds(15);
 
     private Content? _published;
+    private string? _details;
 
     public bool IsHidden { get; set; }
 
@@ -26,11 +28,12 @@ internal abstract class StatusRow(string name, string type, string icon, string 
     {
         Figures = reason;
         Problem = "Unavailable";
+        _details = null;
     }
 
     public async Task PublishAsync(ResourceNotificationService notifications, string parentId, string? pageUrl)
     {
-        var content = new Content(Figures, Problem, pageUrl, IsHidden);
+        var content = new Content(Figures, Problem, _details, pageUrl, IsHidden);
         if (content == _published)
         {
             return;
@@ -44,7 +47,7 @@ internal abstract class StatusRow(string name, string type, string icon, string 
 
         // The first page takes the colour from the health. It shows any custom state in grey.
         var status = Problem is null ? HealthStatus.Healthy : HealthStatus.Unhealthy;
-        var health = new HealthReportSnapshot(type, status, Problem, ExceptionText: null);
+        var health = new HealthReportSnapshot(type, status, Problem, ExceptionText: _details);
         await notifications.PublishUpdateAsync(this, snapshot => snapshot.WithHealthReports([health]) with
         {
             ResourceType = type,
@@ -61,5 +64,12 @@ internal abstract class StatusRow(string name, string type, string icon, string 
     /// <summary>Returns a value as text. Adds the recent peak if that is higher.</summary>
     protected static string WithPeak(long value, long peak) => peak > value ? $"{value} (peak {peak})" : $"{value}";
 
-    private sealed record Content(string Figures, string? Problem, string? PageUrl, bool IsHidden);
+    /// <summary>Shows the title of the first finding in the row, and all findings in the details of its health.</summary>
+    protected void Show(List<Finding> findings)
+    {
+        Problem = findings.FirstOrDefault()?.Title;
+        _details = findings.Count == 0 ? null : string.Join('\n', findings);
+    }
+
+    private sealed record Content(string Figures, string? Problem, string? Details, string? PageUrl, bool IsHidden);
 }

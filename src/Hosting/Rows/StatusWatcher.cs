@@ -152,9 +152,12 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
             _groups[group.Key] = new GroupRow(application, redis.Name, group.Key);
         }
 
+        var reported = reports
+            .SelectMany(report => report.ListFindings())
+            .ToLookup(finding => finding.Parameters.GetValueOrDefault("group") ?? "", _groups.Comparer);
         foreach (var (name, row) in _groups)
         {
-            await row.UpdateAsync([.. byName[name]], groups, deadLetters, token);
+            await row.UpdateAsync([.. byName[name]], reported[name], groups, deadLetters, token);
         }
     }
 }

@@ -12,8 +12,8 @@ namespace AspireRedis.Coordination.Tests.AspNetCore.Health;
 public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Theory]
-    [InlineData("lag", "Consumer:Health:MaxLag", "4", "is 5 entries behind")]
-    [InlineData("age", "Consumer:Health:MaxPendingAge", "00:00:00.001", "has had a pending entry")]
+    [InlineData("lag", "Consumer:Health:MaxLag", "4", "has 5 events waiting")]
+    [InlineData("age", "Consumer:Health:MaxPendingAge", "00:00:00.001", "has not finished an event")]
     public async Task Health_is_degraded_when_consumer_lag_exceeds_the_limit(
         string stream, string limit, string value, string complaint)
     {
@@ -42,7 +42,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
         {
             var entry = await CheckAsync(app);
             Assert.Equal(HealthStatus.Degraded, entry.Status);
-            Assert.Contains("No consumer of group g of silence has read entries", entry.Description, StringComparison.Ordinal);
+            Assert.Contains("The group g of silence has 5 events waiting, but no instance reads.", entry.Description, StringComparison.Ordinal);
         }, "the health check reports Degraded");
     }
 
@@ -58,7 +58,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
 
         await database.StreamAddAsync("dead:{default}:dead", "a", "b");
 
-        Assert.Contains("has 1 dead letters", (await CheckAsync(strict)).Description, StringComparison.Ordinal);
+        Assert.Contains("has 1 dead letter.", (await CheckAsync(strict)).Description, StringComparison.Ordinal);
         Assert.Equal(HealthStatus.Degraded, (await CheckAsync(strict)).Status);
         Assert.Equal(HealthStatus.Healthy, (await CheckAsync(tolerant)).Status);
     }
@@ -77,7 +77,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
         await Eventually.TrueAsync(async () => (await CheckAsync(app)).Status == HealthStatus.Degraded, "the health is degraded");
 
         var entry = await CheckAsync(app);
-        Assert.Contains("Group g of parts is 10 entries behind.", entry.Description, StringComparison.Ordinal);
+        Assert.Matches("^The group g of parts .* has 10 events waiting", entry.Description);
     }
 
     [Fact]

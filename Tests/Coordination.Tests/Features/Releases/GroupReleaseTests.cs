@@ -165,7 +165,7 @@ public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, ICla
         foreach (var watcher in hosts.Select(host => host.Services.Deployment().GroupWatcher))
         {
             await watcher.CheckAsync(default);
-            Assert.Empty(watcher.Problems);
+            Assert.Empty(watcher.Findings);
         }
     }
 }

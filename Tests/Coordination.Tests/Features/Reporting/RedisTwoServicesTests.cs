@@ -19,13 +19,41 @@ public sealed class RedisTwoServicesTests(RedisFixture redis) : ServerTwoService
 
         var overview = await page.QueryAsync("overview", "ann");
 
-        var findings = overview.GetProperty("findings").EnumerateArray().Select(finding => finding.Text("text")!).ToList();
+        var findings = overview.GetProperty("findings").EnumerateArray().Select(finding => $"{finding}").ToList();
         Assert.Contains(findings, text => text.Contains("Api and Billing both have", StringComparison.Ordinal));
         Assert.Contains(findings, text => text.Contains("To abandon it, delete the group", StringComparison.Ordinal));
         Assert.Single(await page.ListAsync($"events?state=waiting&stream={OldStream}&group=billing"));
 
         static RedisCoordinationBuilder UseReturns(RedisCoordinationBuilder app)
             => app.ConfigureEvent<InvoiceDue>(events => events.Stream = "returns");
+    }
+
+    [Fact]
+    public async Task Dead_letter_of_a_stream_that_nobody_handles_stays_on_the_page_until_it_is_deleted()
+    {
+        await StrandAsync(Handle<InvoiceDue>);
+        var next = await DeployAsync("Billing");
+        var database = next.Services.GetRequiredService<RedisDeployment>().Database;
+        var key = $"{OldStream}:{{default}}";
+        await database.StreamConsumerGroupSetPositionAsync(key, "billing", "$");
+        await database.StreamAddAsync($"{key}:dead",
+        [
+            new("dead_group", "billing"), new("dead_entry_id", "1-0"), new("dead_reason", "The invoice is unknown."),
+            new("dead_deliveries", 1), new("dead_at", 1), new("dead_trace", ""), new("dead_stack", ""), new("id", "7"),
+        ]);
+        await PassAsync(OverAMinute);
+        await ReportAsync();
+        await using var page = await PageHost.StartAsync(ConnectionString);
+        var finding = $"The stream {OldStream} has 1 dead letter.";
+
+        await AssertDegradedAsync(next, finding);
+        Assert.Contains(next.Services.GetRequiredService<InstanceReporter>().Describe().Streams, stream => stream.Name == OldStream);
+        Assert.Contains(finding, $"{(await page.QueryAsync("overview")).GetProperty("findings")}", StringComparison.Ordinal);
+        var letter = Assert.Single(await page.ListAsync($"events?state=dead&stream={OldStream}"));
+        await page.ActAsync("dead-letters/delete", new { stream = OldStream, id = letter.Text("id") });
+
+        await PassAsync(TimeSpan.Zero);
+        await AssertHealthyAsync(next);
     }
 
     [Fact]

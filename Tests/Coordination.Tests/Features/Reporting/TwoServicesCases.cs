@@ -317,7 +317,7 @@ public abstract class TwoServicesCases : TestHosts
     private static void AssertNoAlarm(params IHost[] hosts)
     {
         Assert.Empty(hosts.SelectMany(WarningsOf));
-        Assert.Empty(hosts.SelectMany(host => host.Services.Deployment().GroupWatcher.Problems));
+        Assert.Empty(hosts.SelectMany(host => host.Services.Deployment().GroupWatcher.Findings));
     }
 
     private static IConsumerGroups GroupsOf(IHost host) => host.Services.GetRequiredService<IConsumerGroups>();

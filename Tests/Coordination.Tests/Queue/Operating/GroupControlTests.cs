@@ -123,7 +123,7 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
             async () =>
             {
                 var health = await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
-                Assert.Contains("Group g of operated is paused.", health.Entries["consumers"].Description, StringComparison.Ordinal);
+                Assert.Contains("The group g of operated is paused", health.Entries["consumers"].Description, StringComparison.Ordinal);
             },
             "the health reports the pause");
         await app.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Numbered(1));

@@ -55,7 +55,7 @@ public abstract class OtherClientCases : IAsyncLifetime
         await Groups.ResumeAsync(Name, "g");
 
         Assert.Equal([.. Enumerable.Range(0, 10), .. Enumerable.Range(260, 50)], _handled);
-        await _service.UntilHealthAsync("consumers", HealthStatus.Degraded, $"At least 250 entries of {Name} were deleted before group g");
+        await _service.UntilHealthAsync("consumers", HealthStatus.Degraded, $"The group g of {Name} has lost at least 250 events");
         await Eventually.TrueAsync(() => measured.Last("redis.stream.lost") == 250, "the metric has the number");
         await Eventually.TrueAsync(() => LogOf(LogLevel.Error).Any(line => line.Contains($"250 entries of {Key}")), "the error is logged");
         Assert.StartsWith($"The group g of {Name} has lost at least 250 events", Assert.Single(await FindingsAsync(page)));
@@ -93,7 +93,7 @@ public abstract class OtherClientCases : IAsyncLifetime
 
         await Eventually.TrueAsync(() => _handled.Contains(200), "the group goes on with a new event");
         Assert.Equal(199, await LostAsync());
-        await _service.UntilHealthAsync("consumers", HealthStatus.Degraded, $"At least 199 entries of {Name} were deleted");
+        await _service.UntilHealthAsync("consumers", HealthStatus.Degraded, $"The group g of {Name} has lost at least 199 events");
         await Eventually.HoldsAsync(
             async () => Assert.StartsWith($"The group g of {Name} has lost at least 199 events", Assert.Single(await FindingsAsync(page))),
             "the page has one finding");
@@ -379,7 +379,7 @@ public abstract class OtherClientCases : IAsyncLifetime
     {
         await _service.Get<InstanceReporter>().ReportAsync(default);
         var findings = (await page.QueryAsync("overview")).GetProperty("findings").EnumerateArray();
-        return [.. findings.Select(finding => finding.Text("text")!).Where(text => text.Contains(Name))];
+        return [.. findings.Select(finding => $"{finding.Text("text")} {finding.Text("remedy")}").Where(text => text.Contains(Name))];
     }
 
     private async Task<RedisValue[]> AppendAsync(int count, int? maxLength = null)

@@ -55,7 +55,7 @@ internal sealed class PlainRedisTutorial(RunningShop shop, Visitor visitor)
 
         await RunAsync("XADD email_stream *");
 
-        await Expect(operations.Locator(".findings li")).ToHaveTextAsync([Warning], new() { Timeout = Minute });
+        await Expect(operations.Locator(".findings li")).ToHaveTextAsync([Warning], new() { Timeout = Minute, UseInnerText = true });
         await Eventually.HoldsAsync(
             async () => Assert.Contains($"log: {Warning}", await DashboardLogs.ReadWarningsAsync(shop["DASHBOARD_URL"])),
             "the warning is logged");

@@ -32,8 +32,12 @@ export function keysOf(state) {
     mayPause && h("p", button("Pause a tenant…", () => askForKey(groups))));
 }
 
-function stateOf({ isPaused }) {
-  return isPaused ? badge("warn", "Paused") : badge("info", "Working");
+function stateOf({ isPaused, isHeld }) {
+  if (isPaused) {
+    return badge("warn", "Paused");
+  }
+
+  return isHeld ? badge("warn", "Held") : badge("info", "Working");
 }
 
 function backlogLink({ stream, group, key, count: size }) {

@@ -12,7 +12,7 @@ const samples = new Map();
 const groupStates = {
   UpToDate: { tone: "good", text: "Up to date" },
   Working: { tone: "info", text: "Working" },
-  Delayed: { tone: "warn", text: "Delayed" },
+  Delayed: { tone: "info", text: "Delayed" },
   NotReading: { tone: "bad", text: "Not reading" },
   Paused: { tone: "warn", text: "Paused" },
   Unused: { tone: "info", text: "Unused version" },
@@ -24,6 +24,8 @@ const buildStates = {
   Blocked: { tone: "bad", text: "Blocked" },
   Outdated: { tone: "bad", text: "Outdated" },
 };
+// From the most to the least severe.
+const findingTones = { Failure: "bad", Warning: "warn", Notice: "info" };
 const pause = { verb: "Pause", action: "pause", outcome: "paused", tone: "plain" };
 const resume = { verb: "Resume", action: "resume", outcome: "resumed", tone: "primary" };
 
@@ -47,7 +49,7 @@ export function overview(root, parameters, leaving) {
 
     const others = await readOtherFindings(leaving);
     if (!leaving.aborted) {
-      draw(root, state, [...state.findings, ...others], "No problem found");
+      draw(root, state, merge(state.findings, others), "No problem found");
     }
   };
 }
@@ -57,8 +59,16 @@ async function readOtherFindings(signal) {
     const { items } = await get("findings", {}, signal);
     return items;
   } catch (error) {
-    return [{ isSevere: true, text: `Servers, sagas and jobs cannot be read: ${error.message}`, view: "servers" }];
+    const text = `Servers, sagas and jobs cannot be read: ${error.message}`;
+    return [{ severity: "Failure", key: "outage", text, view: "servers", parameters: {}, services: [] }];
   }
+}
+
+/** Both queries can find the same trouble, such as an outage. */
+function merge(findings, others) {
+  const keys = new Set(findings.map(finding => finding.key));
+  const rankOf = finding => Object.keys(findingTones).indexOf(finding.severity);
+  return [...findings, ...others.filter(other => !keys.has(other.key))].sort((a, b) => rankOf(a) - rankOf(b));
 }
 
 function draw(root, state, findings, titleWithoutFindings) {
@@ -73,9 +83,15 @@ function draw(root, state, findings, titleWithoutFindings) {
     streamTable(state));
 }
 
-function findingOf({ isSevere, text, view, parameters }) {
-  const href = linkTo(view, parameters ?? {});
-  return h(isSevere ? "li.bad" : "li.warn", { "data-key": href }, h("a", { href }, text));
+function findingOf({ severity, key, text, remedy, runbook, view, parameters, services }) {
+  const hints = [
+    remedy,
+    runbook && `See docs/guides/runbooks.md#${runbook}.`,
+    services.length > 0 && `Reported by ${services.join(", ")}.`,
+  ].filter(Boolean);
+  return h(`li.${findingTones[severity]}`, { "data-key": key },
+    h("a", { href: linkTo(view, parameters) }, text),
+    hints.length > 0 && h("p", hints.join(" ")));
 }
 
 function tilesOf(state) {

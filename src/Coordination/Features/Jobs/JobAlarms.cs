@@ -16,10 +16,10 @@ internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
         "{alarm}",
         "Current problems of recurring jobs and leader services, such as overdue or stuck runs.");
 
-    private readonly ConcurrentDictionary<Alarm, string> _raised = new();
+    private readonly ConcurrentDictionary<Alarm, Finding> _raised = new();
     private readonly ILogger _logger = logger;
 
-    public ICollection<string> Problems => _raised.Values;
+    public ICollection<Finding> Findings => _raised.Values;
 
     /// <summary>Creates an alarm that is not raised yet.</summary>
     /// <param name="name">The name of the job or lease, for the metric.</param>
@@ -50,7 +50,10 @@ internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
     public sealed class Alarm(JobAlarms alarms, string name, LogLevel level) : IDisposable
     {
         /// <summary>Raises the alarm. If it is already raised, the log entry has the level Debug.</summary>
-        public void Raise(string problem, Exception? exception = null)
+        public void Raise(string problem, Exception? exception = null) => Raise(ServiceFindings.OfWork(problem), exception);
+
+        /// <inheritdoc cref="Raise(string, Exception?)"/>
+        public void Raise(Finding problem, Exception? exception = null)
         {
             var isNew = alarms._raised.TryAdd(this, problem);
             if (alarms._raised.TryGetValue(this, out var earlier))
@@ -58,7 +61,7 @@ internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
                 alarms._raised.TryUpdate(this, problem, earlier);
             }
 
-            alarms._logger.Log(isNew ? level : LogLevel.Debug, exception, "{Problem}", problem);
+            alarms._logger.Log(isNew ? level : LogLevel.Debug, exception, "{Problem}", problem.ToString());
             if (isNew)
             {
                 Count(1);
@@ -66,7 +69,7 @@ internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
         }
 
         /// <summary>Raises the alarm or, if the problem is null, clears it.</summary>
-        public void Set(string? problem)
+        public void Set(Finding? problem)
         {
             if (problem is null)
             {

@@ -62,7 +62,7 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
             conflict = null;
         }
 
-        _conflict.Set(conflict);
+        _conflict.Set(conflict is null ? null : ServiceFindings.OfWork(conflict));
         group.IsSuspended = conflict is not null;
         return conflict is null;
     }
@@ -71,9 +71,7 @@ internal sealed class JobMonitor(JobDefinition job, GroupContext group, JobEnvir
     public async Task<bool> CheckOverdueAsync(CancellationToken cancellationToken)
     {
         var ids = await environment.Store.ListOverdueAsync(job, cancellationToken).ConfigureAwait(false);
-        var problem = "These jobs are overdue, have an unknown time zone, keep being interrupted, or have not succeeded since an "
-            + $"occurrence was skipped or given up: {string.Join(", ", ids)}.";
-        _overdue.Set(ids.Length > 0 ? problem : null);
+        _overdue.Set(JobFindings.OfOverdue(job.Name, ids));
         return ids.Length > 0;
     }
 

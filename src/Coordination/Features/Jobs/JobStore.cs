@@ -9,7 +9,8 @@ internal delegate void JobChange(RecurringJobState state, DateTimeOffset now);
 /// <summary>Reads and changes the records of jobs, and reports the occurrences that a change has dropped.</summary>
 /// <remarks>
 /// Each change also updates the job's timer, so a job with an upcoming occurrence always has one valid event in the
-/// queue. Each job name has two indexes: all its jobs, and the times at which they are overdue.
+/// queue. Each job name has two indexes: all its jobs, and the times at which they are overdue. A paused job that cannot
+/// become overdue is at the end of the latter, where the page for operators finds it without reading all jobs.
 /// </remarks>
 internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<JobDefinition> jobs, ILogger logger)
 {
@@ -18,6 +19,9 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
     private const int PageSize = 100;
     private const int MaxSearched = 2000;
     private const int MaxNamedInAlarm = 3;
+
+    // This score is stored. It is the last millisecond of the year 9999.
+    private const long PausedScore = 253_402_300_799_999;
 
     private static readonly Counter<long> s_dropped = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.job.dropped",
@@ -101,6 +105,15 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
             .ConfigureAwait(false);
         var overdue = entries.Where(entry => entry.Score <= now.ToUnixTimeMilliseconds());
         return [.. overdue.Select(entry => job.IdOf(ArgumentOf(entry)))];
+    }
+
+    /// <summary>Returns the ids of some paused jobs. It omits those that an older release has paused.</summary>
+    public async Task<string[]> ListPausedAsync(JobDefinition job, CancellationToken cancellationToken)
+    {
+        var entries = await store.Storage
+            .ListAsync(IndexKeyOf(job, Overdue), null, PageSize, descending: true, cancellationToken)
+            .ConfigureAwait(false);
+        return [.. entries.Where(entry => entry.Score >= PausedScore).Select(entry => job.IdOf(ArgumentOf(entry)))];
     }
 
     /// <summary>Stores or renews the definition of this instance, if that is necessary.</summary>
@@ -254,7 +267,8 @@ internal sealed class JobStore(RedisStore store, IJobClock clock, IReadOnlyList<
         }
 
         tx.Index(IndexKeyOf(job, All), member, state.Exists ? 0 : null);
-        tx.Index(IndexKeyOf(job, Overdue), member, state.AlarmAt(job.Options)?.ToUnixTimeMilliseconds());
+        long? scoreWithoutAlarm = state is { Exists: true, IsPaused: true } ? PausedScore : null;
+        tx.Index(IndexKeyOf(job, Overdue), member, state.AlarmAt(job.Options)?.ToUnixTimeMilliseconds() ?? scoreWithoutAlarm);
         if (state.Exists || state.IsPaused)
         {
             tx.Set(id, state);

@@ -79,6 +79,24 @@ internal sealed class RecurringJobs(JobService service, JobStore store) : IRecur
         return new([.. page.Items.Select(state => state.ToStatus())], page.Next);
     }
 
+    /// <summary>Returns the findings about the jobs with one name. It sees failed attempts only in their first page.</summary>
+    public async Task<IEnumerable<Finding>> ExamineAsync(string name, CancellationToken cancellationToken)
+    {
+        if (await FindAsync(name, argument: null, cancellationToken).ConfigureAwait(false) is not { } job)
+        {
+            return [];
+        }
+
+        var overdue = await store.ListOverdueAsync(job, cancellationToken).ConfigureAwait(false);
+        var indexedAsPaused = await store.ListPausedAsync(job, cancellationToken).ConfigureAwait(false);
+        var page = await store.ListAsync(job, cursor: null, cancellationToken).ConfigureAwait(false);
+        var failed = page.Items.Where(state => state is { Open.Token: 0, History: [{ Outcome: RecurringJobOutcome.Failed }, ..] });
+        var paused = page.Items.Where(state => state.IsPaused).Select(IdOf).Union(indexedAsPaused);
+        return JobFindings.Of(name, overdue, [.. failed.Select(IdOf)], [.. paused]);
+
+        string IdOf(RecurringJobState state) => job.IdOf(state.Argument);
+    }
+
     public Task<bool> RunNowAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
         => ChangeAsync(name, argument, (state, now) => state.RequestedAt ??= now, cancellationToken);
 

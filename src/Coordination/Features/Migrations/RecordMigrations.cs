@@ -140,8 +140,7 @@ internal sealed class RecordMigrations(
 
         if (progress?.BlockingRecords.Count > 0)
         {
-            return $"It is blocked by at least {progress.BlockingRecords.Count} of them. Change, replace or delete "
-                + "these records. The page for operators and IRecordMigrations list them.";
+            return $"It is blocked by at least {progress.BlockingRecords.Count} of them. Change, replace or delete these records.";
         }
 
         return null;

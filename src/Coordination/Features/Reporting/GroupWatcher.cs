@@ -49,13 +49,19 @@ internal sealed class GroupWatcher : BackgroundService
 
     public IReadOnlyList<ServiceGroup> OwnGroups { get; set; }
 
-    /// <summary>Gets the messages that degrade the health.</summary>
-    public IEnumerable<string> Problems => _clashes.Concat(_stranded.Problems).Order(StringComparer.Ordinal);
+    /// <summary>Gets the findings that degrade the health.</summary>
+    public IEnumerable<Finding> Findings => _clashes
+        .Select(ServiceFindings.OfWork)
+        .Concat(_stranded.Findings)
+        .OrderBy(finding => finding.Key, StringComparer.Ordinal);
+
+    /// <inheritdoc cref="StrandedGroups.Unhandled"/>
+    public IEnumerable<ConsumerGroupStatus> Unhandled => _stranded.Unhandled;
 
     /// <inheritdoc cref="StrandedGroups.Streams"/>
     public IEnumerable<StreamReport> StrandedStreams => _stranded.Streams;
 
-    /// <summary>Updates <see cref="Problems"/>, and logs each new problem.</summary>
+    /// <summary>Updates <see cref="Findings"/>, and logs each new problem.</summary>
     public async Task CheckAsync(CancellationToken cancellationToken)
     {
         if (_region.IsStandby)

@@ -65,9 +65,14 @@ internal sealed record InstanceReport(
             && Jobs.All(job => IsName(job?.Name))
             && RecordChanges.Values.All(changes => changes?.All(change => change is not null) == true)
             && Migrations.All(migration => migration?.BlockingRecords?.All(record => record is not null) == true)
-            && FailedChecks.All(check => check is not null)
+            && FailedChecks.All(check => check is not null && (check.Findings ?? []).All(HasTarget))
             && (Locks ?? []).All(HasCounts);
     }
+
+    /// <summary>Returns the findings of the library's health checks; none if the instance has stopped.</summary>
+    public IEnumerable<Finding> ListFindings() => IsRunning ? FailedChecks.SelectMany(check => check.Findings ?? []) : [];
+
+    private static bool HasTarget(Finding? finding) => finding is { View: not null, Parameters: not null };
 
     private static bool IsName([NotNullWhen(true)] string? name) => !string.IsNullOrWhiteSpace(name);
 
@@ -99,7 +104,12 @@ internal sealed record ClassReport(ConsumerGroupRegistration Group, string Name)
 /// <summary>The options that another instance needs to change a job.</summary>
 internal sealed record JobReport(string Name, TimeSpan OverdueAfter, bool FreesMemory);
 
-internal sealed record FailedCheck(string Name, string? Description, bool IsUnhealthy = false);
+internal sealed record FailedCheck(string Name, string? Description, bool IsUnhealthy = false)
+{
+    /// <summary>Gets the findings that the description consists of; null if the check or its release has only a description.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public Finding[]? Findings { get; init; }
+}
 
 [JsonSourceGenerationOptions(RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
 [JsonSerializable(typeof(InstanceReport))]

@@ -109,7 +109,7 @@ internal sealed class InstanceReporter(
             s_interval,
             clock,
             () => ReportAsync(stoppingToken),
-            e => _failure = e.Message,
+            e => _failure = HealthProblem.Of(e, e.Message),
             stoppingToken,
             startNow: true).ConfigureAwait(false);
         await contention.ConfigureAwait(false);
@@ -124,7 +124,7 @@ internal sealed class InstanceReporter(
         s_contentionInterval,
         clock,
         () => WaiterCount.ReadAll().Any() ? StoreAsync(Describe(), stoppingToken) : Task.CompletedTask,
-        e => _failure = e.Message,
+        e => _failure = HealthProblem.Of(e, e.Message),
         stoppingToken);
 
     private async Task<IReadOnlyList<FailedCheck>> RunChecksAsync(CancellationToken cancellationToken)
@@ -141,8 +141,14 @@ internal sealed class InstanceReporter(
             return await probe(cancellationToken).ConfigureAwait(false);
         }
 
-        var problems = consumers.Failures.Union(groups.Problems).Union(jobs.Problems);
-        return [.. problems.Select(problem => new FailedCheck("background work", problem))];
+        var findings = Finding.Distinct(
+        [
+            .. consumers.Failures.Select(ServiceFindings.OfWork),
+            .. groups.Findings,
+            .. groups.Unhandled.SelectMany(one => StreamFindings.OfDeadLetters(one.Stream, one.DeadLetters, FindingLimits.OfObservers)),
+            .. jobs.Findings,
+        ]);
+        return findings.ConvertAll(finding => new FailedCheck("background work", finding.ToString()) { Findings = [finding] });
     }
 
     private async Task StoreAsync(InstanceReport report, CancellationToken cancellationToken)

@@ -21,14 +21,18 @@ internal sealed class StrandedGroups(
     private static readonly TimeSpan s_gracePeriod = TimeSpan.FromMinutes(1);
 
     private readonly ConcurrentDictionary<KnownGroup, long> _idleSince = new();
-    private readonly ConcurrentDictionary<KnownGroup, string> _problems = new();
+    private readonly ConcurrentDictionary<KnownGroup, Finding> _problems = new();
+    private readonly ConcurrentDictionary<KnownGroup, ConsumerGroupStatus> _unhandled = new();
     private readonly ConcurrentDictionary<string, bool> _deniedStreams = new(StringComparer.Ordinal);
 
-    /// <summary>Gets a message for each group with stranded work.</summary>
-    public IEnumerable<string> Problems => _problems.Values;
+    /// <summary>Gets a finding for each group with stranded work.</summary>
+    public IEnumerable<Finding> Findings => _problems.Values;
 
-    /// <summary>Gets the streams with stranded work.</summary>
-    public IEnumerable<StreamReport> Streams => _problems.Keys.Select(group => group.Stream);
+    /// <summary>Gets the groups whose stream has dead letters, although no service handles it any more.</summary>
+    public IEnumerable<ConsumerGroupStatus> Unhandled => _unhandled.Values;
+
+    /// <summary>Gets the streams with stranded work or such dead letters.</summary>
+    public IEnumerable<StreamReport> Streams => _problems.Keys.Union(_unhandled.Keys).Select(group => group.Stream);
 
     public async Task UpdateAsync(ActiveGroups active, CancellationToken cancellationToken)
     {
@@ -45,32 +49,27 @@ internal sealed class StrandedGroups(
             .Except(ownGroups)
             .Where(group => !running.Contains(group.ToRegistration()))
             .ToList();
-        foreach (var group in _idleSince.Keys.Union(_problems.Keys).Except(idle))
+        foreach (var group in _idleSince.Keys.Union(_problems.Keys).Union(_unhandled.Keys).Except(idle))
         {
             Reset(group);
         }
 
         // The checks run concurrently, so that an unavailable shard affects no other stream.
-        await Task.WhenAll(idle.Select(group => CheckAsync(group, active.IsComplete, cancellationToken))).ConfigureAwait(false);
+        await Task.WhenAll(idle.Select(group => CheckAsync(group, active, cancellationToken))).ConfigureAwait(false);
     }
 
     public void Clear()
     {
         _idleSince.Clear();
         _problems.Clear();
+        _unhandled.Clear();
     }
 
-    private static string Describe(KnownGroup group)
-        => $"The group '{group.Group}' of {group.Stream.Name} has waiting events or overdue timers, but no service runs it any more. "
-            + "A release may have renamed the event or the group. To handle this work, add the old event class and its handler again, "
-            + "or give the new class the old Name with ConfigureEvent. "
-            + "To abandon it, delete the group with IConsumerGroups.DeleteAsync.";
-
-    private async Task CheckAsync(KnownGroup group, bool areAllInstancesKnown, CancellationToken cancellationToken)
+    private async Task CheckAsync(KnownGroup group, ActiveGroups active, CancellationToken cancellationToken)
     {
         var stream = events.AddFormerStream(group.Stream.ToStream());
         var idleSince = _idleSince.GetOrAdd(group, clock.GetTimestamp());
-        if (!areAllInstancesKnown || clock.GetElapsedTime(idleSince) < s_gracePeriod)
+        if (!active.IsComplete || clock.GetElapsedTime(idleSince) < s_gracePeriod)
         {
             return;
         }
@@ -83,6 +82,7 @@ internal sealed class StrandedGroups(
         catch (Exception e) when (PermissionDenied.Is(e))
         {
             _problems.TryRemove(group, out _);
+            _unhandled.TryRemove(group, out _);
             LogDenialOnce(group);
             return;
         }
@@ -94,24 +94,36 @@ internal sealed class StrandedGroups(
             return;
         }
 
-        // The lag includes the overdue timers of the stream.
-        if (status is { Lag: 0, Pending: 0 })
+        UpdateDeadLetters(group, status, active);
+        if (GroupFindings.OfRetired(status) is not { } finding)
         {
             _problems.TryRemove(group, out _);
             return;
         }
 
-        var problem = Describe(group);
-        if (_problems.TryAdd(group, problem))
+        if (_problems.TryAdd(group, finding))
         {
-            logger.LogWarning("{Problem}", problem);
+            logger.LogWarning("{Problem}", finding.ToString());
         }
+    }
+
+    private void UpdateDeadLetters(KnownGroup group, ConsumerGroupStatus status, ActiveGroups active)
+    {
+        // A service that handles the stream reports its dead letters itself.
+        if (status.DeadLetters == 0 || active.Groups.Any(running => running.Group.Stream == status.Stream))
+        {
+            _unhandled.TryRemove(group, out _);
+            return;
+        }
+
+        _unhandled[group] = status;
     }
 
     private void Reset(KnownGroup group)
     {
         _idleSince.TryRemove(group, out _);
         _problems.TryRemove(group, out _);
+        _unhandled.TryRemove(group, out _);
     }
 
     private void LogDenialOnce(KnownGroup group)

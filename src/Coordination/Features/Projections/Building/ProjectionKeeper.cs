@@ -107,8 +107,8 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
         }
 
         var blocked = await _blocked.ListAsync(cancellationToken).ConfigureAwait(false);
-        var failure = $"The projection '{Name}' cannot apply the events of at least {blocked.Count} records. "
-            + "Deploy a fix. The page for operators and IRecordMigrations list these records.";
+        var failure = $"The projection '{Name}' cannot apply the events of at least {Finding.Count(blocked.Count, "record")}. "
+            + "Deploy a fix.";
         if (build.Phase == BuildPhase.Ready)
         {
             return blocked is [] ? null : new MigrationStatus(Name, MigrationState.Blocked, failure) { BlockingRecords = blocked };

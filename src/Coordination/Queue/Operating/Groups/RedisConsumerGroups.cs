@@ -146,18 +146,28 @@ internal sealed class RedisConsumerGroups(
         int count = 10,
         CancellationToken cancellationToken = default)
     {
+        var tenants = await ListTenantsAsync(stream, group, count, cancellationToken).ConfigureAwait(false);
+        return tenants.ConvertAll(tenant => tenant.Backlog);
+    }
+
+    /// <summary>Returns the same keys as <see cref="ListBacklogsAsync"/>, each with its longest hold in any partition.</summary>
+    public async Task<List<TenantStatus>> ListTenantsAsync(string stream, string group, int count, CancellationToken cancellationToken)
+    {
         OptionRange.Check(count, 1, 1000);
         var parts = await InEachPartAsync(stream, group, ListInAsync, cancellationToken).ConfigureAwait(false);
-        var backlogs = parts.SelectMany(ofPart => ofPart)
-            .GroupBy(backlog => backlog.Key)
-            .Select(sameKey => sameKey.First() with { Count = sameKey.Sum(backlog => backlog.Count) });
-        return KeyBacklog.Select(backlogs, count);
+        var byKey = parts.SelectMany(ofPart => ofPart).ToLookup(tenant => tenant.Backlog.Key);
+        var backlogs = byKey.Select(sameKey => sameKey.First().Backlog with { Count = sameKey.Sum(tenant => tenant.Backlog.Count) });
+        return KeyBacklog.Select(backlogs, count)
+            .ConvertAll(backlog => new TenantStatus(backlog, byKey[backlog.Key].Max(tenant => tenant.HeldFor)));
 
-        async Task<IEnumerable<KeyBacklog>> ListInAsync(RedisGroup part)
+        async Task<IEnumerable<TenantStatus>> ListInAsync(RedisGroup part)
         {
             var rows = (RedisResult[]?)await part.RunAsync(s_listKeys, [count], cancellationToken).ConfigureAwait(false);
-            return rows!.Select(row => new KeyBacklog((string)row[0]!, (long)row[1], (bool)row[2])).Distinct();
+            return rows!.Select(Parse).Distinct();
         }
+
+        static TenantStatus Parse(RedisResult row)
+            => new(new KeyBacklog((string)row[0]!, (long)row[1], (bool)row[2]), TimeSpan.FromMilliseconds((long)row[3]));
     }
 
     public Task<bool> PauseKeyAsync(string stream, string group, string key, CancellationToken cancellationToken)

@@ -11,15 +11,6 @@ internal sealed class BareNameMonitor(RedisDeployment deployment, EventTypes eve
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(15);
 
-    /// <summary>Returns the description of the mistake, with the keys to use instead.</summary>
-    public static string Describe(EventStream stream)
-    {
-        var parts = stream.Parts;
-        var keys = parts.Count == 1 ? $"the key {parts[0].Key}" : $"the keys {parts[0].Key} to {parts[^1].Key}";
-        return $"The key {stream.Name} has entries that no handler reads, because it is only the name of the stream. "
-            + $"Append them to {keys} instead, and then delete the key {stream.Name}.";
-    }
-
     protected override Task ExecuteAsync(CancellationToken stoppingToken) => Loop.EveryAsync(
         s_interval,
         clock,
@@ -44,7 +35,7 @@ internal sealed class BareNameMonitor(RedisDeployment deployment, EventTypes eve
         var hasEntries = await HasEntriesAsync(stream.Name, stopping).ConfigureAwait(false);
         if (hasEntries && !stream.HasEntriesUnderName)
         {
-            logger.LogWarning("{Problem}", Describe(stream));
+            logger.LogWarning("{Problem}", StreamFindings.OfEntriesUnderName(stream).ToString());
         }
 
         stream.HasEntriesUnderName = hasEntries;

@@ -23,14 +23,11 @@ internal sealed class StreamMaintenance(
     private static readonly TimeSpan s_sampleInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_trimInterval = TimeSpan.FromMinutes(1);
 
-    // With a short retention, the restart of a service must not make its group seem forgotten.
-    private static readonly TimeSpan s_minSilence = TimeSpan.FromSeconds(30);
-
     private readonly Dictionary<StreamPart, IReadOnlyList<ConsumerGroupStatus>> _sampled = [];
-    private readonly ConcurrentDictionary<StreamPart, List<string>> _problems = [];
+    private readonly ConcurrentDictionary<StreamPart, List<Finding>> _findings = [];
 
-    /// <summary>Gets a message for each group that keeps a stream from being trimmed, because nobody reads it.</summary>
-    public IEnumerable<string> Problems => _problems.Values.SelectMany(problems => problems).Distinct();
+    /// <summary>Gets a finding for each group that keeps a stream from being trimmed, because nobody reads it.</summary>
+    public IEnumerable<Finding> Findings => _findings.Values.SelectMany(findings => findings);
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -125,7 +122,7 @@ internal sealed class StreamMaintenance(
     private async Task SampleAsync(EventStream stream, StreamPart part, CancellationToken stopping)
     {
         // The health should recover soon after an operator has deleted the group.
-        if (_problems.GetValueOrDefault(part) is { Count: > 0 })
+        if (_findings.GetValueOrDefault(part) is { Count: > 0 })
         {
             var rules = await retention.ReadAsync(stream, stopping).ConfigureAwait(false);
             await FindForgottenGroupsAsync(stream, part, rules?.Period ?? TimeSpan.MaxValue, stopping).ConfigureAwait(false);
@@ -217,24 +214,14 @@ internal sealed class StreamMaintenance(
 
     private async Task FindForgottenGroupsAsync(EventStream stream, StreamPart part, TimeSpan period, CancellationToken stopping)
     {
-        List<string> problems = [];
-        foreach (var status in await monitor.ReadAsync(stream, part, stopping).ConfigureAwait(false))
+        var statuses = await monitor.ReadAsync(stream, part, stopping).ConfigureAwait(false);
+        var findings = statuses.Select(status => GroupFindings.OfRetention(status, period)).OfType<Finding>().ToList();
+        foreach (var finding in findings.ExceptBy(Findings.Select(known => known.Key), finding => finding.Key))
         {
-            var isExcused = status.IsPaused || status.MayRest;
-            if (!isExcused && status.SilentFor > period && status.SilentFor > s_minSilence)
-            {
-                problems.Add(
-                    $"Group {status.Group} keeps {part.Stream} from being trimmed, because no consumer reads its events. "
-                    + "If it is no longer used, remove it from any RequiredGroups, and delete it with IConsumerGroups.DeleteAsync.");
-            }
+            logger.LogWarning("{Problem}", finding.ToString());
         }
 
-        foreach (var problem in problems.Except(Problems))
-        {
-            logger.LogWarning("{Problem}", problem);
-        }
-
-        _problems[part] = problems;
+        _findings[part] = findings;
     }
 
     private async Task DeleteOldDeadLettersAsync(EventStream stream, TimeSpan period, CancellationToken stopping)

@@ -30,10 +30,6 @@ public sealed record ConsumerGroupStatus(
     long DeadLetters,
     TimeSpan? SilentFor)
 {
-    private const long MaxLag = 1_000;
-
-    private static readonly TimeSpan s_maxDelay = TimeSpan.FromSeconds(10);
-
     /// <summary>Gets a value indicating whether the group is paused.</summary>
     public bool IsPaused { get; init; }
 
@@ -49,16 +45,7 @@ public sealed record ConsumerGroupStatus(
     public long LostEntries { get; init; }
 
     /// <summary>Gets the state that the dashboard and the page for operators show for these figures.</summary>
-    public ConsumerGroupState State => this switch
-    {
-        { Consumers: 0, MayRest: true } => ConsumerGroupState.Unused,
-        { Consumers: 0, IsExternal: false } => ConsumerGroupState.NoInstance,
-        { IsPaused: true } => ConsumerGroupState.Paused,
-        _ when SilentFor > s_maxDelay => ConsumerGroupState.NotReading,
-        _ when Lag > MaxLag || OldestPendingAge > s_maxDelay => ConsumerGroupState.Delayed,
-        { Lag: 0, Pending: 0 } => ConsumerGroupState.UpToDate,
-        _ => ConsumerGroupState.Working,
-    };
+    public ConsumerGroupState State => GroupFindings.StateOf(this);
 
     /// <summary>Gets the time for which the group needs no instance. It is zero unless the library deletes the group by itself.</summary>
     internal TimeSpan RestPeriod { get; init; }
