@@ -9,7 +9,7 @@ internal static class Steps
     private static readonly Part[] s_parts =
     [
         new Records(), new Histories(), new Events(), new Timers(), new Jobs(), new Sagas(), new Requests(), new Locks(), new Limits(),
-        new Sql(), new Rollout(),
+        new Sql(), new Deletions(), new Rollout(),
     ];
 
     // No assembly has the name of the application, so the host must not look for startup code in one.
@@ -75,6 +75,7 @@ internal static class Steps
         await using var service = Build(works: true);
         await StartAsync(service);
         await Rollout.WorkAsync();
+        await Deletions.WorkAsync();
         await UntilIdleAndHealthyAsync();
         await Rollout.VerifyWorkAsync();
         await StopAsync(service);
