@@ -41,7 +41,7 @@ internal sealed class MemoryBackend(
 
     public IChannels Channels { get; } = new MemoryChannels(state, types.Channels, loggers.CreateSafeLogger<RedisChannels>());
 
-    public IConsumerGroups ConsumerGroups { get; } = new MemoryConsumerGroups(state, types.Events);
+    public IBackendGroups ConsumerGroups { get; } = new MemoryConsumerGroups(state, types.Events);
 
     public IGroupDirectory GroupDirectory { get; } = new MemoryGroupDirectory(state);
 

@@ -4,7 +4,7 @@ using AspireRedis.Coordination.Common;
 namespace AspireRedis.Testing;
 
 /// <inheritdoc cref="IConsumerGroups"/>
-internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events) : IConsumerGroups, IGroupGenerations
+internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events) : IBackendGroups
 {
     public Task<IReadOnlyList<ConsumerGroupStatus>> ListAsync(CancellationToken cancellationToken = default)
     {

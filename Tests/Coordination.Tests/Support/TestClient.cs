@@ -120,7 +120,8 @@ internal sealed class TestClient : IAsyncDisposable
         var json = JsonSerializerOptions.Web;
         return new RedisStore(
             _storage, Leases, new RecordTypes(new Dictionary<Type, RecordDeclaration> { [typeof(Progress)] = progress }, json),
-            topic.Types, new ChannelTypes(new Dictionary<Type, RedisChannelOptions>(), json), Clock, NullLogger.Instance);
+            topic.Types, new ChannelTypes(new Dictionary<Type, RedisChannelOptions>(), json),
+            () => throw new NotSupportedException("This store has no projections."), Clock, NullLogger.Instance);
     }
 
     public IEventPublisher EventsOf<T>(TestTopic<T> topic)

@@ -49,7 +49,7 @@ internal sealed class DeploymentRegistration(IServiceCollection services, Deploy
         Add<IRecordMigrations>(provider => RootOf(provider).MigrationsAndBuilds);
         Add<IProjections>(provider => RootOf(provider).Projections);
         Add<IEventPublisher>(provider => new EventPublisher(RootOf(provider).Store));
-        Add(provider => BackendOf(provider).ConsumerGroups);
+        Add<IConsumerGroups>(provider => BackendOf(provider).ConsumerGroups);
         Add(provider => BackendOf(provider).DeadLetters);
         Add(provider => RootOf(provider).Jobs);
         Add(provider => RedisOf(provider).Commands);

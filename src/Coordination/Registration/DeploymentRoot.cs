@@ -53,6 +53,7 @@ internal sealed class DeploymentRoot
             types.Records,
             types.Events,
             types.Channels,
+            GetProjections,
             Clock,
             Logger<RedisStore>())
         {
@@ -78,7 +79,6 @@ internal sealed class DeploymentRoot
             Logger<RecordMigrations>());
         Store.TimerOwners = new TimerOwners(Store, Service);
         Projections = new ProjectionService(Store, backend.ConsumerGroups, backend.Region, Logger<ProjectionService>());
-        Store.Projections = Projections;
         MigrationsAndBuilds = new MigrationsAndBuilds(Migrations, Projections);
         GroupWatcher = new GroupWatcher(
             Service,
@@ -200,6 +200,8 @@ internal sealed class DeploymentRoot
         _application.GetService<IHostApplicationLifetime>(),
         _application.GetService<IHostEnvironment>(),
         _application.GetService<HealthProbe>());
+
+    private ProjectionService GetProjections() => Projections;
 
     private ConsumerGroupService CreateConsumers() => new(
         Types.Options.Handlers,

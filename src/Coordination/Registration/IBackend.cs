@@ -27,7 +27,7 @@ internal interface IBackend
 
     IChannels Channels { get; }
 
-    IConsumerGroups ConsumerGroups { get; }
+    IBackendGroups ConsumerGroups { get; }
 
     IGroupDirectory GroupDirectory { get; }
 

@@ -85,7 +85,7 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
 
     public IChannels Channels { get; }
 
-    public IConsumerGroups ConsumerGroups { get; }
+    public IBackendGroups ConsumerGroups { get; }
 
     public IGroupDirectory GroupDirectory { get; }
 

@@ -10,6 +10,7 @@ internal sealed partial class RedisStore(
     RecordTypes records,
     EventTypes events,
     ChannelTypes channels,
+    Func<IProjectionRows> getProjections,
     TimeProvider clock,
     ILogger logger) : IRedisStore
 {
@@ -27,8 +28,8 @@ internal sealed partial class RedisStore(
 
     public IReadOnlyList<IStoreExtension> Extensions { get; set; } = [];
 
-    /// <summary>Gets or sets the projections. They need this store, so they are set afterwards.</summary>
-    public IProjectionRows Projections { get; set; } = null!;
+    /// <summary>Gets the projections. They need this store, so its constructor cannot take them directly.</summary>
+    public IProjectionRows Projections => getProjections();
 
     public TimerOwners TimerOwners
     {

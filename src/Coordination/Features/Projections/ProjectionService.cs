@@ -15,7 +15,7 @@ internal sealed class ProjectionService : BackgroundService, IProjections, IProj
     private readonly Dictionary<RecordType, RowReader> _readers = [];
 
     /// <exception cref="InvalidOperationException">A declaration is invalid.</exception>
-    public ProjectionService(RedisStore store, IConsumerGroups groups, RegionRole region, ILogger<ProjectionService> logger)
+    public ProjectionService(RedisStore store, IBackendGroups groups, RegionRole region, ILogger<ProjectionService> logger)
     {
         _store = store;
         _groups = groups;

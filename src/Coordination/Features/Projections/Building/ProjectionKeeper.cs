@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Builds one projection when necessary, retries its blocked records, and reports its status. Safe for concurrent use.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "The semaphore has no wait handle.")]
-internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups groups, RegionRole region)
+internal sealed class ProjectionKeeper(Projection projection, IBackendGroups groups, RegionRole region)
 {
     private static readonly TimeSpan s_checkInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_progressInterval = TimeSpan.FromSeconds(1);
@@ -262,7 +262,7 @@ internal sealed class ProjectionKeeper(Projection projection, IConsumerGroups gr
 
     private async Task<long> SumGenerationsAsync(CancellationToken cancellationToken)
     {
-        var reads = Groups.Select(group => ((IGroupGenerations)groups).ReadGenerationAsync(group.Stream.Name, Name, cancellationToken));
+        var reads = Groups.Select(group => groups.ReadGenerationAsync(group.Stream.Name, Name, cancellationToken));
         var generations = await Task.WhenAll(reads).ConfigureAwait(false);
         return generations.Sum();
     }

@@ -9,7 +9,7 @@ internal sealed class RedisConsumerGroups(
     RedisDeployment deployment,
     EventTypes events,
     IRedisCommands commands,
-    Func<ConsumerGroupRegistration, CancellationToken, Task<int>> countConsumersAsync) : IConsumerGroups, IGroupGenerations
+    Func<ConsumerGroupRegistration, CancellationToken, Task<int>> countConsumersAsync) : IBackendGroups
 {
     private const CommandFlags Flags = CommandFlags.DemandMaster;
 
