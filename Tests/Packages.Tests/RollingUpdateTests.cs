@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 using AspireRedis.Harness;
 using AspireRedis.Topology;
@@ -28,6 +29,9 @@ public sealed class RollingUpdateTests(RedisFixture redis) : IClassFixture<Redis
     // A request holds the lock, so that no instance stops during a request.
     private readonly SemaphoreSlim _routing = new(1);
     private readonly Queue<Instance> _serving = [];
+
+    // For each version of the projection, the number of the first parcel that it may lack.
+    private readonly ConcurrentDictionary<int, int> _firstMissing = [];
     private Task _traffic = Task.CompletedTask;
     private int _sentGrams;
     private int _requests;
@@ -52,7 +56,7 @@ public sealed class RollingUpdateTests(RedisFixture redis) : IClassFixture<Redis
         await BuildAllAsync();
         _serving.Enqueue(await StartReadyAsync(s_releases[0]));
         _serving.Enqueue(await StartReadyAsync(s_releases[0]));
-        await SendAsync("first");
+        await SendAsync();
         using var stop = new CancellationTokenSource();
         _traffic = SendTrafficAsync(stop.Token);
 
@@ -117,9 +121,13 @@ public sealed class RollingUpdateTests(RedisFixture redis) : IClassFixture<Redis
             $"--urls={url}", "--environment=Production", "--Logging:LogLevel:Default=Warning",
             $"--ConnectionStrings:redis={redis.ConnectionString}",
         ];
+
+        // The first build of a version must contain all earlier parcels.
+        var version = symbols.Contains("NEW_VERSION", StringComparison.Ordinal) ? 2 : 1;
+        _firstMissing.TryAdd(version, Volatile.Read(ref _requests));
         var process = ServiceProcess.StartDotNet(Path.Combine(OutputOf(symbols), "Parcels.dll"), arguments: arguments);
         _processes.Add(process);
-        return new Instance(process, url);
+        return new Instance(process, url, version);
     }
 
     private async Task<Instance> StartReadyAsync(string symbols)
@@ -156,24 +164,25 @@ public sealed class RollingUpdateTests(RedisFixture redis) : IClassFixture<Redis
         using var timer = new PeriodicTimer(TimeSpan.FromMilliseconds(20));
         while (!stop.IsCancellationRequested)
         {
-            await SendAsync($"parcel-{_requests}");
+            await SendAsync();
             await timer.WaitForNextTickAsync(CancellationToken.None);
         }
     }
 
     /// <summary>Sends a parcel through the next instance, whose answer must be the exact weight of all parcels.</summary>
-    private async Task SendAsync(string id)
+    private async Task SendAsync()
     {
         await _routing.WaitAsync();
         try
         {
             var instance = _serving.ElementAt(_requests % _serving.Count);
             var grams = 1 + (_requests % 97);
-            using var response = await _http.PostAsync(new Uri(instance.Url, $"parcels/{id}?grams={grams}"), content: null);
+            var path = $"parcels/{_requests}?grams={grams}&firstMissing={_firstMissing[instance.ProjectionVersion]}";
+            using var response = await _http.PostAsync(new Uri(instance.Url, path), content: null);
             Assert.True(response.IsSuccessStatusCode, $"Status {response.StatusCode}: {instance.Process.Output}");
             _sentGrams += grams;
             Assert.Equal(_sentGrams, int.Parse(await response.Content.ReadAsStringAsync(), CultureInfo.InvariantCulture));
-            Interlocked.Increment(ref _requests);
+            _firstMissing[instance.ProjectionVersion] = Interlocked.Increment(ref _requests);
         }
         finally
         {
@@ -181,5 +190,5 @@ public sealed class RollingUpdateTests(RedisFixture redis) : IClassFixture<Redis
         }
     }
 
-    private sealed record Instance(ServiceProcess Process, Uri Url);
+    private sealed record Instance(ServiceProcess Process, Uri Url, int ProjectionVersion);
 }

@@ -43,10 +43,17 @@ app.MapHealthChecks("/health");
 #if UNRELATED
 app.MapGet("/about", () => "Parcels");
 #endif
-app.MapPost("/parcels/{id}", async (string id, int grams, IRedisStore store) =>
+app.MapPost("/parcels/{number}", async (int number, int grams, int firstMissing, IRedisStore store) =>
 {
+    var id = $"{number}";
     await store.TransactAsync(tx => tx.AppendAsync<Parcel>(id, new ParcelSent(id, "Oslo", grams)));
-    await store.CatchUpAsync<Parcel>(id);
+
+    // An instance with another version of the projection has updated only its own rows.
+    for (var missing = firstMissing; missing <= number; missing++)
+    {
+        await store.CatchUpAsync<Parcel>($"{missing}");
+    }
+
     var total = await store.GetAsync<CityTotal>("Oslo");
     return total!.Grams;
 });
@@ -69,7 +76,7 @@ static CityTotal Add(CityTotal total, ParcelSent sent)
 {
 #if COUNTED_ROW
     // The build must outlast a read's wait of 5 s, as it does with many histories.
-    Thread.Sleep(sent.Id == "first" ? 7000 : 0);
+    Thread.Sleep(sent.Id == "0" ? 7000 : 0);
     total = total with { Count = total.Count + 1 };
 #endif
     return total with { City = new CityId(sent.City), Grams = total.Grams + sent.Grams };
