@@ -32,9 +32,10 @@ internal static class RecordSnippets
         #region lists
         redis.Record<Member>(record => record
             .Index("by-club", member => member.Club, orderBy: member => member.JoinedAt)
-            .OrderedIndex("all"));
+            .OrderedIndex("all", orderBy: member => member.JoinedAt));
 
         var page = await store.ListAsync<Member>("by-club", "chess", count: 20, descending: true);
+        var (id, oldest) = (await store.ListAsync<Member>("all")).Items[0];
 
         var year = new DateTimeOffset(2027, 1, 1, 0, 0, 0, TimeSpan.Zero);
         var joined = await store.ListAsync<Member>("by-club", "chess", from: year, before: year.AddYears(1));

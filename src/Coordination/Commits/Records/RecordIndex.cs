@@ -59,11 +59,14 @@ internal sealed record RecordIndex(string Name)
     /// <exception cref="ArgumentException">The value has another type than the declaration.</exception>
     public string GetListName(object? value, string? id, JsonSerializerOptions json)
     {
+        if (ValueType is null && value is not null)
+        {
+            throw new ArgumentException($"The index '{Name}' lists all records, so pass no value.", nameof(value));
+        }
+
         if (value?.GetType() != ValueType)
         {
-            throw new ArgumentException(
-                $"The value for the index '{Name}' must be {ValueType?.Name ?? "null"}.",
-                nameof(value));
+            throw new ArgumentException($"The index '{Name}' needs a value of the type {ValueType?.Name}.", nameof(value));
         }
 
         var list = Prefix;

@@ -95,7 +95,8 @@ internal sealed class ProjectionService : BackgroundService, IProjections, IProj
 
         if (calls.Count == 0)
         {
-            throw new InvalidOperationException($"This service has no projection of '{source.Name}'. Declare one with Projects.");
+            throw new InvalidOperationException(
+                $"No projection of this service reads '{source.Name}'. Pass the type that has the history, as in Projects<T>.");
         }
 
         var failures = await Task.WhenAll(calls).ConfigureAwait(false);
