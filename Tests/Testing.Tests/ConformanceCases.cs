@@ -8,7 +8,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Testing.Tests;
 
-/// <summary>The behaviour that Redis and memory share. The cases use only public interfaces.</summary>
+/// <summary>The behaviour that Redis and memory share.</summary>
 public abstract class ConformanceCases : TestHosts
 {
     private static readonly TimeSpan s_brief = TimeSpan.FromMilliseconds(100);
