@@ -40,3 +40,8 @@ jobs:
         env:
           COMPOSE_TESTS: 1
           DOCKER_HOST: unix:///var/run/docker.sock
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: release-check-${{ matrix.part }}
+          path: artifacts/release-checks/${{ matrix.part }}.row
+          if-no-files-found: error

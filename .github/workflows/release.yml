@@ -24,6 +24,11 @@ jobs:
       - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
         with:
           global-json-file: global.json
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with:
+          pattern: release-check-*
+          merge-multiple: true
+          path: artifacts/release-checks
       - run: eng/release "$GITHUB_REF_NAME"
       - run: ./test --all
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
@@ -45,8 +50,8 @@ jobs:
           name: release
           path: artifacts/release
       - run: >-
-          gh release create "$GITHUB_REF_NAME" artifacts/release/*nupkg --verify-tag --notes-file artifacts/release/notes.md
-          --prerelease=${{ contains(github.ref_name, '-') }}
+          gh release create "$GITHUB_REF_NAME" artifacts/release/*nupkg artifacts/release/release-checks.md
+          --verify-tag --notes-file artifacts/release/notes.md --prerelease=${{ contains(github.ref_name, '-') }}
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}

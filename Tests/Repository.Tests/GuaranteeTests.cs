@@ -4,8 +4,7 @@ using Xunit;
 namespace AspireRedis.Repository.Tests;
 
 /// <summary>
-/// Checks that all tests listed in <c>docs/reference/guarantees.md</c> exist and are not long tests, so that CI runs
-/// them.
+/// Checks that all tests listed in <c>Tests/guarantees.md</c> exist and are not long tests, so that CI runs them.
 /// </summary>
 public sealed partial class GuaranteeTests
 {
@@ -16,7 +15,7 @@ public sealed partial class GuaranteeTests
             .SelectMany(path => TypePattern().Matches(File.ReadAllText(Path.Combine(SourceTree.Root, path))))
             .Where(type => !IsLong(type))
             .ToLookup(Name);
-        var rows = string.Join('\n', SourceTree.Lines("docs/reference/guarantees.md"))
+        var rows = string.Join('\n', SourceTree.Lines("Tests/guarantees.md"))
             .Split("\n\n")
             .Where(paragraph => paragraph.StartsWith("| guarantee", StringComparison.Ordinal))
             .SelectMany(table => table.Split('\n', StringSplitOptions.RemoveEmptyEntries).Skip(2))

@@ -150,7 +150,7 @@ internal sealed class BadDayRun(LocalRedis redis, LocalShop shop, MailServer mai
         await UpdateServicesAsync();
 
         // The baseline must differ from the later sample only by the overload. In both, the worker retries thousands of emails on the
-        // cores that also serve the orders. On two cores, the median was 15 ms before the outage, 72 ms here, and 63 ms after the overload.
+        // cores that also serve the orders. A sample from before the outage would be much faster than either.
         var usualLatency = await MeasureLatencyAsync();
         Console.WriteLine($"Before the overload, the median order takes {usualLatency:0} ms.");
         await OverloadAsync(customers, capacity);
