@@ -16,7 +16,10 @@ internal sealed class BackupTool : IDisposable
         Configuration = configuration ?? Path.Combine(Folder, "regions.json");
         if (configuration is null)
         {
-            File.WriteAllText(Configuration, JsonSerializer.Serialize(new { Regions = RegionOptionsTests.Valid() }));
+            var options = RegionOptionsTests.Valid();
+            var regions = options.Regions.Select(region => new { region.Name, region.ConnectionString, region.Servers });
+            var section = new { options.Name, options.Witnesses, Regions = regions };
+            File.WriteAllText(Configuration, JsonSerializer.Serialize(new { Regions = section }));
         }
     }
 
