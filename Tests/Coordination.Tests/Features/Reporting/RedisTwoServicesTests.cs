@@ -2,6 +2,7 @@ using System.Text.Json;
 using AspireRedis.Harness;
 using AspireRedis.Pages.Tests.Support;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Features.Reporting;
 
@@ -31,18 +32,7 @@ public sealed class RedisTwoServicesTests(RedisFixture redis) : ServerTwoService
     [Fact]
     public async Task Dead_letter_of_a_stream_that_nobody_handles_stays_on_the_page_until_it_is_deleted()
     {
-        await StrandAsync(Handle<InvoiceDue>);
-        var next = await DeployAsync("Billing");
-        var database = next.Services.GetRequiredService<RedisDeployment>().Database;
-        var key = $"{OldStream}:{{default}}";
-        await database.StreamConsumerGroupSetPositionAsync(key, "billing", "$");
-        await database.StreamAddAsync($"{key}:dead",
-        [
-            new("dead_group", "billing"), new("dead_entry_id", "1-0"), new("dead_reason", "The invoice is unknown."),
-            new("dead_deliveries", 1), new("dead_at", 1), new("dead_trace", ""), new("dead_stack", ""), new("id", "7"),
-        ]);
-        await PassAsync(OverAMinute);
-        await ReportAsync();
+        var next = await StrandDeadLetterAsync();
         await using var page = await PageHost.StartAsync(ConnectionString);
         var finding = $"The stream {OldStream} has 1 dead letter.";
 
@@ -54,6 +44,19 @@ public sealed class RedisTwoServicesTests(RedisFixture redis) : ServerTwoService
 
         await PassAsync(TimeSpan.Zero);
         await AssertHealthyAsync(next);
+    }
+
+    [Fact]
+    public async Task Dead_letter_of_a_stream_that_nobody_handles_can_be_requeued()
+    {
+        await StrandDeadLetterAsync();
+        await using var page = await PageHost.StartAsync(ConnectionString);
+        var letter = Assert.Single(await page.ListAsync($"events?state=dead&stream={OldStream}"));
+
+        await page.ActAsync("dead-letters/requeue", new { stream = OldStream, id = letter.Text("id") });
+
+        Assert.Empty(await page.ListAsync($"events?state=dead&stream={OldStream}"));
+        Assert.Single(await page.ListAsync($"events?state=waiting&stream={OldStream}&group=billing"));
     }
 
     [Fact]
@@ -107,5 +110,22 @@ public sealed class RedisTwoServicesTests(RedisFixture redis) : ServerTwoService
         await PassAsync(TimeSpan.Zero);
         await AssertDegradedAsync(next, OldStream);
         await StopAsync(next);
+    }
+
+    private async Task<IHost> StrandDeadLetterAsync()
+    {
+        await StrandAsync(Handle<InvoiceDue>);
+        var next = await DeployAsync("Billing");
+        var database = next.Services.GetRequiredService<RedisDeployment>().Database;
+        var key = $"{OldStream}:{{default}}";
+        await database.StreamConsumerGroupSetPositionAsync(key, "billing", "$");
+        await database.StreamAddAsync($"{key}:dead",
+        [
+            new("dead_group", "billing"), new("dead_entry_id", "1-0"), new("dead_reason", "The invoice is unknown."),
+            new("dead_deliveries", 1), new("dead_at", 1), new("dead_trace", ""), new("dead_stack", ""), new("id", "7"),
+        ]);
+        await PassAsync(OverAMinute);
+        await ReportAsync();
+        return next;
     }
 }
