@@ -41,6 +41,9 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
     public Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken)
         => real.ReadFieldsAsync(key, numbers, cancellationToken);
 
+    public Task<StoredValue[]> ReadFieldsAsync(string key, FieldRequest request, CancellationToken cancellationToken)
+        => real.ReadFieldsAsync(key, request, cancellationToken);
+
     public Task<long> CountFieldsAsync(string key, CancellationToken cancellationToken) => real.CountFieldsAsync(key, cancellationToken);
 
     public Task<long> CountAsync(string key, ScoreRange range, IReadOnlySet<string> exceptIds, CancellationToken cancellationToken)

@@ -8,8 +8,12 @@ internal interface IStorage
     /// <summary>Returns the current value and version of a key, a <see cref="HashField"/> or a <see cref="MarkKey"/>.</summary>
     Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken);
 
-    /// <summary>Returns the fields of a hash whose names are these numbers, as they were at one moment.</summary>
+    /// <summary>Returns the first of these fields of a hash that fit into one read, and at least one, as they were at one moment.</summary>
     Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken);
+
+    /// <summary>Returns fields of a hash, as they were at one moment.</summary>
+    Task<StoredValue[]> ReadFieldsAsync(string key, FieldRequest request, CancellationToken cancellationToken)
+        => ReadFieldsAsync(key, [.. request.Stamps, .. request.Numbers], cancellationToken);
 
     /// <summary>Returns the number of fields in a hash.</summary>
     Task<long> CountFieldsAsync(string key, CancellationToken cancellationToken);

@@ -18,6 +18,10 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         .Load<RedisStorage>("count-index", repeatable: true)
         .ForAnyRegion();
 
+    private static readonly RedisScript s_fieldsScript = RedisScript
+        .Load<RedisStorage>("read-fields", repeatable: true)
+        .ForAnyRegion();
+
     private readonly CommitSender _commits = new(deployment, writer, defaults);
 
     public async Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken)
@@ -36,12 +40,16 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             : database.HashGetAsync(name, field.Value.Name, CommandFlags.DemandMaster);
     }
 
-    public async Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken)
+    public Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken)
+        => ReadFieldsAsync(key, new FieldRequest(numbers), cancellationToken);
+
+    public async Task<StoredValue[]> ReadFieldsAsync(string key, FieldRequest request, CancellationToken cancellationToken)
     {
-        RedisValue[] names = [.. numbers.Select(number => (RedisValue)number)];
-        var texts = await QueryAsync(key, database => database.HashGetAsync(key, names, CommandFlags.DemandMaster), cancellationToken)
+        RedisValue[] arguments = [request.MaxBytes, request.MinValues, request.Stamps.Count, .. request.Stamps, .. request.Numbers];
+        var reply = await deployment.EvaluateAsync(s_fieldsScript, [key], arguments, cancellationToken)
+            .AsReadAsync()
             .ConfigureAwait(false);
-        return Array.ConvertAll(texts, text => Parse(key, text));
+        return Array.ConvertAll((RedisValue[])reply!, text => Parse(key, text));
     }
 
     public Task<long> CountFieldsAsync(string key, CancellationToken cancellationToken)

@@ -46,6 +46,9 @@ internal sealed class Projection
 
     public RowWriter Writer { get; }
 
+    /// <summary>Gets the semaphore for reading an event that exceeds a <see cref="ReadLimit"/>. Many of those could fill the heap.</summary>
+    public SemaphoreSlim LargeEventTurn { get; } = new(1);
+
     public IReadOnlyList<ProjectionSource> Sources { get; }
 
     public ProjectionIdentity Identity { get; }

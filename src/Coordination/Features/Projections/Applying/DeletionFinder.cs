@@ -61,15 +61,14 @@ internal sealed class DeletionFinder(IStorage storage, ProjectionSource source, 
         }
 
         var key = DeletedHistory.KeyOf(source.Type, record.Name, name);
-        var fields = await storage.ReadFieldsAsync(key, [DeletedHistory.Field, 1], pass.CancellationToken).ConfigureAwait(false);
-        if (fields is not [{ Value: { } json }, { Value: not null } first])
+        var request = new FieldRequest([DeletedHistory.Field]) { Stamps = [1] };
+        var fields = await storage.ReadFieldsAsync(key, request, pass.CancellationToken).ConfigureAwait(false);
+        if (fields is not [{ Value: not null } first, { Value: { } json }])
         {
             return null;
         }
 
-        // Only the version of the first event matters, and its value can be large.
-        var version = new StoredValue(first.Version, ReadOnlyMemory<byte>.Empty);
-        return _byName.GetOrAdd(name, new FoundDeletion(name, key, DeletedHistory.Parse(json), version));
+        return _byName.GetOrAdd(name, new FoundDeletion(name, key, DeletedHistory.Parse(json), first));
     }
 }
 

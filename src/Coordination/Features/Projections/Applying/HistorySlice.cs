@@ -28,6 +28,9 @@ internal sealed record HistorySlice(SliceStart Start, HistoryPosition End, long 
 {
     public IReadOnlyList<EncodedEvent> Events { get; init; } = [];
 
+    /// <summary>Gets a value indicating whether the slice is empty because its first event exceeds the <see cref="ReadLimit"/>.</summary>
+    public bool IsNextEventTooLarge { get; init; }
+
     /// <summary>Gets the changes of rows, in the order of their events.</summary>
     public IReadOnlyList<RowChange> Changes { get; init; } = [];
 

@@ -11,6 +11,7 @@ namespace AspireRedis.Coordination;
 internal sealed class Projector(Projection projection, ProjectionSource source, BuildPass pass)
 {
     private const int EventsPerRound = 1000;
+    private const int BytesPerRound = FieldRequest.DefaultMaxBytes;
     private const int MaxErrorLength = 500;
 
     // During a rolling update, a newer instance soon applies an event that this one cannot read.
@@ -63,26 +64,28 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
     public async Task<List<InvalidDataException>> ApplyAsync(List<SourceRecord> records)
     {
         await projection.Store.Storage.EnsureAsync(source.Type.Layout, store: false, pass.CancellationToken).ConfigureAwait(false);
-        return await ApplyOrBlockAsync([.. records.DistinctBy(record => record.Name.Hash)], EventsPerRound).ConfigureAwait(false);
+        var limit = new ReadLimit(EventsPerRound, BytesPerRound);
+        return await ApplyOrBlockAsync([.. records.DistinctBy(record => record.Name.Hash)], limit).ConfigureAwait(false);
     }
 
     /// <summary>After a failure, tries single records, and then fewer and fewer events, until it has found the one that fails.</summary>
-    private async Task<List<InvalidDataException>> ApplyOrBlockAsync(List<SourceRecord> records, int eventsPerRound)
+    private async Task<List<InvalidDataException>> ApplyOrBlockAsync(List<SourceRecord> records, ReadLimit limit)
     {
         try
         {
-            await ApplyInRoundsAsync(records, eventsPerRound).ConfigureAwait(false);
+            await ApplyInRoundsAsync(records, limit).ConfigureAwait(false);
             return [];
         }
         catch (Exception e) when (MayDependOnEvents(e) && records.Count > 1)
         {
-            var attempts = records.Select(record => ApplyOrBlockAsync([record], eventsPerRound));
+            var share = limit with { Bytes = limit.Bytes / records.Count };
+            var attempts = records.Select(record => ApplyOrBlockAsync([record], share));
             var failures = await Task.WhenAll(attempts).ConfigureAwait(false);
             return [.. failures.SelectMany(ofRecord => ofRecord)];
         }
-        catch (Exception e) when (MayDependOnEvents(e) && eventsPerRound > 1)
+        catch (Exception e) when (MayDependOnEvents(e) && limit.Events > 1)
         {
-            return await ApplyOrBlockAsync(records, eventsPerRound / 10).ConfigureAwait(false);
+            return await ApplyOrBlockAsync(records, limit with { Events = limit.Events / 10 }).ConfigureAwait(false);
         }
         catch (Exception e) when (MayDependOnEvents(e) && e is not CoordinationException { IsTransient: true })
         {
@@ -100,27 +103,63 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
         return failure is InvalidDataException || !RedisFailure.IsOutage(failure);
     }
 
-    private async Task ApplyInRoundsAsync(List<SourceRecord> records, int eventsPerRound)
+    private async Task ApplyInRoundsAsync(List<SourceRecord> records, ReadLimit limit)
     {
         // Each goal is the length of a history when it was first read. Otherwise, a busy record could keep this call running.
         var goals = records.ToDictionary(record => record, _ => long.MaxValue);
-        while (goals.Count > 0)
-        {
-            var slices = await _reader.ReadAsync([.. goals.Keys], Math.Max(1, eventsPerRound / goals.Count)).ConfigureAwait(false);
-            foreach (var slice in slices)
-            {
-                goals[slice.Start.Record] = Math.Min(goals[slice.Start.Record], slice.Length);
-            }
 
-            foreach (var slice in await projection.Writer.WriteAsync(pass, slices).ConfigureAwait(false))
+        // Fewer records get larger shares of the bytes.
+        var recordsPerRound = records.Count;
+        while (goals.Count > 0 && recordsPerRound > 0)
+        {
+            List<SourceRecord> round = [.. goals.Keys.Take(recordsPerRound)];
+            if (!await TryApplyRoundAsync(round, limit, goals).ConfigureAwait(false))
             {
-                WarnOfLostEvents(projection, source, slice.LostEvents);
-                if (slice.End.Count >= goals[slice.Start.Record])
-                {
-                    goals.Remove(slice.Start.Record);
-                }
+                recordsPerRound = round.Count / 2;
             }
         }
+
+        while (goals.Count > 0)
+        {
+            await ApplyLargeEventAsync(goals.Keys.First(), limit, goals).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Applies at least one event of a record, whatever its size.</summary>
+    private async Task ApplyLargeEventAsync(SourceRecord record, ReadLimit limit, Dictionary<SourceRecord, long> goals)
+    {
+        await projection.LargeEventTurn.WaitAsync(pass.CancellationToken).ConfigureAwait(false);
+        try
+        {
+            await TryApplyRoundAsync([record], limit with { Bytes = BytesPerRound, MinEvents = 1 }, goals).ConfigureAwait(false);
+        }
+        finally
+        {
+            projection.LargeEventTurn.Release();
+        }
+    }
+
+    /// <summary>Applies one slice of each record, and removes the goals that are reached.</summary>
+    /// <returns>false if the next event of a record has exceeded its share of the limit.</returns>
+    private async Task<bool> TryApplyRoundAsync(List<SourceRecord> records, ReadLimit limit, Dictionary<SourceRecord, long> goals)
+    {
+        var slices = await _reader.ReadAsync(records, limit).ConfigureAwait(false);
+        foreach (var slice in slices)
+        {
+            goals[slice.Start.Record] = Math.Min(goals[slice.Start.Record], slice.Length);
+        }
+
+        var fitting = slices.FindAll(slice => !slice.IsNextEventTooLarge);
+        foreach (var slice in await projection.Writer.WriteAsync(pass, fitting).ConfigureAwait(false))
+        {
+            WarnOfLostEvents(projection, source, slice.LostEvents);
+            if (slice.End.Count >= goals[slice.Start.Record])
+            {
+                goals.Remove(slice.Start.Record);
+            }
+        }
+
+        return fitting.Count == slices.Count;
     }
 
     /// <summary>Stores the failure in the record's position.</summary>

@@ -13,11 +13,12 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
 
     private IStorage Storage => projection.Store.Storage;
 
-    /// <summary>Returns up to <paramref name="maxEvents"/> events of each record. It omits a history that was replaced meanwhile.</summary>
+    /// <summary>Returns the next events of each record, within its share of a limit. Omits a history that was replaced meanwhile.</summary>
     /// <exception cref="InvalidDataException">An event is missing or unreadable, or a function has failed.</exception>
-    public async Task<List<HistorySlice>> ReadAsync(IEnumerable<SourceRecord> records, int maxEvents)
+    public async Task<List<HistorySlice>> ReadAsync(List<SourceRecord> records, ReadLimit limit)
     {
-        var slices = await Task.WhenAll(records.Select(record => ReadAsync(record, maxEvents))).ConfigureAwait(false);
+        var share = limit.DivideBy(records.Count);
+        var slices = await Task.WhenAll(records.Select(record => ReadAsync(record, share))).ConfigureAwait(false);
         var partitions = slices.GroupBy(slice => slice.Start.Record.Name.TagIn(source.Type));
         var confirmed = await Task.WhenAll(partitions.Select(ConfirmAsync)).ConfigureAwait(false);
         return [.. confirmed.SelectMany(ofPartition => ofPartition)];
@@ -39,15 +40,15 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
         return stored.Value is { } id ? Encoding.UTF8.GetString(id.Span) : null;
     }
 
-    private async Task<HistorySlice> ReadAsync(SourceRecord record, int maxEvents)
+    private async Task<HistorySlice> ReadAsync(SourceRecord record, ReadLimit limit)
     {
         var start = await ReadStartAsync(record).ConfigureAwait(false);
-        if (await ContinueDeletedAsync(start, maxEvents).ConfigureAwait(false) is { } ofDeleted)
+        if (await ContinueDeletedAsync(start, limit).ConfigureAwait(false) is { } ofDeleted)
         {
             return ofDeleted;
         }
 
-        var current = await ReadCurrentAsync(start, maxEvents).ConfigureAwait(false);
+        var current = await ReadCurrentAsync(start, limit).ConfigureAwait(false);
         if (current is not null && start.Position is { DeletedLength: null } position && position.First == current.First.Version)
         {
             return Continue(start, position, current);
@@ -64,7 +65,7 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
     }
 
     /// <summary>Returns null unless the position is in a deleted history that has further events, and has not expired.</summary>
-    private async Task<HistorySlice?> ContinueDeletedAsync(SliceStart start, int maxEvents)
+    private async Task<HistorySlice?> ContinueDeletedAsync(SliceStart start, ReadLimit limit)
     {
         if (start.Position is not { WaitingDeletedEvents: > 0, DeletedLength: { } length } position)
         {
@@ -72,11 +73,11 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
         }
 
         var key = DeletedHistory.KeyOf(source.Type, start.Record.Name, position.LastDeletion!);
-        var window = await ReadWindowAsync(key, length, position.Count, maxEvents).ConfigureAwait(false);
+        var window = await ReadWindowAsync(key, length, position.Count, limit).ConfigureAwait(false);
         return window is null ? null : Continue(start, position, window with { Length = Unfinished });
     }
 
-    private async Task<HistoryWindow?> ReadCurrentAsync(SliceStart start, int maxEvents)
+    private async Task<HistoryWindow?> ReadCurrentAsync(SliceStart start, ReadLimit limit)
     {
         if (start.Id is null)
         {
@@ -86,24 +87,27 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
         var key = RecordHistory.KeyOf(source.Type, start.Id);
         var length = await Storage.CountFieldsAsync(key, pass.CancellationToken).ConfigureAwait(false);
         var applied = start.Position?.First is null ? 0 : start.Position.Count;
-        return await ReadWindowAsync(key, length, applied, maxEvents).ConfigureAwait(false);
+        return await ReadWindowAsync(key, length, applied, limit).ConfigureAwait(false);
     }
 
     /// <summary>Returns null if the history does not exist. One command reads all events, so they belong to one history.</summary>
-    private async Task<HistoryWindow?> ReadWindowAsync(string key, long length, long applied, int maxEvents)
+    private async Task<HistoryWindow?> ReadWindowAsync(string key, long length, long applied, ReadLimit limit)
     {
-        var count = (int)Math.Clamp(length - applied, 0, maxEvents);
-        var lastApplied = Math.Max(1, applied);
+        var count = (int)Math.Clamp(length - applied, 0, limit.Events);
         var next = Enumerable.Range(1, count).Select(offset => applied + offset);
-        List<long> versions = [.. new[] { 1, lastApplied }.Union(next)];
-        var values = await Storage.ReadFieldsAsync(key, versions, pass.CancellationToken).ConfigureAwait(false);
-        var events = versions.Zip(values).ToDictionary();
-        if (events[1].Value is null)
+        List<long> stamps = applied > 1 ? [1, applied] : [1];
+        var request = new FieldRequest([.. next]) { Stamps = stamps, MaxBytes = limit.Bytes, MinValues = limit.MinEvents };
+        var values = await Storage.ReadFieldsAsync(key, request, pass.CancellationToken).ConfigureAwait(false);
+        if (values[0].Value is null)
         {
             return null;
         }
 
-        return new HistoryWindow(key, length, events[1], events[lastApplied], [.. next.Select(version => events[version])]);
+        var events = values[stamps.Count..];
+        return new HistoryWindow(key, length, values[0], values[stamps.Count - 1], events)
+        {
+            IsNextEventTooLarge = count > 0 && events is [],
+        };
     }
 
     private HistorySlice Continue(SliceStart start, HistoryPosition applied, HistoryWindow window)
@@ -124,7 +128,7 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
 
         var evidence = (RecordHistory.AddressIn(window.Key, Math.Max(1, end.Count)), last);
         var events = window.Next.Select((stored, index) => new EncodedEvent(source.Type, end.Id!, applied.Count + index + 1, stored));
-        return new HistorySlice(start, end, window.Length, evidence) { Events = [.. events] };
+        return new HistorySlice(start, end, window.Length, evidence) { Events = [.. events], IsNextEventTooLarge = window.IsNextEventTooLarge };
     }
 
     /// <summary>Moves the position into a deleted history. The next slice has its events.</summary>
@@ -218,5 +222,8 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
     /// <param name="First">The first event, which identifies the history.</param>
     /// <param name="LastApplied">The last event that the position counts; the first event if it counts none.</param>
     /// <param name="Next">The events that follow the position.</param>
-    private sealed record HistoryWindow(string Key, long Length, StoredValue First, StoredValue LastApplied, StoredValue[] Next);
+    private sealed record HistoryWindow(string Key, long Length, StoredValue First, StoredValue LastApplied, StoredValue[] Next)
+    {
+        public bool IsNextEventTooLarge { get; init; }
+    }
 }
