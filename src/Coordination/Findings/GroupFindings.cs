@@ -43,7 +43,7 @@ internal static class GroupFindings
         return About(group, Failure, "Stranded work", text) with
         {
             Remedy = "A release may have renamed the event or the group. To handle this work, add the old event class and its "
-                + "handler again, or give the new class the old Name with ConfigureEvent. "
+                + "handler again. If the new name has no events yet, you can instead give the new class the old Name with ConfigureEvent. "
                 + "To abandon it, delete the group with IConsumerGroups.DeleteAsync.",
             Runbook = "stranded-work",
             IsVisibleInRedis = false,

@@ -237,9 +237,9 @@ public sealed class RedisCoordinationBuilder
         return this;
     }
 
-    /// <summary>Confirms to the release check that this service no longer writes a record type, or no longer has a group.</summary>
+    /// <summary>Confirms to the release check that this service no longer has a record type, a group or a stream.</summary>
     /// <remarks>This deletes no data. Delete the call once each environment has run the release. See docs/guides/releases.md.</remarks>
-    /// <param name="name">The name of the record type, such as <c>seat</c>, or of the consumer group.</param>
+    /// <param name="name">The name of the record type, such as <c>seat</c>, of the group, or of a stream that it handled.</param>
     /// <exception cref="ArgumentException">The name is empty.</exception>
     public RedisCoordinationBuilder Removed(string name)
     {

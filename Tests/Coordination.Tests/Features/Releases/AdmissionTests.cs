@@ -170,6 +170,7 @@ public sealed class AdmissionTests : ReleaseHosts
         [
             "build\t1",
             $"group\tbilling\t{typeof(Counting).FullName}, Coordination.Tests\tevents%3Acredited",
+            "properties\tseat\t1 b2a7c10526881346\t",
             "record\tseat\tCinema.Seat, Cinema\t",
         ];
         Assert.Equal(expected, facts.Select(fact => $"{fact}").Order(StringComparer.Ordinal));

@@ -48,6 +48,40 @@ public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, ICla
     }
 
     [Fact]
+    public async Task Renamed_event_is_refused_until_it_has_its_old_name()
+    {
+        await RunAsync(1, redis => Handle(redis, "billing"), ReportAsync);
+
+        var difference = await RefuseAsync(2, redis => Handle(NameEvent(redis, "paid-in"), "billing"));
+        await RunAsync(3, redis => Handle(NameEvent(redis, "credited"), "billing"));
+
+        Assert.Contains("set its old Name with redis.ConfigureEvent", difference, StringComparison.Ordinal);
+        Assert.Contains($"redis.Removed(\"{Stream}\")", difference, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Group_may_handle_another_event_in_place_of_a_removed_one_and_the_earlier_build_may_return()
+    {
+        await RunAsync(1, redis => Handle(redis, "billing"), ReportAsync);
+
+        await RunAsync(2, redis => Handle(NameEvent(redis.Removed(Stream), "paid-in"), "billing"), ReportAsync);
+
+        await RunAsync(1, redis => Handle(redis, "billing"));
+        Assert.Empty(Warnings);
+    }
+
+    [Fact]
+    public async Task Group_may_lose_an_event_and_gain_another_in_a_later_release()
+    {
+        await RunAsync(1, redis => Handle(redis, "billing"), ReportAsync);
+        await RunAsync(2, workAsync: ReportAsync);
+
+        await RunAsync(3, redis => Handle(NameEvent(redis, "paid-in"), "billing"));
+
+        Assert.Empty(Warnings);
+    }
+
+    [Fact]
     public async Task Group_that_is_renamed_with_the_update_of_the_library_is_refused()
     {
         var old = await DeployAsync(1, redis => Handle(redis, "billing"));
@@ -159,6 +193,9 @@ public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, ICla
 
     private static RedisCoordinationBuilder Handle(RedisCoordinationBuilder redis, string group)
         => redis.AddHandler<Credited, Counting>(group);
+
+    private static RedisCoordinationBuilder NameEvent(RedisCoordinationBuilder redis, string name)
+        => redis.ConfigureEvent<Credited>(options => options.Name = name);
 
     private static async Task AssertNoClashAsync(params IHost[] hosts)
     {

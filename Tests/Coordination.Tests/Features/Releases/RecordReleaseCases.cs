@@ -89,6 +89,40 @@ public abstract class RecordReleaseCases : ReleaseHosts
     }
 
     [Fact]
+    public async Task Renamed_property_is_refused_until_it_has_a_version_and_an_upcast()
+    {
+        await RunAsync(1, redis => NameRecord(redis, _seat, "seat"), host => HoldSeatAsync(host, _seat, "ann"));
+
+        var difference = await RefuseAsync(2, redis => redis.Record<OwnedSeat>(record => record.Name("seat")));
+        await RefuseAsync(3, redis => redis.Record<OwnedSeat>(record => record.Name("seat").Version(2)));
+        var upcast = await DeployAsync(4, redis => redis.Record<OwnedSeat>(
+            record => record.Name("seat").Version(2).Upcast<SeatProperties>(1, old => new OwnedSeat(old.Holder))));
+
+        Assert.Contains("increase the Version, and add .Upcast<OldClass>", difference, StringComparison.Ordinal);
+        Assert.Equal(new OwnedSeat("ann"), await upcast.Store().GetAsync<OwnedSeat>("A1"));
+    }
+
+    [Fact]
+    public async Task New_property_needs_a_default_and_a_record_that_was_unreadable_before_is_no_difference()
+    {
+        await RunAsync(1, redis => redis.Record<Tally>(record => record.Name("tally")), host => host.Store().WriteAsync(tx =>
+        {
+            tx.Set("a", new Tally(1));
+            tx.Set("b", new Tally(2));
+        }));
+        Service = "Stranger";
+        await RunAsync(1, redis => redis.Record<Sent>(record => record.Name("tally")), WriteOtherClassAsync);
+        Service = "Cinema";
+
+        var difference = await RefuseAsync(2, redis => redis.Record<NotedTally>(record => record.Name("tally")));
+        await RunAsync(3, redis => redis.Record<OptionallyNotedTally>(record => record.Name("tally")));
+
+        Assert.Contains("Give a new property a default", difference, StringComparison.Ordinal);
+
+        static Task WriteOtherClassAsync(IHost host) => host.Store().WriteAsync(tx => tx.Set("c", new Sent("Oslo")));
+    }
+
+    [Fact]
     public async Task Changed_index_function_is_refused_until_the_index_has_a_new_name()
     {
         await RunAsync(1, redis => redis.Record<Member>(record => record.Unique("email", member => member.Email)), AddMembersAsync);
@@ -277,6 +311,10 @@ public abstract class RecordReleaseCases : ReleaseHosts
 
     private static Task UntilReadyAsync(IHost host)
         => Eventually.TrueAsync(async () => (await ReadinessOfAsync(host)).Status != HealthStatus.Unhealthy, "the instance is ready");
+
+    public sealed record OwnedSeat(string Owner);
+
+    public sealed record OptionallyNotedTally(int Count, string Note = "");
 
     private static class Moved
     {

@@ -1,6 +1,6 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>Finds the new groups that would repeat the events of an earlier group, or take the work of another service.</summary>
+/// <summary>Finds the new groups that would repeat or strand the events of an earlier group, or take another service's work.</summary>
 /// <remarks>A group that the service already runs is never refused. Otherwise, another service could block its releases.</remarks>
 internal sealed class GroupRules(
     string service, ReleaseDeclaration release, GroupWatcher watcher, IGroupDirectory directory, InstanceReports instances)
@@ -24,9 +24,16 @@ internal sealed class GroupRules(
         .Where(fact => fact.Kind == Fact.Group)
         .ToLookup(fact => new ConsumerGroupRegistration(fact.Stream, fact.Name), fact => fact.Value);
 
-    private static bool Replaces(ServiceGroup added, ConsumerGroupRegistration dropped, IEnumerable<string> droppedClasses)
+    private static bool Replaces(ServiceGroup added, ConsumerGroupRegistration dropped, IEnumerable<string> droppedClasses, bool isRecent)
     {
-        if (added.IsLeader || added.Group.Stream != dropped.Stream)
+        if (added.IsLeader || dropped.Stream == ServiceGroup.Leaders)
+        {
+            return false;
+        }
+
+        // A group often loses one event, and gains another in a later release. Only both at once may be a renamed event.
+        var hasOtherEvent = isRecent && added.Group.Group == dropped.Group;
+        if (added.Group.Stream != dropped.Stream && !hasOtherEvent)
         {
             return false;
         }
@@ -36,9 +43,18 @@ internal sealed class GroupRules(
     }
 
     private static string DescribeReplacement(ServiceGroup added, ConsumerGroupRegistration dropped)
-        => $"The group '{added.Group.Group}' of {dropped.Stream} is new, and '{dropped.Group}' is gone. "
+    {
+        if (added.Group.Stream != dropped.Stream)
+        {
+            return $"The group '{dropped.Group}' now handles {added.Group.Stream}, and no longer {dropped.Stream}, whose waiting events "
+                + "and timers would be stranded. If the event's class was renamed, set its old Name with redis.ConfigureEvent, in each "
+                + $"service that uses it. If it is another event, add redis.Removed(\"{dropped.Stream}\").";
+        }
+
+        return $"The group '{added.Group.Group}' of {dropped.Stream} is new, and '{dropped.Group}' is gone. "
             + $"A new group handles all retained events again. If it was renamed, pass \"{dropped.Group}\" to AddHandler again. "
             + $"If it does other work, add redis.Removed(\"{dropped.Group}\").";
+    }
 
     private async Task<IEnumerable<string>> CompareAsync(List<Fact> facts, CancellationToken cancellationToken)
     {
@@ -61,8 +77,9 @@ internal sealed class GroupRules(
         List<string> differences = [.. added.SelectMany(own => own.FindClashes(elsewhere))];
         foreach (var dropped in earlier.Except(watcher.OwnGroups.Select(own => own.Group)))
         {
-            var successor = added.Find(own => Replaces(own, dropped, classes[dropped]));
-            if (successor is not null && !release.Removed.Contains(dropped.Group))
+            var isRecent = elsewhere.Exists(reported => reported.Service == service && reported.Group == dropped);
+            var successor = added.Find(own => Replaces(own, dropped, classes[dropped], isRecent));
+            if (successor is not null && !release.Removed.Overlaps([dropped.Group, dropped.Stream]))
             {
                 differences.Add(DescribeReplacement(successor, dropped));
             }

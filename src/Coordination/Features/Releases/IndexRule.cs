@@ -5,11 +5,6 @@ namespace AspireRedis.Coordination;
 /// <summary>Finds the indexes of one type whose functions now place a stored record differently. It compares only a sample.</summary>
 internal sealed class IndexRule(RecordType type, RedisStore store, RedisDeployment deployment)
 {
-    private const int MaxRecords = 1000;
-
-    // Limits the delay of the start if Redis has many other keys.
-    private const int MaxPages = 100;
-
     public static IEnumerable<Comparison> List(RedisStore store, RedisDeployment deployment) => store.Records.All
         .Where(type => type.Options.Indexes.Count > 0 && !type.Options.IsOfLibrary)
         .Select(type => new Comparison($"the indexes of '{type.Name}'", new IndexRule(type, store, deployment).CompareAsync));
@@ -22,10 +17,10 @@ internal sealed class IndexRule(RecordType type, RedisStore store, RedisDeployme
             return [];
         }
 
-        var ids = await SampleAsync(cancellationToken).ConfigureAwait(false);
         var catalogOf = type.Layout.Tags.Zip(catalogs).ToDictionary();
-        var comparisons = ids.Select(id => FindChangedAsync(id, catalogOf[type.TagOf(id)], cancellationToken));
-        var changed = await Task.WhenAll(comparisons).ConfigureAwait(false);
+        var changed = await RecordSample
+            .ExamineAsync(store, type, id => FindChangedAsync(id, catalogOf[type.TagOf(id)], cancellationToken), cancellationToken)
+            .ConfigureAwait(false);
         return changed.SelectMany(indexes => indexes).Distinct().Select(Describe);
     }
 
@@ -36,24 +31,6 @@ internal sealed class IndexRule(RecordType type, RedisStore store, RedisDeployme
         return type.IsProjection
             ? $"{problem} {ProjectionIdentity.RemedyFor(type)}"
             : $"{problem} Give the index a new name, and add .RemoveIndex(\"{index.Name}\").";
-    }
-
-    private async Task<IEnumerable<string>> SampleAsync(CancellationToken cancellationToken)
-    {
-        HashSet<string> ids = [];
-        string? cursor = null;
-        for (var number = 0; number < MaxPages && ids.Count < MaxRecords; number++)
-        {
-            var page = await store.Storage.ScanAsync(type.Layout, cursor, HistoryScan.KeysPerPage, cancellationToken).ConfigureAwait(false);
-            ids.UnionWith(page.Items.Select(type.IdIn).OfType<string>());
-            cursor = page.Next;
-            if (cursor is null)
-            {
-                break;
-            }
-        }
-
-        return ids.Take(MaxRecords);
     }
 
     private async Task<List<RecordIndex>> FindChangedAsync(string id, TypeCatalog catalog, CancellationToken cancellationToken)

@@ -1,17 +1,21 @@
+using System.Collections.Concurrent;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>Finds the records that this release would no longer see, and those that it could not write.</summary>
 internal sealed class RecordRules(ReleaseDeclaration release, RedisStore store)
 {
+    private readonly ConcurrentDictionary<RecordType, Fact[]> _facts = new();
+
     /// <summary>Gets the types that this instance has written.</summary>
     public IEnumerable<Fact> Facts => store.Records.Written
         .Where(type => !type.IsProjection && !type.Options.IsOfLibrary)
-        .Select(type => new Fact(Fact.Record, type.Name, ClassName.Of(type.Schema.Json.Type)));
+        .SelectMany(type => _facts.GetOrAdd(type, FactsOf));
 
     public IEnumerable<Comparison> List(List<Fact> facts, bool isNewBuild) => facts
         .Where(fact => fact.Kind == Fact.Record && !release.Removed.Contains(fact.Name))
         .GroupBy(fact => fact.Name, fact => fact.Value)
-        .Select(classes => new Comparison($"the records '{classes.Key}'", token => CompareAsync(classes, isNewBuild, token)));
+        .Select(classes => new Comparison($"the records '{classes.Key}'", token => CompareAsync(classes, facts, isNewBuild, token)));
 
     /// <summary>Returns the error of each call if Redis has other partitions or another class for a type; otherwise, null.</summary>
     public static async Task<string?> FindOtherLayoutAsync(RedisStore store, RecordType type, CancellationToken cancellationToken)
@@ -27,6 +31,9 @@ internal sealed class RecordRules(ReleaseDeclaration release, RedisStore store)
         }
     }
 
+    private static Fact[] FactsOf(RecordType type)
+        => [new Fact(Fact.Record, type.Name, ClassName.Of(type.Schema.Json.Type)), PropertyRule.FactOf(type)];
+
     private static string DescribeRemoval(string name) => $"If this service no longer writes these records, add redis.Removed(\"{name}\").";
 
     private static string DescribeLoss(IGrouping<string, string> classes)
@@ -38,7 +45,7 @@ internal sealed class RecordRules(ReleaseDeclaration release, RedisStore store)
     }
 
     private async Task<IEnumerable<string>> CompareAsync(
-        IGrouping<string, string> classes, bool isNewBuild, CancellationToken cancellationToken)
+        IGrouping<string, string> classes, List<Fact> facts, bool isNewBuild, CancellationToken cancellationToken)
     {
         if (Resolve(classes.Key, classes) is not { } type)
         {
@@ -56,7 +63,18 @@ internal sealed class RecordRules(ReleaseDeclaration release, RedisStore store)
 
         var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
         var refusals = catalogs.Select(catalog => catalog.FindRefusalOfWrites()).OfType<string>();
-        return refusals.Take(1).Select(refusal => $"{refusal} {DescribeRemoval(type.Name)}");
+        if (refusals.FirstOrDefault() is { } refusal)
+        {
+            return [$"{refusal} {DescribeRemoval(type.Name)}"];
+        }
+
+        if (!isNewBuild)
+        {
+            return [];
+        }
+
+        var difference = await new PropertyRule(type, store).CompareAsync(facts, cancellationToken).ConfigureAwait(false);
+        return difference is null ? [] : [difference];
     }
 
     /// <summary>Returns the type that has a name in this release; null if there is none.</summary>

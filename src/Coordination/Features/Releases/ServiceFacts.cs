@@ -6,11 +6,12 @@ namespace AspireRedis.Coordination;
 /// <summary>Something that an admitted release of a service has done. Its text is a stored format.</summary>
 /// <param name="Kind">One of the constants.</param>
 /// <param name="Name">The name of the record type or the group, or the <see cref="ReleaseDeclaration.Build"/>.</param>
-/// <param name="Value">The class of the records or of a handler, or the time at which the build was admitted.</param>
+/// <param name="Value">The class of the records or of a handler, a checksum of properties, or the time of the build's admission.</param>
 /// <param name="Stream">The stream of a group.</param>
 internal sealed record Fact(string Kind, string Name, string Value, string Stream = "")
 {
     public const string Record = "record";
+    public const string Properties = "properties";
     public const string Group = "group";
     public const string Build = "build";
 
@@ -63,7 +64,7 @@ internal sealed class ServiceFacts(string service, ReleaseDeclaration release, R
             await ChangeAsync(fact.Field, fact.Text, cancellationToken).ConfigureAwait(false);
         }
 
-        var removed = stored.Where(fact => fact.Kind != Fact.Build && release.Removed.Contains(fact.Name)).Except(own);
+        var removed = stored.Where(IsRemoved).Except(own);
         var oldestBuilds = stored
             .Where(fact => fact.Kind == Fact.Build && fact != build)
             .OrderByDescending(fact => fact.Value, StringComparer.Ordinal)
@@ -73,6 +74,8 @@ internal sealed class ServiceFacts(string service, ReleaseDeclaration release, R
             await ChangeAsync(fact.Field, text: "", cancellationToken).ConfigureAwait(false);
         }
     }
+
+    private bool IsRemoved(Fact fact) => fact.Kind != Fact.Build && release.Removed.Overlaps([fact.Name, fact.Stream]);
 
     private bool IsThisBuild(Fact fact) => fact.Kind == Fact.Build && fact.Name == release.Build;
 
