@@ -72,21 +72,32 @@ internal static class JsonComparison
             return $"This code reads {copy.Count} items from {stored.GetPath()}, which has {stored.Count}.";
         }
 
-        var unmatched = new LinkedList<JsonNode?>(copy);
+        var inOrder = 0;
+        while (inOrder < stored.Count && IsMatch(stored[inOrder], copy[inOrder], ignoresUnknown))
+        {
+            inOrder++;
+        }
+
+        return inOrder == stored.Count ? null : CompareInAnyOrder([.. stored.Skip(inOrder)], [.. copy.Skip(inOrder)], ignoresUnknown);
+    }
+
+    private static string? CompareInAnyOrder(JsonNode?[] stored, JsonNode?[] copy, bool ignoresUnknown)
+    {
+        var hash = new JsonHash(stored, copy);
+        var positions = Enumerable.Range(0, copy.Length);
+        var alike = positions.ToLookup(position => hash.Of(copy[position]));
+        var isTaken = new bool[copy.Length];
         foreach (var item in stored)
         {
-            var match = unmatched.First;
-            while (match is not null && !IsMatch(item, match.Value, ignoresUnknown))
+            // A match nearly always has the same hash, so the search seldom goes on to the other positions.
+            var candidates = alike[hash.Of(item)].Concat(positions).Where(position => !isTaken[position]);
+            var match = candidates.FirstOrDefault(position => IsMatch(item, copy[position], ignoresUnknown), defaultValue: -1);
+            if (match < 0)
             {
-                match = match.Next;
+                return Compare(item, copy[Array.IndexOf(isTaken, false)], ignoresUnknown);
             }
 
-            if (match is null)
-            {
-                return Compare(item, unmatched.First!.Value, ignoresUnknown);
-            }
-
-            unmatched.Remove(match);
+            isTaken[match] = true;
         }
 
         return null;
