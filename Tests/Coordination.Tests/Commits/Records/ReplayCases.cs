@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
@@ -193,6 +194,59 @@ public abstract class ReplayCases : TestHosts
             }));
     }
 
+    [Fact]
+    public async Task Appends_and_replay_create_each_line_of_an_immutable_state_only_a_few_times()
+    {
+        await StartAsync(redis => Declare(redis, version: 1));
+        var current = await StoreAsync(redis => Declare(redis, version: 2));
+        var amounts = Enumerable.Range(0, LongHistory).Select(amount => (long)amount).ToList();
+
+        await Store.TransactAsync(tx => Task.WhenAll(amounts.Select(amount => tx.AppendAsync<Journal>("j", new Credited("j", amount)))));
+        var appended = await Store.GetAsync<Journal>("j");
+        var replayed = await current.GetAsync<Journal>("j");
+
+        Assert.Equal(amounts, appended!.Lines.Select(line => line.Amount));
+        Assert.Equal(appended.Lines, replayed!.Lines);
+
+        // With JSON between the events, each line would be created hundreds of times.
+        Assert.InRange(Line.Created, LongHistory, 100 * LongHistory);
+
+        static void Declare(RedisCoordinationBuilder redis, int version) => redis.Record<Journal>(record => record
+            .Version(version)
+            .StartsWith<Credited>(credited => new Journal([new Line(credited.Amount)]))
+            .Fold<Credited>((journal, credited) => new Journal([.. journal.Lines, new Line(credited.Amount)])));
+    }
+
+    [Fact]
+    public async Task Transaction_reads_the_state_after_each_of_its_appends()
+    {
+        await StartAsync(DeclareFirstVersion);
+
+        var balances = await Store.TransactAsync(async tx =>
+        {
+            await Task.WhenAll(Enumerable.Range(0, 3).Select(_ => tx.AppendAsync<Account>("ann", new Credited("ann"))));
+            var early = await tx.GetAsync<Account>("ann");
+            await Task.WhenAll(Enumerable.Range(0, 2).Select(_ => tx.AppendAsync<Account>("ann", new Credited("ann"))));
+            return (early!.Balance, await tx.GetVersionAsync<Account>("ann"));
+        });
+
+        Assert.Equal((3, 5), balances);
+        Assert.Equal(5, await BalanceAsync());
+    }
+
+    [Fact]
+    public async Task Replay_of_a_state_with_an_unstored_member_gives_what_the_appends_gave()
+    {
+        await StartAsync(redis => redis.Record<Forgetful>(record => record
+            .StartsWith<Credited>(_ => new Forgetful(Sum: 0) { Last = 1 })
+            .Fold<Credited>((state, _) => new Forgetful(state.Sum + state.Last) { Last = 1 })));
+        var events = Enumerable.Repeat(new Credited("f"), 3);
+        await Store.TransactAsync(tx => Task.WhenAll(events.Select(credited => tx.AppendAsync<Forgetful>("f", credited))));
+
+        Assert.Equal(new Forgetful(Sum: 0), await Store.GetAsync<Forgetful>("f"));
+        Assert.Equal(new Forgetful(Sum: 0), await Store.GetAtVersionAsync<Forgetful>("f", 3));
+    }
+
     [Theory]
     [InlineData(1)]
     [InlineData(LongHistory)]
@@ -320,6 +374,30 @@ public abstract class ReplayCases : TestHosts
     }
 
     public sealed record Diary(string Text);
+
+    public sealed record Journal(IReadOnlyList<Line> Lines);
+
+    public sealed record Line
+    {
+        private static int s_created;
+
+        public Line(long amount)
+        {
+            Amount = amount;
+            Interlocked.Increment(ref s_created);
+        }
+
+        /// <summary>Gets the number of lines that all tests have created, also from JSON.</summary>
+        public static int Created => Volatile.Read(ref s_created);
+
+        public long Amount { get; }
+    }
+
+    public sealed record Forgetful(int Sum)
+    {
+        [JsonIgnore]
+        public int Last { get; init; }
+    }
 
     /// <summary>Blocks the folds of events with one amount, until the test resumes them.</summary>
     private protected sealed class FoldPause(long amount) : IDisposable

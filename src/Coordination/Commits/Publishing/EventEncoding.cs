@@ -177,8 +177,15 @@ internal sealed partial class EventEncoding
     /// <summary>Returns true if the event's type, or a property's type, has the subtype or enum member of a format.</summary>
     public bool Knows(EventFormat format) => format.Member is { } member ? _enums.Value.Knows(member) : _subtypes.Contains(format.Subtype);
 
-    /// <summary>Returns the JSON of a valid entry's event, without the properties that this code does not know.</summary>
-    public byte[] Reserialize(NameValueEntry[] fields) => JsonSerializer.SerializeToUtf8Bytes(Decode(fields), _json);
+    /// <exception cref="StreamDecodeException">The fields do not contain a valid event, or it has unknown properties.</exception>
+    public object DecodeWhole(NameValueEntry[] fields)
+    {
+        var value = Decode(fields);
+        List<RedisValue> known = new(2 * _properties.Count);
+        Encode(JsonSerializer.SerializeToUtf8Bytes(value, _json), known);
+        UnknownFields.ThrowIfAny(fields, known);
+        return value;
+    }
 
     private bool IsPlainClass => _json is { Kind: JsonTypeInfoKind.Object, PolymorphismOptions: null }
         && !_json.Properties.Any(property => property.IsExtensionData || property.Name == "$type");

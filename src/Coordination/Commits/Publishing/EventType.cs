@@ -99,13 +99,15 @@ internal sealed class EventType
         return [.. fields];
     }
 
+    /// <param name="fields">The entry.</param>
+    /// <param name="isStrict">true if an event with unknown properties counts as invalid.</param>
     /// <exception cref="StreamDecodeException">The entry does not contain a valid event of this type.</exception>
-    public object Decode(NameValueEntry[] fields)
+    public object Decode(NameValueEntry[] fields, bool isStrict = false)
     {
         var version = VersionOf(Stream, fields);
         if (version == Version)
         {
-            return _encoding.Decode(fields);
+            return isStrict ? _encoding.DecodeWhole(fields) : _encoding.Decode(fields);
         }
 
         if (!_earlier.TryGetValue(version, out var earlier))
@@ -116,7 +118,7 @@ internal sealed class EventType
             };
         }
 
-        var old = earlier.Encoding.Decode(fields);
+        var old = isStrict ? earlier.Encoding.DecodeWhole(fields) : earlier.Encoding.Decode(fields);
         try
         {
             return earlier.Upcast(old) ?? throw new InvalidOperationException("the function returned null");
@@ -125,18 +127,6 @@ internal sealed class EventType
         {
             throw new StreamDecodeException($"'{Name}' of version {version} cannot be upcast: {e.Message}");
         }
-    }
-
-    /// <summary>
-    /// Returns those properties of a valid entry that the event's class declares, as alternating field names and
-    /// values.
-    /// </summary>
-    public List<RedisValue> KnownPayloadOf(NameValueEntry[] fields)
-    {
-        var encoding = EncodingOf(VersionOf(Stream, fields))!;
-        List<RedisValue> known = [];
-        encoding.Encode(encoding.Reserialize(fields), known);
-        return known;
     }
 
     /// <inheritdoc cref="Schema.RoundTrip"/>

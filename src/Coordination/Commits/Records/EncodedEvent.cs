@@ -1,5 +1,4 @@
 using System.Text.Json;
-using System.Text.Json.Nodes;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -7,94 +6,93 @@ namespace AspireRedis.Coordination;
 /// <summary>An event as a history stores it: its stream entry as a JSON object. Safe for concurrent use.</summary>
 internal sealed class EncodedEvent(RecordType type, string id, long version, StoredValue stored)
 {
-    private NameValueEntry[]? _fields;
-
     public string RecordId => id;
 
     public long Version => version;
 
+    private NameValueEntry[] Fields => field ??= ParseFields();
+
     public static byte[] Encode(RedisValue[] fields)
-        => JsonSerializer.SerializeToUtf8Bytes(ToTexts(fields), HeadersJson.Default.Headers);
+    {
+        var texts = fields.Chunk(2).ToDictionary(pair => pair[0].ToString(), pair => pair[1].ToString());
+        return JsonSerializer.SerializeToUtf8Bytes(texts, HeadersJson.Default.Headers);
+    }
 
     /// <summary>Returns a new copy of the event.</summary>
     /// <param name="known">The event types, by name. An event of any other type becomes an <see cref="UnknownEvent"/>.</param>
-    /// <param name="isStrict">true if an event with unknown properties counts as unreadable.</param>
     /// <exception cref="InvalidDataException">The event is missing or cannot be read.</exception>
-    public HistoryEntry Decode(Dictionary<string, EventType> known, bool isStrict)
+    public HistoryEntry Decode(Dictionary<string, EventType> known)
     {
         try
         {
-            var fields = _fields ??= ParseFields();
-            var typeName = StreamFields.Find(fields, StreamFields.RawEventType).ToString();
-            var happened = known.TryGetValue(typeName, out var eventType)
-                ? DecodeEvent(eventType, fields, isStrict)
-                : new UnknownEvent(typeName);
-            var eventId = StreamFields.Find(fields, StreamFields.RawEventId).ToString();
-            return new HistoryEntry(version, happened, eventId, StreamFields.OccurredAtOf(entryId: "", fields))
+            var happened = DecodeEvent(known, isStrict: false);
+            var eventId = StreamFields.Find(Fields, StreamFields.RawEventId).ToString();
+            return new HistoryEntry(version, happened, eventId, StreamFields.OccurredAtOf(entryId: "", Fields))
             {
-                Headers = StreamFields.HeadersOf(fields),
+                Headers = StreamFields.HeadersOf(Fields),
             };
         }
         catch (Exception e) when (e is StreamDecodeException or JsonException)
         {
-            throw new InvalidDataException($"Event {version} of '{type.KeyOf(id)}' cannot be read. {e.Message}", e);
+            throw CreateUnreadableException(e);
         }
     }
 
-    private static object DecodeEvent(EventType eventType, NameValueEntry[] fields, bool isStrict)
+    /// <summary>Returns only the <see cref="HistoryEntry.Event"/> of <see cref="Decode"/>.</summary>
+    /// <exception cref="InvalidDataException">The event is missing, cannot be read, or has unknown properties.</exception>
+    public object DecodeForFold(Dictionary<string, EventType> known)
     {
-        var happened = eventType.Decode(fields);
-        if (isStrict)
+        try
         {
-            ThrowIfPartlyUnknown(fields, ToTexts(eventType.KnownPayloadOf(fields)));
+            // Otherwise, older code would compute another state than the code that has appended the event.
+            return DecodeEvent(known, isStrict: true);
         }
-
-        return happened;
+        catch (Exception e) when (e is StreamDecodeException or JsonException)
+        {
+            throw CreateUnreadableException(e);
+        }
     }
 
-    // Otherwise, older code would compute another state than the code that has appended the event.
-    private static void ThrowIfPartlyUnknown(NameValueEntry[] fields, Dictionary<string, string> known)
+    /// <summary>Returns the current name or string of a reader. Converting it to a .NET string would slow down each replay.</summary>
+    private static ReadOnlyMemory<byte> TextOf(ref Utf8JsonReader reader, ReadOnlyMemory<byte> json)
     {
-        foreach (var field in fields)
+        if (reader.TokenType is not (JsonTokenType.PropertyName or JsonTokenType.String))
         {
-            var name = field.Name.ToString();
-            if (StreamFields.IsMetadata(name) && field.Name != StreamFields.RawJson)
-            {
-                continue;
-            }
-
-            if (!known.TryGetValue(name, out var text) || !IsPreserved(field.Value.ToString(), text))
-            {
-                throw new JsonException(
-                    $"This code does not know all of its field '{name}'. Upgrade this instance, or add an Upcast.");
-            }
+            throw new JsonException("It is not an object of strings.");
         }
+
+        if (!reader.ValueIsEscaped)
+        {
+            return json.Slice((int)reader.TokenStartIndex + 1, reader.ValueSpan.Length);
+        }
+
+        var text = new byte[reader.ValueSpan.Length];
+        return text.AsMemory(0, reader.CopyString(text));
     }
 
-    private static bool IsPreserved(string stored, string copy)
+    private object DecodeEvent(Dictionary<string, EventType> known, bool isStrict)
     {
-        if (stored == copy)
-        {
-            return true;
-        }
-
-        // In an object or a list, a new property may have got its default.
-        return stored is ['{' or '[', ..]
-            && JsonComparison.FindLoss(JsonNode.Parse(stored), JsonNode.Parse(copy)) is null;
+        var typeName = (string?)StreamFields.Find(Fields, StreamFields.RawEventType) ?? throw new JsonException("It has no type.");
+        return known.TryGetValue(typeName, out var eventType) ? eventType.Decode(Fields, isStrict) : new UnknownEvent(typeName);
     }
 
-    private static Dictionary<string, string> ToTexts(IEnumerable<RedisValue> fields)
-        => fields.Chunk(2).ToDictionary(pair => pair[0].ToString(), pair => pair[1].ToString());
+    private InvalidDataException CreateUnreadableException(Exception cause)
+        => new($"Event {version} of '{type.KeyOf(id)}' cannot be read. {cause.Message}", cause);
 
     private NameValueEntry[] ParseFields()
     {
         var json = stored.Value ?? throw new JsonException("It was deleted.");
-        var texts = JsonSerializer.Deserialize(json.Span, HeadersJson.Default.Headers)!;
-        if (!texts.ContainsKey(StreamFields.EventType))
+        var reader = new Utf8JsonReader(json.Span);
+        reader.Read();
+
+        List<NameValueEntry> fields = new(capacity: 12);
+        while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
         {
-            throw new JsonException("It has no type.");
+            var name = TextOf(ref reader, json);
+            reader.Read();
+            fields.Add(new NameValueEntry(name, TextOf(ref reader, json)));
         }
 
-        return [.. texts.Select(text => new NameValueEntry(text.Key, text.Value))];
+        return [.. fields];
     }
 }

@@ -23,14 +23,15 @@ internal sealed class RecordFold
     {
         var functions = state is null ? Starts : Steps;
         var actual = happened.GetType();
-        foreach (var type in Reflected.AncestorsOf(actual).Prepend(actual))
+
+        // A derived event that is stored under a name of its own could not be read back as its base type.
+        var declared = functions.ContainsKey(actual)
+            ? actual
+            : Reflected.AncestorsOf(actual).FirstOrDefault(type => functions.ContainsKey(type) && events.Of(type) == events.Of(actual));
+        if (declared is not null)
         {
-            // A derived event that is stored under a name of its own could not be read back as its base type.
-            if (functions.TryGetValue(type, out var function) && events.Of(type) == events.Of(actual))
-            {
-                return function(state, happened)
-                    ?? throw new InvalidOperationException($"The fold of {type} has returned null.");
-            }
+            return functions[declared](state, happened)
+                ?? throw new InvalidOperationException($"The fold of {declared} has returned null.");
         }
 
         if (state is null)

@@ -4,10 +4,15 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Reads and replays the events of one record.</summary>
 /// <remarks>A history is a Redis hash with one field for each <see cref="EncodedEvent"/>, named after its version.</remarks>
-internal sealed class RecordHistory(RecordType type, string id, EventTypes events, Func<string, Task<StoredValue>> readAsync)
+/// <param name="type">The type of the record.</param>
+/// <param name="id">The id of the record.</param>
+/// <param name="events">The event types.</param>
+/// <param name="readAsync">Reads versions from the hash at one moment. It returns the first ones that fit, and at least one.</param>
+internal sealed class RecordHistory(RecordType type, string id, EventTypes events, Func<string, List<long>, Task<StoredValue[]>> readAsync)
 {
-    public const int EventsPerRead = 100;
+    public const int EventsPerRead = 500;
 
+    private readonly string _key = KeyOf(type, id);
     private readonly Dictionary<string, EventType> _eventTypes = RecordFold.Of(type).EventTypesIn(events);
 
     public static string KeyOf(RecordType type, string id) => $"{type.Name}:history:{type.TagOf(id)}:{id}";
@@ -26,8 +31,8 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
     /// </remarks>
     public async Task<string> ReadStampAsync(long version)
     {
-        var stored = await readAsync(AddressOf(type, id, version)).ConfigureAwait(false);
-        return stored.Version;
+        var stored = await readAsync(_key, [version]).ConfigureAwait(false);
+        return stored[0].Version;
     }
 
     /// <summary>Returns whether this history, which has <paramref name="count"/> events, begins with those of a replay.</summary>
@@ -51,66 +56,74 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
         }
 
         var state = start.State is null ? null : type.Schema.Deserialize(start.State);
-        await foreach (var entry in ReadAsync(start.Count, last, isStrict: true).ConfigureAwait(false))
+        await foreach (var page in ReadPagesAsync(start.Count, last).ConfigureAwait(false))
         {
-            state = Apply(state, entry);
+            foreach (var encoded in page)
+            {
+                state = Apply(state, encoded, isLast: encoded.Version == last);
+            }
         }
 
         return state;
     }
 
-    /// <summary>
-    /// Reads the events after one version, up to and including another. They all belong to the same history. If
-    /// <paramref name="isStrict"/> is true, an event with unknown properties counts as unreadable.
-    /// </summary>
+    /// <summary>Reads the events up to and including a version. They all belong to the same history.</summary>
     /// <exception cref="InvalidDataException">An event is missing or cannot be read, or the history was replaced.</exception>
-    public async IAsyncEnumerable<HistoryEntry> ReadAsync(long after, long last, bool isStrict)
+    public async IAsyncEnumerable<HistoryEntry> ReadAsync(long last)
     {
-        if (after >= last)
+        await foreach (var page in ReadPagesAsync(after: 0, last).ConfigureAwait(false))
         {
-            yield break;
-        }
-
-        var stamp = await ReadStampAsync(last).ConfigureAwait(false);
-        var version = after;
-        while (version < last)
-        {
-            var size = (int)Math.Min(EventsPerRead, last - version);
-            var reads = Enumerable.Range(1, size)
-                .Select(offset => readAsync(AddressOf(type, id, version + offset)));
-            var page = await Task.WhenAll(reads).ConfigureAwait(false);
-            if (await ReadStampAsync(last).ConfigureAwait(false) != stamp)
+            foreach (var encoded in page)
             {
-                throw new InvalidDataException($"The history of '{type.KeyOf(id)}' was deleted while it was being read.");
-            }
-
-            foreach (var stored in page)
-            {
-                version++;
-                yield return new EncodedEvent(type, id, version, stored).Decode(_eventTypes, isStrict);
+                yield return encoded.Decode(_eventTypes);
             }
         }
     }
 
-    private object Apply(object? state, HistoryEntry entry)
+    private async IAsyncEnumerable<IEnumerable<EncodedEvent>> ReadPagesAsync(long after, long last)
     {
-        if (entry.Event is UnknownEvent unknown)
+        var version = after;
+        string? stamp = null;
+        while (version < last)
+        {
+            var first = version + 1;
+            var size = (int)Math.Min(EventsPerRead, last - version);
+            var page = await readAsync(_key, [.. Enumerable.Range(0, size).Select(offset => first + offset)]).ConfigureAwait(false);
+
+            // Each page is read at one moment, so it belongs to the earlier ones if their last event still exists.
+            if (stamp is not null && await ReadStampAsync(version).ConfigureAwait(false) != stamp)
+            {
+                throw new InvalidDataException($"The history of '{type.KeyOf(id)}' was deleted while it was being read.");
+            }
+
+            yield return page.Select((stored, offset) => new EncodedEvent(type, id, first + offset, stored));
+            version += page.Length;
+            stamp = page[^1].Version;
+        }
+    }
+
+    private object Apply(object? state, EncodedEvent encoded, bool isLast)
+    {
+        var happened = encoded.DecodeForFold(_eventTypes);
+        if (happened is UnknownEvent unknown)
         {
             throw new InvalidDataException(
-                $"Event {entry.Version} of '{type.KeyOf(id)}' cannot be applied, because this code has no fold for "
+                $"Event {encoded.Version} of '{type.KeyOf(id)}' cannot be applied, because this code has no fold for "
                 + $"'{unknown.TypeName}'. Upgrade this instance, or declare the fold.",
                 new UnknownEventException());
         }
 
         try
         {
+            var next = RecordFold.Of(type).Apply(state, happened, events);
+
             // When the events were appended, each fold got a state that was read from JSON.
-            return type.Schema.RoundTrip(RecordFold.Of(type).Apply(state, entry.Event, events));
+            return type.Schema.IsUnchangedByJson && !isLast ? next : type.Schema.RoundTrip(next);
         }
         catch (Exception e)
         {
             throw new InvalidDataException(
-                $"The fold of '{type.KeyOf(id)}' fails at event {entry.Version}. {e.Message}",
+                $"The fold of '{type.KeyOf(id)}' fails at event {encoded.Version}. {e.Message}",
                 e);
         }
     }

@@ -22,6 +22,10 @@ internal sealed record RecordWrite(
     /// <summary>Gets the number of events in the record's history; 0 if it has none.</summary>
     public long HistoryVersion { get; init; }
 
+    /// <summary>Gets the state after further appends, which <see cref="Json"/> still lacks; null if there is none.</summary>
+    /// <remarks>Only <see cref="TransactionRecords"/> sees such a write.</remarks>
+    public object? NewerState { get; init; }
+
     /// <summary>Gets a value indicating whether the record must not expire, because the caller has not chosen its expiry.</summary>
     public bool RequiresNoExpiry { get; init; }
 

@@ -10,9 +10,6 @@ namespace AspireRedis.Coordination;
 /// <remarks>A read-only interface counts as immutable, because code would need a cast to change its collection.</remarks>
 internal sealed class Immutability
 {
-    private const BindingFlags DeclaredFields
-        = BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly;
-
     private static readonly ConditionalWeakTable<JsonTypeInfo, StrongBox<bool>> s_results = [];
 
     // These types have private fields that change, or arrays that they never reveal.
@@ -66,7 +63,7 @@ internal sealed class Immutability
             return type.GetGenericArguments().All(Check);
         }
 
-        var fields = Reflected.WithBaseClasses(type).SelectMany(declaring => declaring.GetFields(DeclaredFields));
+        var fields = Reflected.WithBaseClasses(type).SelectMany(Reflected.FieldsOf);
         return fields.All(CheckField) && CheckDerivedTypes(type);
     }
 

@@ -42,6 +42,9 @@ internal static class Reflected
         }
     }
 
+    /// <summary>Returns the fields that a class declares.</summary>
+    public static FieldInfo[] FieldsOf(Type type) => type.GetFields(Declared);
+
     /// <summary>
     /// Returns the fields that a class declares, except for events and those with <c>[JsonIgnore]</c>.
     /// </summary>
@@ -51,7 +54,7 @@ internal static class Reflected
             .Where(member => member.GetCustomAttribute<JsonIgnoreAttribute>()?.Condition == JsonIgnoreCondition.Always)
             .Select(member => PlainName(member.Name))
             .ToHashSet(StringComparer.OrdinalIgnoreCase);
-        return type.GetFields(Declared)
+        return FieldsOf(type)
             .Where(
                 field => !field.FieldType.IsAssignableTo(typeof(Delegate)) && !ignored.Contains(PlainName(field.Name)));
     }

@@ -13,6 +13,9 @@ internal sealed class Schema
     private readonly StringBuilder _description = new();
     private readonly List<string> _propertyNames = [];
 
+    // True if reading and writing JSON does more than copying the values.
+    private bool _jsonHasEffects;
+
     /// <param name="type">The type of a record or an event.</param>
     /// <param name="options">The result of <see cref="StoredJson.From"/>.</param>
     /// <exception cref="InvalidOperationException">JSON cannot restore the type.</exception>
@@ -21,6 +24,7 @@ internal sealed class Schema
         Json = options.GetTypeInfo(type);
         Check(type, type.Name);
         Description = _description.ToString();
+        IsUnchangedByJson = !_jsonHasEffects && !HasCustomConverter && Immutability.IsImmutable(Json);
     }
 
     public JsonTypeInfo Json { get; }
@@ -31,6 +35,9 @@ internal sealed class Schema
     public string Description { get; }
 
     public bool HasCustomConverter { get; private set; }
+
+    /// <summary>Gets a value indicating whether code may use a value in place of its <see cref="RoundTrip"/>.</summary>
+    public bool IsUnchangedByJson { get; }
 
     /// <summary>Gets the sorted JSON names of the stored properties, including those of nested objects.</summary>
     public IEnumerable<string> PropertyNames => _propertyNames.Order(StringComparer.Ordinal);
@@ -98,6 +105,7 @@ internal sealed class Schema
             return;
         }
 
+        _jsonHasEffects |= JsonEffects.HasAny(info);
         foreach (var derived in info.PolymorphismOptions?.DerivedTypes ?? [])
         {
             if (derived.TypeDiscriminator is null && derived.DerivedType != type)

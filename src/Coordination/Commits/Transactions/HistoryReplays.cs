@@ -46,7 +46,7 @@ internal sealed class HistoryReplays(IStorage storage, EventTypes events)
     private async Task<Replay> ReplayAsync(RecordType type, string id, Replay earlier)
     {
         var key = type.KeyOf(id);
-        var stored = await ReadAsync(key).ConfigureAwait(false);
+        var stored = await storage.ReadAsync(key, CancellationToken.None).ConfigureAwait(false);
         var count = Memberships.Of(StoredRecord.Parse(key, stored.Value)).Version;
         if (count == 0)
         {
@@ -54,7 +54,7 @@ internal sealed class HistoryReplays(IStorage storage, EventTypes events)
         }
 
         // The stamp comes first. If the history is replaced at any later time, transactions discard this replay.
-        var history = new RecordHistory(type, id, events, ReadAsync);
+        var history = new RecordHistory(type, id, events, ReadEventsAsync);
         var stamp = await history.ReadStampAsync(count).ConfigureAwait(false);
         var isValid = await history.BeginsWithAsync(earlier, count).ConfigureAwait(false);
         try
@@ -68,5 +68,6 @@ internal sealed class HistoryReplays(IStorage storage, EventTypes events)
         }
     }
 
-    private Task<StoredValue> ReadAsync(string key) => storage.ReadAsync(key, CancellationToken.None);
+    private Task<StoredValue[]> ReadEventsAsync(string key, List<long> versions)
+        => storage.ReadFieldsAsync(key, versions, CancellationToken.None);
 }

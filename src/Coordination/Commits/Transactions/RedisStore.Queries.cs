@@ -63,7 +63,7 @@ internal sealed partial class RedisStore
         where T : class
     {
         var count = await CountEventsAsync<T>(id, cancellationToken).ConfigureAwait(false);
-        var history = HistoryOf<T>(id, cancellationToken).ReadAsync(after: 0, count, isStrict: false);
+        var history = HistoryOf<T>(id, cancellationToken).ReadAsync(count);
         await foreach (var entry in history.ConfigureAwait(false))
         {
             yield return entry;
@@ -74,12 +74,23 @@ internal sealed partial class RedisStore
         where T : class
     {
         ArgumentOutOfRangeException.ThrowIfNegative(version);
-        if (version > await CountEventsAsync<T>(id, cancellationToken).ConfigureAwait(false))
+        ThrowIfInsideFunction();
+        var history = HistoryOf<T>(id, cancellationToken);
+        await storage.EnsureAsync(records.Of<T>().Layout, store: false, cancellationToken).ConfigureAwait(false);
+        try
         {
-            return null;
+            return (T?)await history.FoldAsync(Replay.None, version).ConfigureAwait(false);
         }
+        catch (InvalidDataException)
+        {
+            // Counting the events first would double the round trips of most replays.
+            if (version > await CountEventsAsync<T>(id, cancellationToken).ConfigureAwait(false))
+            {
+                return null;
+            }
 
-        return (T?)await HistoryOf<T>(id, cancellationToken).FoldAsync(Replay.None, version).ConfigureAwait(false);
+            throw;
+        }
     }
 
     /// <summary>Warns once for each type that its class has a new property, but no migration stores the replayed states.</summary>
@@ -129,7 +140,7 @@ internal sealed partial class RedisStore
     }
 
     private RecordHistory HistoryOf<T>(string id, CancellationToken cancellationToken)
-        => new(records.Of<T>(), id, events, key => storage.ReadAsync(key, cancellationToken));
+        => new(records.Of<T>(), id, events, (key, versions) => storage.ReadFieldsAsync(key, versions, cancellationToken));
 
     private Task<long> CountEventsAsync<T>(string id, CancellationToken cancellationToken)
         where T : class

@@ -3,9 +3,10 @@ namespace AspireRedis.Coordination;
 /// <summary>Reads the records of one transaction, and keeps their new values until its function has returned.</summary>
 internal sealed class TransactionRecords(Transaction tx)
 {
-    // A transaction replays only a few events itself, and fewer if the state is large, because each event serializes it.
+    // A transaction replays only a few events itself, and fewer if the state is large, because each event may serialize it.
     private const int MaxReplayedBytes = 4 * 1024 * 1024;
     private const int MinReplayedEvents = 10;
+    private const int MaxReplayedEvents = 100;
 
     // The keys of the records that the function has read without their unknown properties.
     private readonly HashSet<string> _partlyRead = [];
@@ -144,7 +145,8 @@ internal sealed class TransactionRecords(Transaction tx)
         await previous.ConfigureAwait(false);
         lock (tx.Lock)
         {
-            var own = FindWrite(key);
+            tx.Use(key);
+            var own = Writes.GetValueOrDefault(key);
             if (own is { Json: null })
             {
                 throw new InvalidOperationException(
@@ -159,14 +161,23 @@ internal sealed class TransactionRecords(Transaction tx)
 
             version++;
             var address = RecordHistory.AddressOf(type, id, version);
-            var state = type.Read<object>(key, own?.Record ?? earlier);
+            var state = own?.NewerState ?? type.Read<object>(key, own?.Record ?? earlier);
             var eventType = tx.Store.Events.Of(message.GetType());
 
             // The fold must get the same event as in a later replay.
-            var json = type.Serialize(fold.Apply(state, eventType.RoundTrip(message), tx.Store.Events));
+            var next = fold.Apply(state, eventType.RoundTrip(message), tx.Store.Events);
             var fields = tx.PublishEntry(eventType, message, tx.Store.Headers.Collect());
             tx.Write(address, EncodedEvent.Encode(fields));
-            Write(new RecordWrite(type, id, json) { HistoryVersion = version });
+            if (own is not null && type.Schema.IsUnchangedByJson)
+            {
+                // If each append serialized a growing state, the cost would be quadratic.
+                Writes[key] = own with { HistoryVersion = version, NewerState = next };
+            }
+            else
+            {
+                Write(new RecordWrite(type, id, type.Serialize(next)) { HistoryVersion = version });
+            }
+
             return version;
         }
     }
@@ -186,7 +197,7 @@ internal sealed class TransactionRecords(Transaction tx)
         lock (tx.Lock)
         {
             tx.Use(key);
-            return Writes.GetValueOrDefault(key);
+            return Writes.TryGetValue(key, out var write) ? WithNewestJson(write) : null;
         }
     }
 
@@ -194,7 +205,7 @@ internal sealed class TransactionRecords(Transaction tx)
     {
         lock (tx.Lock)
         {
-            return [.. Writes.Values];
+            return Array.ConvertAll([.. Writes.Values], WithNewestJson);
         }
     }
 
@@ -240,6 +251,22 @@ internal sealed class TransactionRecords(Transaction tx)
         return count;
     }
 
+    private RecordWrite WithNewestJson(RecordWrite write)
+    {
+        if (write.NewerState is not { } state)
+        {
+            return write;
+        }
+
+        var json = write.Type.Serialize(state);
+        var current = new RecordWrite(write.Type, write.Id, json, write.TimeToLive, write.IsReplacement)
+        {
+            HistoryVersion = write.HistoryVersion,
+        };
+        Writes[write.Key] = current;
+        return current;
+    }
+
     private async Task<T?> GetStoredAsync<T>(RecordType type, string id, string key)
         where T : class
     {
@@ -265,14 +292,14 @@ internal sealed class TransactionRecords(Transaction tx)
     {
         var key = type.KeyOf(id);
         var count = CountEvents(key, stored);
-        var history = new RecordHistory(type, id, tx.Store.Events, ReadEventAsync);
+        var history = new RecordHistory(type, id, tx.Store.Events, ReadEventsAsync);
         var start = tx.Replays?.GetValueOrDefault(key) ?? Replay.None;
         if (!await history.BeginsWithAsync(start, count).ConfigureAwait(false))
         {
             start = Replay.None;
         }
 
-        var maxEvents = Math.Clamp(MaxReplayedBytes / (stored.Json.Length + 1), MinReplayedEvents, RecordHistory.EventsPerRead);
+        var maxEvents = Math.Clamp(MaxReplayedBytes / (stored.Json.Length + 1), MinReplayedEvents, MaxReplayedEvents);
         if (start.Failure is not null || count - start.Count <= maxEvents)
         {
             return await history.FoldAsync(start, count).ConfigureAwait(false);
@@ -287,17 +314,28 @@ internal sealed class TransactionRecords(Transaction tx)
             $"The long history of '{key}' must be replayed first. The transaction's function then runs again.");
     }
 
-    /// <summary>Reads an event of a history. Events never change, so the commit checks only those that are missing.</summary>
-    private async Task<StoredValue> ReadEventAsync(string address)
+    private async Task<StoredValue[]> ReadEventsAsync(string key, List<long> versions)
     {
-        var stored = await tx.Cache.GetAsync(address).ConfigureAwait(false);
-        if (stored.Value is null)
+        var page = await tx.Store.Storage.ReadFieldsAsync(key, versions, CancellationToken.None).ConfigureAwait(false);
+        for (var position = 0; position < page.Length; position++)
         {
-            // The record may come from a commit of this instance that has not reached Redis yet.
-            await tx.ReadStoredAsync(address).ConfigureAwait(false);
+            // The cache has the events of this instance's commits that have not reached Redis yet.
+            var address = RecordHistory.AddressIn(key, versions[position]);
+            if (tx.Cache.Contains(address))
+            {
+                page[position] = await tx.Cache.GetAsync(address).ConfigureAwait(false);
+            }
         }
 
-        return stored;
+        var missing = Array.FindIndex(page, stored => stored.Value is null);
+        if (missing < 0)
+        {
+            return page;
+        }
+
+        // Events never change, so the commit checks only one that is missing.
+        var checkedEvent = await tx.ReadStoredAsync(RecordHistory.AddressIn(key, versions[missing])).ConfigureAwait(false);
+        return [.. page[..missing], checkedEvent];
     }
 
     /// <summary>Refuses to delete a record with unknown properties if the function may have copied it to another id.</summary>

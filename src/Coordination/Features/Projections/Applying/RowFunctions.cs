@@ -23,7 +23,7 @@ internal sealed class RowFunctions(RecordType rows, ProjectedType declared, Proj
     public List<RowChange> ChangesOf(EncodedEvent encoded, BuildPhase phase, bool isDeleted)
     {
         var id = encoded.RecordId;
-        var unused = encoded.Decode(source.EventTypes, isStrict: false);
+        var unused = encoded.Decode(source.EventTypes);
         var happened = unused.Event;
         if (happened is UnknownEvent unknown)
         {
@@ -48,7 +48,7 @@ internal sealed class RowFunctions(RecordType rows, ProjectedType declared, Proj
         return changes;
 
         // A function may change the event, or put a part of it into a row that later events change.
-        HistoryEntry TakeCopy() => Interlocked.Exchange(ref unused, null) ?? encoded.Decode(source.EventTypes, isStrict: false);
+        HistoryEntry TakeCopy() => Interlocked.Exchange(ref unused, null) ?? encoded.Decode(source.EventTypes);
     }
 
     private void Skip(string eventName, bool blocksBuild)
