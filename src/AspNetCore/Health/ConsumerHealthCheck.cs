@@ -13,7 +13,9 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
 
     public async Task<HealthCheckResult> CheckAsync(CancellationToken deadline)
     {
-        var queries = root.Consumers.Registrations.Select(own => ExamineAsync(own.Stream, own.Group, deadline));
+        var queries = root.Consumers.Registrations
+            .GroupBy(own => own.Stream, own => own.Group)
+            .Select(groups => ExamineAsync(groups.Key, [.. groups], deadline));
         var ofGroups = await Task.WhenAll(queries).ConfigureAwait(false);
         return HealthFindings.ResultOf(
         [
@@ -33,14 +35,12 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
             .Select(channel => $"A handler of channel {channel.Name} is stuck, or cannot subscribe.");
     }
 
-    private async Task<IEnumerable<Finding>> ExamineAsync(string stream, string group, CancellationToken deadline)
+    private async Task<IEnumerable<Finding>> ExamineAsync(string stream, string[] groups, CancellationToken deadline)
     {
         try
         {
-            var status = await root.Backend.SampleGroupAsync(root.Types.Events.StreamOf(stream), group, deadline).ConfigureAwait(false);
-
-            // A sample does not count the instances, but this is one of them.
-            return status is null ? [] : [.. GroupFindings.Of(status with { Consumers = 1 }, _limits), .. ExamineDeadLetters(status)];
+            var statuses = await root.Backend.SampleGroupsAsync(root.Types.Events.StreamOf(stream), groups, deadline).ConfigureAwait(false);
+            return statuses.SelectMany(Examine);
         }
         catch (OperationCanceledException)
         {
@@ -48,9 +48,14 @@ internal sealed class ConsumerHealthCheck(DeploymentRoot root, ConsumerHealthOpt
         }
         catch (Exception e) when (e.IsRedisError())
         {
-            return [ServiceFindings.OfWork(HealthProblem.Of(e, $"The state of group {group} of {stream} is unavailable."))];
+            var problems = groups.Select(group => HealthProblem.Of(e, $"The state of group {group} of {stream} is unavailable."));
+            return problems.Select(ServiceFindings.OfWork);
         }
     }
+
+    // A sample does not count the instances, but this is one of them.
+    private IEnumerable<Finding> Examine(ConsumerGroupStatus status)
+        => [.. GroupFindings.Of(status with { Consumers = 1 }, _limits), .. ExamineDeadLetters(status)];
 
     private IEnumerable<Finding> ExamineDeadLetters(ConsumerGroupStatus status)
         => StreamFindings.OfDeadLetters(status.Stream, status.DeadLetters, _limits);

@@ -14,7 +14,7 @@ internal static class PageQueries
 {
     private const int MaxEvents = 50;
     private const int MaxExamined = 5_000;
-    private const int MaxExaminedLength = 8_000_000;
+    private const int MaxExaminedBytes = 8_000_000;
     private const int MaxFields = 500;
     private const int MaxValueLength = 10_000;
 
@@ -52,19 +52,19 @@ internal static class PageQueries
 
         List<object> items = [];
         var examined = 0;
-        var examinedLength = 0L;
+        var examinedBytes = 0L;
         string? next = null;
         var events = scope.Browser.ReadAsync(query, scope.Aborted);
-        await foreach (var (stored, cursor) in events.ConfigureAwait(false))
+        await foreach (var (stored, cursor, size) in events.ConfigureAwait(false))
         {
             examined++;
-            examinedLength += stored?.Fields.Values.Sum(value => value.Length) ?? 0;
+            examinedBytes += size;
             if (stored is not null && scope.Mask.Matches(stored, search, query.Id))
             {
                 items.Add(CreateView(scope.Mask, stored, cursor));
             }
 
-            if (examined == MaxExamined || examinedLength > MaxExaminedLength || items.Count == MaxEvents)
+            if (examined == MaxExamined || examinedBytes > MaxExaminedBytes || items.Count == MaxEvents)
             {
                 next = cursor;
                 break;
@@ -86,7 +86,7 @@ internal static class PageQueries
         var until = await scope.DeadLetters.NewestAsync(stream, scope.Aborted).ConfigureAwait(false);
         if (scope.Query["group"] is not [{ } group])
         {
-            var sizes = await scope.Browser.DescribeAsync(stream, scope.Aborted).ConfigureAwait(false);
+            var sizes = await scope.Browser.CountAsync(stream, scope.Aborted).ConfigureAwait(false);
             return new { Count = sizes.Dead, until };
         }
 

@@ -127,6 +127,11 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
                 var user = scope.Redis.Deployment.UserKeys.User;
                 throw PageProblem.Forbidden($"The Redis user {user} may not make this change. Add the access rule {request.Rule}.");
             }
+            finally
+            {
+                // The next overview must show the change. An action that has failed may have made a part of it.
+                scope.Redis.GroupMonitor.Invalidate();
+            }
         }
     }
 

@@ -35,19 +35,13 @@ internal sealed record StreamOverview(string Name)
         try
         {
             var consumers = scope.Groups;
-            var (groupNames, length, dead) = await scope.Browser.DescribeAsync(name, scope.Aborted).ConfigureAwait(false);
+            var (length, dead) = await scope.Browser.CountAsync(name, scope.Aborted).ConfigureAwait(false);
             var scheduled = await consumers.CountScheduledAsync(name, scope.Aborted).ConfigureAwait(false);
-
-            // Another program may have created a group with a name that this library does not accept.
-            var queries = groupNames
-                .Where(group => !string.IsNullOrWhiteSpace(group))
-                .Select(group => consumers.DescribeAsync(name, group, scope.Aborted));
-            var statuses = await Task.WhenAll(queries).ConfigureAwait(false);
-            var groups = statuses.OfType<ConsumerGroupStatus>().ToList();
+            var groups = await ReadGroupsAsync(scope, name).ConfigureAwait(false);
 
             List<object> backlogs = [];
             List<Finding> tenantFindings = [];
-            foreach (var status in groups)
+            foreach (var status in groups.Where(group => group.MayHaveTenants))
             {
                 var tenants = await consumers.ListTenantsAsync(name, status.Group, MaxKeys, scope.Aborted).ConfigureAwait(false);
                 backlogs.AddRange(tenants.Select(tenant => CreateView(status.Group, tenant)));
@@ -71,6 +65,26 @@ internal sealed record StreamOverview(string Name)
         {
             // A failed shard or a missing permission must not hide the other streams.
             return new StreamOverview(name) { Error = scope.Explain(e, $"the stream {name}") };
+        }
+    }
+
+    private static async Task<ConsumerGroupStatus[]> ReadGroupsAsync(PageScope scope, string name)
+    {
+        var statuses = await scope.Redis.GroupMonitor.ReadAsync(scope.Events.StreamOf(name), scope.Aborted).ConfigureAwait(false);
+
+        // Another program may have created a group with a name that this library does not accept.
+        var named = statuses.Where(status => !string.IsNullOrWhiteSpace(status.Group));
+        return await Task.WhenAll(named.Select(AddConsumersAsync)).ConfigureAwait(false);
+
+        async Task<ConsumerGroupStatus> AddConsumersAsync(ConsumerGroupStatus status)
+        {
+            if (status.IsExternal)
+            {
+                return status;
+            }
+
+            var count = await scope.Redis.Instances.CountConsumersAsync(new(name, status.Group), scope.Aborted).ConfigureAwait(false);
+            return status with { Consumers = count };
         }
     }
 

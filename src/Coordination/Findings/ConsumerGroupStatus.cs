@@ -50,5 +50,8 @@ public sealed record ConsumerGroupStatus(
     /// <summary>Gets the time for which the group needs no instance. It is zero unless the library deletes the group by itself.</summary>
     internal TimeSpan RestPeriod { get; init; }
 
+    /// <summary>Gets a value indicating whether a fairness key may be paused, or have unfinished events. Only Redis sets it.</summary>
+    internal bool MayHaveTenants { get; init; }
+
     internal bool MayRest => (SilentFor ?? TimeSpan.Zero) < RestPeriod;
 }

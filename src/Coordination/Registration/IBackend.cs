@@ -39,5 +39,15 @@ internal interface IBackend
     /// <summary>Returns a recent state of a group, which may lack the number of its consumers; null if it does not exist.</summary>
     Task<ConsumerGroupStatus?> SampleGroupAsync(EventStream stream, string group, CancellationToken cancellationToken);
 
+    /// <summary>Does the same as <see cref="SampleGroupAsync"/> for several groups, and omits those that do not exist.</summary>
+    async Task<IReadOnlyList<ConsumerGroupStatus>> SampleGroupsAsync(
+        EventStream stream,
+        IReadOnlyCollection<string> groups,
+        CancellationToken cancellationToken)
+    {
+        var statuses = await Task.WhenAll(groups.Select(group => SampleGroupAsync(stream, group, cancellationToken))).ConfigureAwait(false);
+        return [.. statuses.OfType<ConsumerGroupStatus>()];
+    }
+
     IEventQueue CreateQueue(GroupContext group);
 }

@@ -100,8 +100,17 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
 
     public async Task<ConsumerGroupStatus?> SampleGroupAsync(EventStream stream, string group, CancellationToken cancellationToken)
     {
-        var statuses = await GroupMonitor.ReadAsync(stream, cancellationToken).ConfigureAwait(false);
-        return statuses.FirstOrDefault(status => status.Group == group);
+        var statuses = await SampleGroupsAsync(stream, [group], cancellationToken).ConfigureAwait(false);
+        return statuses.SingleOrDefault();
+    }
+
+    public async Task<IReadOnlyList<ConsumerGroupStatus>> SampleGroupsAsync(
+        EventStream stream,
+        IReadOnlyCollection<string> groups,
+        CancellationToken cancellationToken)
+    {
+        var statuses = await GroupMonitor.SampleAsync(stream, cancellationToken).ConfigureAwait(false);
+        return [.. statuses.Where(status => groups.Contains(status.Group))];
     }
 
     public async Task<List<RecordWriter>?> ListWritersAsync(CancellationToken cancellationToken)

@@ -40,6 +40,7 @@ internal sealed class GroupRow : StatusRow
     public async Task UpdateAsync(
         ConsumerGroupStatus[] streams,
         IEnumerable<Finding> reported,
+        IReadOnlyDictionary<string, DeadLetterCounts> deadLettersByStream,
         RedisConsumerGroups groups,
         IDeadLetters deadLetters,
         CancellationToken cancellationToken)
@@ -51,12 +52,8 @@ internal sealed class GroupRow : StatusRow
         _streams = Array.FindAll(streams, status => !status.IsExternal);
 
         // The status also counts the dead letters of the stream's other groups.
-        var withDeadLetters = Array.FindAll(streams, status => status.DeadLetters > 0);
-        var counting = withDeadLetters
-            .Select(status => deadLetters.CountAsync(status.Stream, FilterFor(status), cursor: null, cancellationToken));
-        var batches = await Task.WhenAll(counting);
-        var dead = batches.Sum(batch => batch.Count);
-        var more = batches.Any(batch => batch.Next is not null) ? "+" : "";
+        var dead = streams.Sum(CountOwn);
+        var more = streams.Any(status => deadLettersByStream[status.Stream].HasMore) ? "+" : "";
         var isLagKnown = streams.All(status => status.Lag is not null);
         var lag = isLagKnown ? Record(streams.Sum(status => status.Lag ?? 0), _lag) : "unknown";
         var pending = Record(streams.Sum(status => status.Pending), _pending);
@@ -75,7 +72,7 @@ internal sealed class GroupRow : StatusRow
         }
 
         var limits = FindingLimits.OfObservers;
-        var withOwnDeadLetters = withDeadLetters.Where((_, index) => batches[index].Count > 0);
+        var withOwnDeadLetters = streams.Where(status => CountOwn(status) > 0);
         List<Finding> current =
         [
             .. withOwnDeadLetters.SelectMany(status => StreamFindings.OfDeadLetters(status.Stream, status.DeadLetters, limits)),
@@ -83,6 +80,8 @@ internal sealed class GroupRow : StatusRow
             .. await ExamineTenantsAsync(streams, groups, cancellationToken),
         ];
         Show(Finding.Merge(reported, current));
+
+        int CountOwn(ConsumerGroupStatus status) => deadLettersByStream[status.Stream].Of(status.Group);
     }
 
     /// <summary>Reads only the tenants of delayed groups, so that the rows cost an idle Redis nothing more.</summary>
@@ -90,7 +89,8 @@ internal sealed class GroupRow : StatusRow
         ConsumerGroupStatus[] streams, RedisConsumerGroups groups, CancellationToken cancellationToken)
     {
         List<Finding> findings = [];
-        foreach (var status in streams.Where(status => status is { State: ConsumerGroupState.Delayed, IsExternal: false }))
+        var delayed = streams.Where(status => status is { State: ConsumerGroupState.Delayed, IsExternal: false });
+        foreach (var status in delayed.Where(status => status.MayHaveTenants))
         {
             var tenants = await groups.ListTenantsAsync(status.Stream, status.Group, MaxTenants, cancellationToken);
             findings.AddRange(tenants.Select(tenant => tenant.Examine(status)).OfType<Finding>());
@@ -105,14 +105,13 @@ internal sealed class GroupRow : StatusRow
         return WithPeak(value, peak.Value);
     }
 
-    private static DeadLetterFilter FilterFor(ConsumerGroupStatus status) => new() { Groups = [status.Group] };
-
     private async Task RequeueAsync(ConsumerGroupStatus status, CancellationToken token)
     {
+        var filter = new DeadLetterFilter { Groups = [status.Group] };
         string? cursor = null;
         do
         {
-            var batch = await _deadLetters.RequeueAllAsync(status.Stream, FilterFor(status), cursor, cancellationToken: token);
+            var batch = await _deadLetters.RequeueAllAsync(status.Stream, filter, cursor, cancellationToken: token);
             cursor = batch.Next;
         }
         while (cursor is not null);

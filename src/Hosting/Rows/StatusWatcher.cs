@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Coordination;
@@ -28,6 +29,7 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
 
     // Aspire ignores the case of resource names.
     private readonly Dictionary<string, GroupRow> _groups = new(StringComparer.OrdinalIgnoreCase);
+    private readonly ConcurrentDictionary<string, DeadLetterCounts> _deadLetters = new();
     private Task? _running;
 
     private RedisRegionsResource? Regions => (redis as RedisSentinelResource)?.Regions;
@@ -142,7 +144,10 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
         var events = store.Events.With(streams);
         var groups = backend.CreateConsumerGroups(events);
         var deadLetters = backend.CreateDeadLetters(events);
-        var readings = await Task.WhenAll(events.Streams.Select(stream => backend.GroupMonitor.ReadAsync(stream, token)));
+        var readings = await Task.WhenAll(events.Streams.Select(stream => backend.GroupMonitor.SampleAsync(stream, token)));
+        var withGroups = readings.Where(ofStream => ofStream.Count > 0);
+        await Task.WhenAll(withGroups.Select(ofStream => CountDeadLettersAsync(ofStream, deadLetters, token)));
+
         var statuses = readings
             .SelectMany(ofStream => ofStream)
             .Select(status => status with { Consumers = InstanceReports.CountConsumersIn(reports, new(status.Stream, status.Group)) });
@@ -157,7 +162,19 @@ internal sealed class StatusWatcher(IDistributedApplicationBuilder application, 
             .ToLookup(finding => finding.Parameters.GetValueOrDefault("group") ?? "", _groups.Comparer);
         foreach (var (name, row) in _groups)
         {
-            await row.UpdateAsync([.. byName[name]], reported[name], groups, deadLetters, token);
+            await row.UpdateAsync([.. byName[name]], reported[name], _deadLetters, groups, deadLetters, token);
         }
+    }
+
+    private async Task CountDeadLettersAsync(IReadOnlyList<ConsumerGroupStatus> ofStream, DeadLetterStore store, CancellationToken token)
+    {
+        var stream = ofStream[0].Stream;
+        var total = ofStream.Max(status => status.DeadLetters);
+        if (_deadLetters.TryGetValue(stream, out var known) && known.IsCurrent(total))
+        {
+            return;
+        }
+
+        _deadLetters[stream] = await DeadLetterCounts.ReadAsync(store, stream, total, token);
     }
 }

@@ -99,7 +99,7 @@ public sealed class IdleTests(ReplicaFixture redis) : IClassFixture<ReplicaFixtu
         await changing;
 
         await Eventually.HoldsAsync(
-            async () => Assert.NotEqual(before, await monitor.ReadAsync(topic.Type.Stream, default)), "the status shows the change");
+            async () => Assert.NotEqual(before, await monitor.SampleAsync(topic.Type.Stream, default)), "the status shows the change");
     }
 
     [Fact]
@@ -112,7 +112,7 @@ public sealed class IdleTests(ReplicaFixture redis) : IClassFixture<ReplicaFixtu
 
         await _client.Database.StreamAddAsync(topic.Key, topic.Encode(new Numbered(1), "1"));
 
-        await Eventually.TrueAsync(async () => await monitor.ReadAsync(topic.Type.Stream, default) is [{ Lag: 1 }], "the lag is 1");
+        await Eventually.TrueAsync(async () => await monitor.SampleAsync(topic.Type.Stream, default) is [{ Lag: 1 }], "the lag is 1");
     }
 
     [Fact]
@@ -146,7 +146,7 @@ public sealed class IdleTests(ReplicaFixture redis) : IClassFixture<ReplicaFixtu
         proxy.SilenceSubscriptions();
         await _client.PublishAsync(topic, new Numbered(1));
 
-        await Eventually.TrueAsync(async () => await monitor.ReadAsync(topic.Type.Stream, default) is [{ Lag: 1 }], "the lag is 1");
+        await Eventually.TrueAsync(async () => await monitor.SampleAsync(topic.Type.Stream, default) is [{ Lag: 1 }], "the lag is 1");
     }
 
     private async Task<IReadOnlyList<ConsumerGroupStatus>> UntilSharedAsync(GroupMonitor monitor, TestTopic<Numbered> topic)
@@ -155,11 +155,11 @@ public sealed class IdleTests(ReplicaFixture redis) : IClassFixture<ReplicaFixtu
             async () =>
             {
                 await _client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
-                await monitor.ReadAsync(topic.Type.Stream, default);
+                await monitor.SampleAsync(topic.Type.Stream, default);
                 return await _client.CallsAsync(@"xinfo\|groups") == 0;
             },
             "a reading needs no command");
-        return await monitor.ReadAsync(topic.Type.Stream, default);
+        return await monitor.SampleAsync(topic.Type.Stream, default);
     }
 
     private async Task CountFromZeroUntilExchangesAsync(int count)

@@ -56,7 +56,7 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
     {
         var reply = await RunAsync(s_describe, [], cancellationToken).ConfigureAwait(false);
         if ((long[])reply! is not
-            [var lag, var pending, var oldest, var dead, var silence, var isPaused, var untilTimer, var external, var lost])
+            [var lag, var pending, var oldest, var dead, var silence, var isPaused, var untilTimer, var external, var lost, var tenants])
         {
             return null;
         }
@@ -68,6 +68,7 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
             IsExternal = external >= 0,
             Consumers = Math.Max(0, external),
             LostEntries = lost,
+            MayHaveTenants = tenants == 1,
             RestPeriod = ChangeStream.RestPeriodOf(Part.Stream, Name),
         };
         return new GroupReading(status, Age(untilTimer));

@@ -7,9 +7,11 @@
 --   1 if the group is paused;
 --   the ms until the next timer is due, or -1 if there is none;
 --   the number of consumers if the group belongs to another program, or -1;
---   the number of entries that were recently deleted before the group had handled them.
+--   the number of entries that were recently deleted before the group had handled them;
+--   1 if list-keys.lua may find a tenant.
 -- From entry-ids.lua: fields_of.
--- From queue-keys.lua: blocked, dead_letters, group, info, large, now, ready, schedule, size_of, state, stream, unreadable.
+-- From queue-keys.lua: blocked, dead_letters, group, holds, info, large, now, PAUSED, ready, schedule, size_of, sizes, state, stream.
+-- From queue-keys.lua: unreadable.
 -- From read-count.lua: read_count.
 --@include queue-keys
 --@include read-count
@@ -82,6 +84,14 @@ local function count_lost(unread, read_field)
   return total
 end
 
+local function may_have_tenants()
+  if info['pending'] > 0 and redis.call('EXISTS', sizes) == 1 then return true end
+  -- Only the group's consumers and operators may read its paused tenants.
+  if redis.acl_check_cmd and not redis.acl_check_cmd('ZRANGE', holds, '0', '0') then return true end
+  local paused = redis.pcall('ZRANGE', holds, PAUSED, PAUSED, 'BYSCORE', 'LIMIT', 0, 1)
+  return next(paused) ~= nil
+end
+
 local is_managed, is_paused, seen, remembered, read_field =
   unpack(redis.call('HMGET', state, 'managed', 'paused', 'seen', 'many-unread', 'read'))
 local next_timer = tonumber(redis.call('ZRANGE', schedule, 0, 0, 'WITHSCORES')[2])
@@ -112,4 +122,7 @@ local silence = lag == 0 and -1 or math.max(0, now - math.max(waiting_since, see
 local pending = math.max(0, info['pending'] - queued)
 local external = is_managed and -1 or info['consumers']
 local lost = is_managed and count_lost(unread, read_field) or 0
-return { lag, pending, age, redis.call('XLEN', dead_letters), silence, is_managed and is_paused and 1 or 0, until_timer, external, lost }
+local dead = redis.call('XLEN', dead_letters)
+local paused = is_managed and is_paused and 1 or 0
+local tenants = may_have_tenants() and 1 or 0
+return { lag, pending, age, dead, silence, paused, until_timer, external, lost, tenants }

@@ -195,7 +195,10 @@ local function new_dispatcher(call, budget, tickets, settler, intake)
     while free_workers > 0 and intake.may_have_unread() and budget.has_room() do
       local run_length, skipped_before = budget.run_length(), intake.skipped_count()
       local run_count = math.min(free_workers, math.ceil(ENTRIES_PER_READ / run_length))
-      local entries, entry_lanes, waiting = intake.sort(intake.read_new(consumer, run_count * run_length), true)
+      local read = intake.read_new(consumer, run_count * run_length)
+      -- Large entries can follow a small one in the same read. They then get tickets, so that later calls start a few at a time.
+      local fits_reply = #read <= budget.max_read()
+      local entries, entry_lanes, waiting = intake.sort(read, fits_reply)
       assign(BACKLOG, waiting, 'JUSTID')
       budget.spend_step()
       budget.spend_events(#waiting + intake.skipped_count() - skipped_before)

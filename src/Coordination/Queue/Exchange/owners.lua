@@ -94,6 +94,7 @@ local function new_ownership(call, budget, notes, settler, intake)
           local count = math.min(budget.MAX_STEPS, budget.max_read())
           local idle = redis.call('XPENDING', stream, group, 'IDLE', settings.minIdle, '-', '+', count, name)
           for i, pending in ipairs(idle) do
+            if not budget.has_bytes() then break end
             ids[i] = pending[1]
             entries[i] = redis.call('XRANGE', stream, ids[i], ids[i])[1] or { ids[i], {} }
             budget.spend_entry(entries[i])

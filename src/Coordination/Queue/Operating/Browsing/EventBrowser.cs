@@ -51,16 +51,13 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     private static readonly RedisScript s_scheduled
         = RedisScript.Load<EventBrowser>("list-scheduled", repeatable: true).ForAnyRegion();
 
-    /// <summary>Returns the groups of a stream, and the numbers of its entries and dead letters.</summary>
-    public async Task<(string[] Groups, long Length, long Dead)> DescribeAsync(
-        string stream,
-        CancellationToken cancellationToken)
+    /// <summary>Returns the numbers of a stream's entries and dead letters.</summary>
+    public async Task<(long Length, long Dead)> CountAsync(string stream, CancellationToken cancellationToken)
     {
         var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
-        var groups = await RedisGroup.ListNamesAsync(deployment, parts, cancellationToken).ConfigureAwait(false);
         var length = await SumLengthsAsync(part => part.Key).ConfigureAwait(false);
         var dead = await SumLengthsAsync(part => StreamKeys.DeadLettersOf(part.Key)).ConfigureAwait(false);
-        return (groups, length, dead);
+        return (length, dead);
 
         async Task<long> SumLengthsAsync(Func<StreamPart, string> keyOf)
         {
@@ -72,9 +69,9 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     }
 
     /// <summary>Reads one partition after another. Dead and done events come newest first, and the others oldest first.</summary>
-    /// <returns>A row for each entry, so that the caller can limit the work. The event is null if it is not selected.</returns>
+    /// <returns>A row and a size for each entry, so that callers can limit the work. The event is null if it is not selected.</returns>
     /// <exception cref="ArgumentException">The cursor is invalid.</exception>
-    public async IAsyncEnumerable<(StoredEvent? Event, string Cursor)> ReadAsync(
+    public async IAsyncEnumerable<(StoredEvent? Event, string Cursor, long Size)> ReadAsync(
         EventQuery query,
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
@@ -115,7 +112,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
                 {
                     position = row.Position;
                     var selected = IsSelected(query, row.Event) ? row.Event : null;
-                    yield return (selected, $"{number}/{position}");
+                    yield return (selected, $"{number}/{position}", row.Size);
                 }
 
                 if (query.IsSingle)
@@ -188,7 +185,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     private static EventRow DeadLetterRowOf(StreamPart part, StreamEntryReply entry)
     {
         var letter = RedisDeadLetters.Read(part, entry);
-        return new EventRow(entry.Id, letter is null ? null : StoredEvent.Of(letter));
+        return new EventRow(entry.Id, letter is null ? null : StoredEvent.Of(letter), entry.Size);
     }
 
     private static bool IsSelected(EventQuery query, StoredEvent? stored)
@@ -270,7 +267,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
 
             var from = isUnread || query.IsSingle ? start : null;
             var unread = await ReadRangeAsync(part.Key, from ?? $"({group?.LastDeliveredId ?? "0-0"}", "+").ConfigureAwait(false);
-            return Array.ConvertAll(unread, entry => new EventRow(entry.Id, StoredEvent.Of(part, entry)));
+            return Array.ConvertAll(unread, entry => new EventRow(entry.Id, StoredEvent.Of(part, entry), entry.Size));
         }
 
         Task<EventRow[]> ReadUnfinishedAsync()
@@ -310,7 +307,13 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
             }
         }
 
-        return Array.ConvertAll(entries, entry => new EventRow(entry.Id, pending.Contains(entry.Id) ? null : StoredEvent.Of(part, entry)));
+        return Array.ConvertAll(entries, RowOf);
+
+        EventRow RowOf(StreamEntryReply entry)
+        {
+            var stored = pending.Contains(entry.Id) ? null : StoredEvent.Of(part, entry);
+            return new EventRow(entry.Id, stored, entry.Size);
+        }
     }
 
     private async Task<RedisResult[]> ListPendingAsync(
@@ -345,7 +348,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
             var dueAndId = timer.Id.Split('/', 2);
             var due = StreamFields.AppendedAt($"{dueAndId[0]}-0");
             var stored = new StoredEvent(dueAndId[1], due, StreamFields.ToText(timer.Fields));
-            return new EventRow(timer.Id, stored);
+            return new EventRow(timer.Id, stored, timer.Size);
         }
     }
 

@@ -19,8 +19,8 @@ internal enum EventState
     Done,
 }
 
-/// <summary>A place in a list of events. The event is null if it is not selected.</summary>
-internal sealed record EventRow(string Position, StoredEvent? Event);
+/// <summary>A place in a list of events. The event is null if it is not selected. The size is the bytes that Redis has read.</summary>
+internal sealed record EventRow(string Position, StoredEvent? Event, long Size);
 
 /// <summary>An event in Redis, as an operator sees it.</summary>
 /// <param name="Id">The id of the dead letter, of the entry, or of the scheduled event.</param>

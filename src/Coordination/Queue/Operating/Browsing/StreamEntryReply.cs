@@ -5,9 +5,10 @@ namespace AspireRedis.Coordination;
 /// <summary>A stream entry in a Redis reply.</summary>
 /// <param name="Id">The entry id.</param>
 /// <param name="Fields">The fields.</param>
-internal readonly record struct StreamEntryReply(string Id, NameValueEntry[] Fields)
+/// <param name="Size">The bytes of all values in Redis, including those that the reply omits.</param>
+internal readonly record struct StreamEntryReply(string Id, NameValueEntry[] Fields, long Size)
 {
-    /// <summary>Parses a list of <c>[id, [name, value, ...]]</c>.</summary>
+    /// <summary>Parses a list of <c>[id, [name, value, ...], size]</c>.</summary>
     public static StreamEntryReply[] ParseAll(RedisResult entries)
     {
         return entries.IsNull ? [] : Array.ConvertAll((RedisResult[])entries!, Parse);
@@ -24,6 +25,6 @@ internal readonly record struct StreamEntryReply(string Id, NameValueEntry[] Fie
             fields[i] = new NameValueEntry(name, value);
         }
 
-        return new StreamEntryReply((string)entry[0]!, StreamFields.Unpack(fields));
+        return new StreamEntryReply((string)entry[0]!, StreamFields.Unpack(fields), (long)entry[2]);
     }
 }

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 /// <summary>Reads the events that a group has taken from one partition, but has not acknowledged.</summary>
 internal sealed class UnfinishedEvents(RedisGroup group)
 {
-    // Each event needs a command of its own, so nothing limits their total size.
+    // Each event needs up to three commands of its own. The script also limits their total size.
     private const int MaxEvents = 16;
 
     private static readonly RedisScript s_list = RedisScript.Load<UnfinishedEvents>("list-unfinished", repeatable: true).ForAnyRegion();
@@ -27,7 +27,7 @@ internal sealed class UnfinishedEvents(RedisGroup group)
             var isSelected = (bool)reply[1];
             var consumer = (string?)reply[2];
             var stored = isSelected ? await FindAsync(id, consumer, query.IsWhole, cancellationToken).ConfigureAwait(false) : null;
-            return new EventRow(id, stored);
+            return new EventRow(id, stored, Size: (long)reply[3]);
         }
     }
 

@@ -1,6 +1,6 @@
 -- KEYS: due times and events of a schedule. ARGV: count, 1 to return large values too, 1 to skip the timer at which to start, then
 -- optionally the due time and the id of this timer.
--- Returns {"due time/id", fields} for each timer, the earliest first. It may return fewer than count. Only reads data.
+-- Returns {"due time/id", fields, size} for each timer, the earliest first. It may return fewer than count. Only reads data.
 -- From omit-large-values.lua: has_room, omit_large_values.
 --@include omit-large-values
 local first = 0
@@ -13,8 +13,9 @@ end
 local timers, found = redis.call('ZRANGE', KEYS[1], first, first + ARGV[1] - 1, 'WITHSCORES'), {}
 for i = 1, #timers, 2 do
   if not has_room() then break end
-  local fields = redis.call('HGET', KEYS[2], timers[i])
+  local packed = redis.call('HGET', KEYS[2], timers[i])
   local position = string.format('%.0f/', timers[i + 1]) .. timers[i]
-  found[#found + 1] = { position, fields and omit_large_values(cmsgpack.unpack(fields), ARGV[2]) or {} }
+  local fields, size = omit_large_values(packed and cmsgpack.unpack(packed) or {}, ARGV[2])
+  found[#found + 1] = { position, fields, size }
 end
 return found

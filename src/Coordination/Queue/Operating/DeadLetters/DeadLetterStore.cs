@@ -7,6 +7,7 @@ namespace AspireRedis.Coordination;
 internal abstract class DeadLetterStore : IDeadLetters
 {
     private const int MaxScanned = 100_000;
+    private const int MaxPageLength = 16_000_000;
 
     public async Task<Page<DeadLetter>> ListAsync(
         string stream,
@@ -17,12 +18,16 @@ internal abstract class DeadLetterStore : IDeadLetters
     {
         OptionRange.Check(count, 1, IDeadLetters.MaxPage);
         List<DeadLetter> items = [];
-        var batch = await ScanAsync(stream, filter, cursor, count, AddAsync, cancellationToken).ConfigureAwait(false);
+        var length = 0L;
+        var batch = await ScanAsync(stream, filter, cursor, IsFull, AddAsync, cancellationToken).ConfigureAwait(false);
         return new(items, batch.Next);
+
+        bool IsFull(int listed) => listed == count || length >= MaxPageLength;
 
         Task<bool> AddAsync(DeadLetter letter)
         {
             items.Add(letter);
+            length += LengthOf(letter);
             return Task.FromResult(true);
         }
     }
@@ -33,7 +38,22 @@ internal abstract class DeadLetterStore : IDeadLetters
         string? cursor = null,
         CancellationToken cancellationToken = default)
     {
-        return ScanAsync(stream, filter, cursor, int.MaxValue, static _ => Task.FromResult(true), cancellationToken);
+        return ScanAsync(stream, filter, cursor, isFull: static _ => false, static _ => Task.FromResult(true), cancellationToken);
+    }
+
+    /// <summary>Counts the dead letters of all groups in one scan. The counts are incomplete if the stream has too many.</summary>
+    public async Task<(Dictionary<string, int> Counts, bool HasMore)> CountByGroupAsync(string stream, CancellationToken cancellationToken)
+    {
+        Dictionary<string, int> counts = [];
+        var batch = await ScanAsync(stream, filter: null, cursor: null, isFull: static _ => false, AddAsync, cancellationToken)
+            .ConfigureAwait(false);
+        return (counts, batch.Next is not null);
+
+        Task<bool> AddAsync(DeadLetter letter)
+        {
+            counts[letter.Group] = counts.GetValueOrDefault(letter.Group) + 1;
+            return Task.FromResult(true);
+        }
     }
 
     public Task<DeadLetterBatch> RequeueAllAsync(
@@ -44,7 +64,7 @@ internal abstract class DeadLetterStore : IDeadLetters
         CancellationToken cancellationToken = default)
     {
         OptionRange.Check(count, 1, IDeadLetters.MaxPage);
-        return ScanAsync(stream, filter, cursor, count, TryRequeueAsync, cancellationToken);
+        return ScanAsync(stream, filter, cursor, requeued => requeued == count, TryRequeueAsync, cancellationToken);
 
         async Task<bool> TryRequeueAsync(DeadLetter letter)
         {
@@ -63,7 +83,7 @@ internal abstract class DeadLetterStore : IDeadLetters
             stream,
             filter,
             cursor,
-            count,
+            deleted => deleted == count,
             letter => DeleteAsync(stream, letter.Id, cancellationToken),
             cancellationToken);
     }
@@ -112,8 +132,15 @@ internal abstract class DeadLetterStore : IDeadLetters
         string until,
         CancellationToken cancellationToken);
 
-    /// <summary>Calls a function for each matching dead letter, until it has returned true <paramref name="limit"/> times.</summary>
+    private static long LengthOf(DeadLetter letter)
+    {
+        var ofFields = letter.Fields.Sum(field => (long)field.Key.Length + field.Value.Length);
+        return ofFields + letter.Reason.Length + (letter.StackTrace?.Length ?? 0);
+    }
+
+    /// <summary>Calls a function for each matching dead letter, and counts how often it returns true.</summary>
     /// <remarks>
+    /// After each dead letter, <paramref name="isFull"/> gets that count, and can end the scan.
     /// A cursor consists of the last dead letter so far, and the newest one that its partition had when the scan reached it. Newer ones are
     /// skipped, because this scan may have requeued their events.
     /// </remarks>
@@ -121,7 +148,7 @@ internal abstract class DeadLetterStore : IDeadLetters
         string stream,
         DeadLetterFilter? filter,
         string? cursor,
-        int limit,
+        Func<int, bool> isFull,
         Func<DeadLetter, Task<bool>> visitAsync,
         CancellationToken cancellationToken)
     {
@@ -146,7 +173,7 @@ internal abstract class DeadLetterStore : IDeadLetters
                 }
 
                 scanned++;
-                if (count == limit || scanned == MaxScanned)
+                if (isFull(count) || scanned == MaxScanned)
                 {
                     return new DeadLetterBatch(count, $"{letter.Id}/{range.Until}");
                 }

@@ -16,7 +16,7 @@ public interface IDeadLetters
     /// <summary>The maximum number of dead letters that one call lists or requeues.</summary>
     const int MaxPage = 1000;
 
-    /// <summary>Returns a page of the dead letters of a stream.</summary>
+    /// <summary>Returns a page of the dead letters of a stream. A page ends early once it has about 16 MB of text.</summary>
     /// <param name="stream">The name of the stream, such as <c>events:order-placed</c>; see <see cref="EventOptions.Stream"/>.</param>
     /// <param name="filter">The filter; null for all dead letters.</param>
     /// <param name="cursor">The value of <c>Next</c> from the previous call; null for the first call.</param>

@@ -16,13 +16,12 @@ local function copy_entries()
   local newest = redis.call('XREVRANGE', copy, '+', '-', 'COUNT', 1)[1]
   local last_id, count, bytes = newest and newest[1] or '0-0', 0, 0
   while count < MAX_ENTRIES and bytes < MAX_BYTES do
-    local entries = redis.call('XRANGE', stream, '(' .. last_id, '+', 'COUNT', 10)
-    if not entries[1] then return true end
-    for _, entry in ipairs(entries) do
-      last_id = redis.call('XADD', copy, entry[1], unpack(entry[2]))
-      for _, text in ipairs(entry[2]) do bytes = bytes + #text end
-    end
-    count = count + #entries
+    -- Redis cannot limit a range by its size.
+    local entry = redis.call('XRANGE', stream, '(' .. last_id, '+', 'COUNT', 1)[1]
+    if not entry then return true end
+    last_id = redis.call('XADD', copy, entry[1], unpack(entry[2]))
+    for _, text in ipairs(entry[2]) do bytes = bytes + #text end
+    count = count + 1
   end
   return false
 end

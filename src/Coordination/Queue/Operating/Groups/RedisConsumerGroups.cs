@@ -260,6 +260,7 @@ internal sealed class RedisConsumerGroups(
             LostEntries = parts.Sum(part => part.LostEntries),
             SilentFor = parts.Max(part => part.SilentFor),
             IsPaused = parts.Exists(part => part.IsPaused),
+            MayHaveTenants = parts.Exists(part => part.MayHaveTenants),
         };
     }
 

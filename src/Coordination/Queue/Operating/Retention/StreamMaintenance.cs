@@ -121,19 +121,12 @@ internal sealed class StreamMaintenance(
 
     private async Task SampleAsync(EventStream stream, StreamPart part, CancellationToken stopping)
     {
-        // The health should recover soon after an operator has deleted the group.
-        if (_findings.GetValueOrDefault(part) is { Count: > 0 })
-        {
-            var rules = await retention.ReadAsync(stream, stopping).ConfigureAwait(false);
-            await FindForgottenGroupsAsync(stream, part, rules?.Period ?? TimeSpan.MaxValue, stopping).ConfigureAwait(false);
-        }
-
         if (!stream.IsOwned && !stream.IsHandled)
         {
             return;
         }
 
-        var all = await monitor.ReadAsync(stream, part, stopping).ConfigureAwait(false);
+        var all = await monitor.SampleAsync(stream, part, stopping).ConfigureAwait(false);
         var statuses = all.Where(IsMeasuredHere).ToList();
         var previous = _sampled.GetValueOrDefault(part, []);
         Forget(part, previous.ExceptBy(statuses.Select(status => status.Group), status => status.Group));
@@ -142,6 +135,13 @@ internal sealed class StreamMaintenance(
         {
             GroupGauges.Record(part, status);
             LogNewLoss(part, status, previous.FirstOrDefault(earlier => earlier.Group == status.Group));
+        }
+
+        // The health should recover soon after an operator has deleted the group.
+        if (_findings.GetValueOrDefault(part) is { Count: > 0 })
+        {
+            var rules = await retention.ReadAsync(stream, stopping).ConfigureAwait(false);
+            FindForgottenGroups(part, all, rules?.Period ?? TimeSpan.MaxValue);
         }
     }
 
@@ -202,7 +202,8 @@ internal sealed class StreamMaintenance(
                 removed, part.Key, rules.Period);
         }
 
-        await FindForgottenGroupsAsync(stream, part, rules.Period, stopping).ConfigureAwait(false);
+        var statuses = await monitor.SampleAsync(stream, part, stopping).ConfigureAwait(false);
+        FindForgottenGroups(part, statuses, rules.Period);
     }
 
     // Trimming would make a running erasure start its copy of the stream again.
@@ -212,9 +213,8 @@ internal sealed class StreamMaintenance(
         return deployment.RunAsync(copy, database => database.KeyExistsAsync(copy), repeatable: true, stopping);
     }
 
-    private async Task FindForgottenGroupsAsync(EventStream stream, StreamPart part, TimeSpan period, CancellationToken stopping)
+    private void FindForgottenGroups(StreamPart part, IReadOnlyList<ConsumerGroupStatus> statuses, TimeSpan period)
     {
-        var statuses = await monitor.ReadAsync(stream, part, stopping).ConfigureAwait(false);
         var findings = statuses.Select(status => GroupFindings.OfRetention(status, period)).OfType<Finding>().ToList();
         foreach (var finding in findings.ExceptBy(Findings.Select(known => known.Key), finding => finding.Key))
         {
