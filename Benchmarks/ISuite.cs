@@ -8,6 +8,9 @@ internal interface ISuite
     /// <summary>Gets the disks on which the suite runs.</summary>
     IReadOnlyList<Disk> Disks => [Disk.Local, Disk.Slow];
 
+    /// <summary>Gets the names of the parts that can run by themselves; see <see cref="Selection"/>.</summary>
+    IEnumerable<string> Parts => [];
+
     /// <summary>Runs the benchmarks and prints their progress, because some suites take minutes.</summary>
     /// <param name="quick">Whether to do a short run, whose results vary more.</param>
     Task<SuiteResult> RunAsync(bool quick);
@@ -22,6 +25,9 @@ internal interface ISuite
 internal sealed record SuiteResult(IReadOnlyList<Measurement> Measurements)
 {
     public IReadOnlyList<Chart> Charts { get; init; } = [];
+
+    /// <summary>Gets a Markdown table to show instead of the measurements; null for one row for each measurement.</summary>
+    public string? Table { get; init; }
 }
 
 /// <summary>A chart in a report. <see cref="FileName"/> does not include the extension.</summary>

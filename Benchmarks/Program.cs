@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using AspireRedis.Benchmarks;
 using AspireRedis.Benchmarks.Availability;
+using AspireRedis.Benchmarks.Growth;
 using AspireRedis.Benchmarks.Locks;
 using AspireRedis.Benchmarks.Orders;
 using AspireRedis.Benchmarks.Outbox;
@@ -11,23 +12,24 @@ using AspireRedis.Benchmarks.Sagas;
 using AspireRedis.Benchmarks.Streams;
 using AspireRedis.Benchmarks.Transactions;
 
+var selection = new Selection(Option("--only") ?? "");
 ISuite[] suites =
 [
-    new AvailabilitySuite(), new BacklogSuite(), new FairnessSuite(), new LocksSuite(), new MigrationSuite(), new OrdersSuite(),
-    new OutboxSuite(), new ProjectionsSuite(), new RateLimitsSuite(), new SagasSuite(), new SchedulesSuite(), new StreamsSuite(),
-    new TransactionsSuite(), new TwinSuite(),
+    new AvailabilitySuite(), new BacklogSuite(), new FairnessSuite(), new GrowthSuite(selection), new LocksSuite(),
+    new MigrationSuite(), new OrdersSuite(), new OutboxSuite(), new ProjectionsSuite(selection), new RateLimitsSuite(),
+    new SagasSuite(), new SchedulesSuite(), new StreamsSuite(), new TransactionsSuite(), new TwinSuite(),
 ];
 
 if (args is [Worker.Verb, var of, .. var rest])
 {
     await Array.Find(suites, s => s.Name == of)!.WorkAsync(rest);
-    return 0;
+    return Environment.ExitCode;
 }
 var suite = args.Length > 0 ? Array.Find(suites, s => s.Name == args[0]) : null;
 if (suite is null)
 {
     Console.Error.WriteLine(
-        "Benchmarks SUITE [--quick] [--disk local|slow|none] [--json FILE] [--report FOLDER]; "
+        "Benchmarks SUITE [--quick] [--only WORD,...] [--disk local|slow|none] [--json FILE] [--report FOLDER]; "
         + $"suites: {string.Join(", ", suites.Select(s => s.Name))}");
     return 2;
 }
@@ -37,12 +39,27 @@ if (disks.Count == 0)
     Console.Error.WriteLine($"For this suite, --disk must be one of: {string.Join(", ", suite.Disks.Select(disk => disk.Name))}.");
     return 2;
 }
+if (selection != Selection.All && !suite.Parts.Any(selection.Includes))
+{
+    Console.Error.WriteLine($"--only selects no part of this suite. Its parts: {string.Join(", ", suite.Parts.DefaultIfEmpty("none"))}.");
+    return 2;
+}
+if (selection != Selection.All && args.Contains("--report"))
+{
+    Console.Error.WriteLine("A report needs the whole suite. Omit --only or --report.");
+    return 2;
+}
 var quick = args.Contains("--quick");
 OrderedDictionary<Disk, SuiteResult> results = [];
 foreach (var disk in disks)
 {
     Console.WriteLine($"== {disk.Title}");
     results[disk] = await disk.RunAsync(suite, quick);
+    if (results[disk].Table is { } table)
+    {
+        Console.Write(table);
+        continue;
+    }
     foreach (var m in results[disk].Measurements)
     {
         Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{m.Name,-48} {m.Value,10:0.000} {m.Unit}"));

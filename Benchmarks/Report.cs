@@ -39,6 +39,12 @@ internal static class Report
 
     private static void AppendTable(StringBuilder page, OrderedDictionary<Disk, SuiteResult> results)
     {
+        if (results.Values.First().Table is { } table)
+        {
+            page.Append(table);
+            return;
+        }
+
         var titles = results.Keys.Select(disk => disk.Title).ToList();
         page.AppendLine(CultureInfo.InvariantCulture, $"| name | {string.Join(" | ", titles)} | unit |");
         page.AppendLine(CultureInfo.InvariantCulture, $"|---|{string.Concat(titles.Select(_ => "---:|"))}---|");

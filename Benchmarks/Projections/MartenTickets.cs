@@ -49,6 +49,13 @@ internal sealed class MartenTickets(DocumentStore store, PeerDatabase database) 
         return ticket!.Minutes;
     }
 
+    public async Task<int> ReplayMinutesAsync(string id, int events)
+    {
+        await using var session = store.QuerySession();
+        var ticket = await session.Events.AggregateStreamAsync<Ticket>(id, events);
+        return ticket!.Minutes;
+    }
+
     public Task<Build> BuildTicketRowsAsync() => BuildAsync<TicketRow>(row => row.Minutes);
 
     public Task<Build> BuildTeamRowsAsync() => BuildAsync<TeamRow>(row => row.Minutes);

@@ -6,10 +6,11 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Benchmarks.Projections;
 
-/// <summary>Compares appends and builds with those of Marten on PostgreSQL. Both servers flush each commit, and have no replica.</summary>
-internal sealed class ProjectionsSuite : ISuite
+/// <summary>Compares appends, replays and builds with Marten on PostgreSQL. Both servers flush each commit, and have no replica.</summary>
+internal sealed class ProjectionsSuite(Selection selection) : ISuite
 {
     private const int EventsPerTicket = 50;
+    private const int LongHistory = 2000;
     private const int Writers = 32;
     private const int Repeats = 3;
 
@@ -19,6 +20,8 @@ internal sealed class ProjectionsSuite : ISuite
     public string Name => "projections";
 
     public IReadOnlyList<Disk> Disks => [Disk.Local];
+
+    public IEnumerable<string> Parts => ["bytes", "build", "replay", "append", "delay"];
 
     public async Task<SuiteResult> RunAsync(bool quick)
     {
@@ -32,15 +35,41 @@ internal sealed class ProjectionsSuite : ISuite
         await FillAsync(marten);
         var length = TimeSpan.FromSeconds(quick ? 1 : 3);
 
-        List<Measurement> results = [.. await MeasureBytesAsync(redis.ConnectionString)];
-        await CompareAsync("build.tickets", "events/s", store => BuildAsync(store.BuildTicketRowsAsync, s_tickets.Count));
-        await CompareAsync("build.sums", "events/s", store => BuildAsync(store.BuildTeamRowsAsync, s_teams.Count));
-        await CompareAsync("append1", "1/s", store => AppendAsync(store, writers: 1, length));
-        await CompareAsync($"append{Writers}", "1/s", store => AppendAsync(store, Writers, length));
+        List<Measurement> results = [];
+        if (selection.Includes("bytes"))
+        {
+            results.AddRange(await MeasureBytesAsync(redis.ConnectionString));
+        }
 
-        var delays = await ours.MeasureDelaysAsync(quick ? 200 : 1000);
-        results.Add(new("projection.delay.p50.ms", Statistics.Median(delays), "ms"));
-        results.Add(new("projection.delay.p99.ms", Statistics.Percentile(delays, 0.99), "ms"));
+        if (selection.Includes("build"))
+        {
+            await CompareAsync("build.tickets", "events/s", store => BuildAsync(store.BuildTicketRowsAsync, s_tickets.Count));
+            await CompareAsync("build.sums", "events/s", store => BuildAsync(store.BuildTeamRowsAsync, s_teams.Count));
+        }
+
+        if (selection.Includes("replay"))
+        {
+            // The long history is added after the builds, because they check the number of their rows.
+            await CreateAsync(ours, "long", "night-shift", LongHistory);
+            await CreateAsync(marten, "long", "night-shift", LongHistory);
+            await database.QueryAsync("analyze");
+            await CompareAsync($"replay{EventsPerTicket}", "events/s", store => ReplayAsync(store, s_tickets, EventsPerTicket, length));
+            await CompareAsync($"replay{LongHistory}", "events/s", store => ReplayAsync(store, ["long"], LongHistory, length));
+        }
+
+        if (selection.Includes("append"))
+        {
+            await CompareAsync("append1", "1/s", store => AppendAsync(store, writers: 1, length));
+            await CompareAsync($"append{Writers}", "1/s", store => AppendAsync(store, Writers, length));
+        }
+
+        if (selection.Includes("delay"))
+        {
+            var delays = await ours.MeasureDelaysAsync(quick ? 200 : 1000);
+            results.Add(new("projection.delay.p50.ms", Statistics.Median(delays), "ms"));
+            results.Add(new("projection.delay.p99.ms", Statistics.Percentile(delays, 0.99), "ms"));
+        }
+
         return new SuiteResult(results);
 
         // The sides take turns, and each first round only warms up.
@@ -62,12 +91,29 @@ internal sealed class ProjectionsSuite : ISuite
 
     private static Task FillAsync(ITicketStore store)
         => Parallel.ForAsync(0, s_tickets.Count, new ParallelOptions { MaxDegreeOfParallelism = 8 }, async (number, _) =>
+            await CreateAsync(store, s_tickets[number], s_teams[number % s_teams.Count], EventsPerTicket));
+
+    private static Task CreateAsync(ITicketStore store, string id, string team, int events)
+    {
+        var logged = Enumerable.Repeat(new TimeLogged(id, team, 1), events - 1);
+        return store.CreateAsync(id, [new TicketOpened(id, team), .. logged]);
+    }
+
+    /// <summary>Returns the events per second that one reader replays.</summary>
+    private static async Task<double> ReplayAsync(ITicketStore store, List<string> ids, int events, TimeSpan length)
+    {
+        var calls = 0;
+        var times = await Round.RunAsync(1, length, async _ =>
         {
-            var id = s_tickets[number];
-            var team = s_teams[number % s_teams.Count];
-            var logged = Enumerable.Repeat(new TimeLogged(id, team, 1), EventsPerTicket - 1);
-            await store.CreateAsync(id, [new TicketOpened(id, team), .. logged]);
+            var id = ids[calls++ % ids.Count];
+            if (await store.ReplayMinutesAsync(id, events) != events - 1)
+            {
+                throw new InvalidOperationException($"The replay of the ticket {id} is wrong.");
+            }
         });
+        var duration = TimeSpan.FromMilliseconds(times.Sum());
+        return times.Count * events / duration.TotalSeconds;
+    }
 
     private static async Task<double> BuildAsync(Func<Task<Build>> buildAsync, int rows)
     {

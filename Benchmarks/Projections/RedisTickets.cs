@@ -29,6 +29,12 @@ internal sealed class RedisTickets(string connectionString, IHost writer, List<s
         return ticket!.Minutes;
     }
 
+    public async Task<int> ReplayMinutesAsync(string id, int events)
+    {
+        var ticket = await _store.GetAtVersionAsync<Ticket>(id, events);
+        return ticket!.Minutes;
+    }
+
     public Task<Build> BuildTicketRowsAsync() => BuildAsync<TicketRow>(AddTicketRows, ticketIds, row => row.Minutes);
 
     public Task<Build> BuildTeamRowsAsync() => BuildAsync<TeamRow>(AddTeamRows, teamIds, row => row.Minutes);

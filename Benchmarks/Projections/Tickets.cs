@@ -26,6 +26,9 @@ internal interface ITicketStore : IAsyncDisposable
 
     Task<int> ReadMinutesAsync(string id);
 
+    /// <summary>Applies the first events of a ticket without its stored state, and returns its minutes.</summary>
+    Task<int> ReplayMinutesAsync(string id, int events);
+
     /// <summary>Builds a row for each ticket from nothing.</summary>
     Task<Build> BuildTicketRowsAsync();
 
