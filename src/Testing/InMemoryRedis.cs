@@ -187,7 +187,7 @@ public sealed class InMemoryRedis
     public IReadOnlyList<DeadLetter> DeadLetters()
     {
         return State.Read(() => State.Streams
-            .SelectMany(stream => stream.DeadLetters)
+            .SelectMany(stream => stream.DeadLetters.All)
             .Select(dead => dead.Letter)
             .ToList());
     }

@@ -5,118 +5,122 @@ namespace AspireRedis.Testing;
 /// <summary>Grants leases in FIFO order. Use it only under the lock of <see cref="MemoryState"/>.</summary>
 internal sealed class LeaseTable(MemoryState state)
 {
-    // The holders and waiters, in the order of their arrival.
-    private readonly List<MemoryLease> _active = [];
+    private readonly Dictionary<string, Dictionary<string, LeaseLine>> _linesByKeyAndFamily = [];
     private readonly Dictionary<string, long> _lastTokens = [];
+    private readonly DeadlineSet<MemoryLease> _expiries = new();
+    private readonly DeadlineSet<MemoryLease> _waitTimeouts = new();
 
-    public IEnumerable<DateTimeOffset> Deadlines => _active
-        .Select(lease => lease.Deadline)
-        .OfType<DateTimeOffset>();
+    // Only these lines can have a waiter whose turn has come.
+    private readonly Queue<LeaseLine> _changed = [];
+
+    /// <summary>Gets the times at which the next lease and the next wait expire.</summary>
+    public IEnumerable<DateTimeOffset> Deadlines => new[] { _expiries.Next, _waitTimeouts.Next }.OfType<DateTimeOffset>();
+
+    private IEnumerable<MemoryLease> All => _linesByKeyAndFamily.Keys.SelectMany(OfAllKinds);
 
     /// <summary>Returns the holder and the waiters of an exclusive lease.</summary>
-    public IEnumerable<MemoryLease> Of(string key)
-    {
-        return _active.Where(lease => lease.Key == key && lease.Kind == LeaseKind.Plain);
-    }
+    public IEnumerable<MemoryLease> Of(string key) => FindLine(key, LeaseKind.Plain.Family)?.All ?? [];
 
     /// <summary>Returns the holders and the waiters of all kinds of leases that have a name.</summary>
     public IEnumerable<MemoryLease> Named(string resource)
     {
-        string key = LeaseKeys.Of(resource).Lease!;
-        return _active.Where(lease => lease.Key == key || lease.Key == resource);
+        string[] keys = [LeaseKeys.Of(resource).Lease!, resource];
+        return keys.Distinct().SelectMany(OfAllKinds);
     }
 
     public long LastTokenOf(string key) => _lastTokens.GetValueOrDefault(key);
 
     public MemoryLease Add(MemoryLease lease)
     {
-        _active.Add(lease);
+        var families = _linesByKeyAndFamily.GetOrAdd(lease.Key, () => []);
+        var line = families.GetOrAdd(lease.Family, () => new LeaseLine());
+        line.Add(lease);
+        _waitTimeouts.Set(lease, lease.Deadline);
+        _changed.Enqueue(line);
         return lease;
     }
 
-    public void Remove(MemoryLease lease) => _active.Remove(lease);
-
-    public void Lose(string prefix)
+    public void Remove(MemoryLease lease)
     {
-        var count = Expire(lease => !lease.IsWaiting && lease.Resource.StartsWith(prefix, StringComparison.Ordinal));
-        if (count > 0)
+        if (FindLine(lease.Key, lease.Family) is not { } line)
         {
             return;
         }
 
-        var held = _active
-            .Where(lease => !lease.IsWaiting)
-            .Select(lease => lease.Resource);
-        throw new InvalidOperationException(
-            $"No lease whose name starts with '{prefix}' is held. These are held: [{string.Join(", ", held)}].");
+        line.Remove(lease);
+        _expiries.Remove(lease);
+        _waitTimeouts.Remove(lease);
+        if (!line.IsEmpty)
+        {
+            _changed.Enqueue(line);
+            return;
+        }
+
+        _linesByKeyAndFamily.RemoveFrom(lease.Key, KeyValuePair.Create(lease.Family, line));
+    }
+
+    public void Lose(string prefix)
+    {
+        var held = All.Where(lease => !lease.IsWaiting).ToList();
+        var lost = held.FindAll(lease => lease.Resource.StartsWith(prefix, StringComparison.Ordinal));
+        if (lost.Count == 0)
+        {
+            var names = string.Join(", ", held.Select(lease => lease.Resource));
+            throw new InvalidOperationException($"No lease whose name starts with '{prefix}' is held. These are held: [{names}].");
+        }
+
+        lost.ForEach(Expire);
     }
 
     /// <summary>Ends the waits and the renewals of a host that has stopped.</summary>
     public void Abandon(object provider)
     {
-        Expire(lease => lease.Provider == provider && lease.IsWaiting);
-        foreach (var lease in _active)
+        foreach (var lease in All.Where(lease => lease.Provider == provider).ToList())
         {
-            if (lease.Provider == provider)
+            if (lease.IsWaiting)
             {
-                lease.StopRenewing();
+                Expire(lease);
+                continue;
             }
+
+            lease.StopRenewing();
+            _expiries.Set(lease, lease.Deadline);
         }
     }
 
     /// <summary>Expires leases, grants the free ones, and ends the waits that have timed out.</summary>
     public void Update()
     {
-        Expire(lease => !lease.IsWaiting && lease.Deadline <= state.Now);
+        ExpireDue(_expiries);
+        GrantToWaiters();
+        ExpireDue(_waitTimeouts);
 
-        // Readers may have waited only for a writer that has now timed out, so a timeout causes another round.
-        do
+        // Readers may have waited only for a writer that has now timed out.
+        GrantToWaiters();
+    }
+
+    private LeaseLine? FindLine(string key, string family) => _linesByKeyAndFamily.GetValueOrDefault(key)?.GetValueOrDefault(family);
+
+    private IEnumerable<MemoryLease> OfAllKinds(string key)
+        => _linesByKeyAndFamily.GetValueOrDefault(key)?.Values.SelectMany(line => line.All) ?? [];
+
+    private void GrantToWaiters()
+    {
+        while (_changed.TryDequeue(out var line))
         {
-            foreach (var queue in _active.GroupBy(lease => (lease.Key, lease.Kind.Family)))
+            while (line.NextHolder is { } waiter)
             {
-                GrantToWaiters(queue);
+                _waitTimeouts.Remove(waiter);
+                line.Grant(waiter, IssueToken(waiter, line));
             }
         }
-        while (Expire(lease => lease.IsWaiting && lease.Deadline <= state.Now) > 0);
     }
 
-    private static bool CanGrant(LeaseKind kind, List<MemoryLease> holders)
+    private long IssueToken(MemoryLease waiter, LeaseLine line)
     {
-        if (kind.Permits > 0)
+        if (waiter.Kind.IsShared && line.FirstHolder is { } holder)
         {
-            return holders.Count < kind.Permits;
-        }
-
-        return holders.TrueForAll(holder => kind.IsShared && holder.Kind.IsShared);
-    }
-
-    /// <summary>Returns the lowest permit of a semaphore that is not held; 0 for other leases.</summary>
-    private static int FreePermit(LeaseKind kind, List<MemoryLease> holders)
-    {
-        var held = holders.Select(holder => holder.Permit);
-        return Enumerable.Range(1, kind.Permits).Except(held).FirstOrDefault();
-    }
-
-    private void GrantToWaiters(IEnumerable<MemoryLease> queue)
-    {
-        var holders = queue.Where(lease => !lease.IsWaiting).ToList();
-        foreach (var waiter in queue.Where(lease => lease.IsWaiting))
-        {
-            if (!CanGrant(waiter.Kind, holders))
-            {
-                return;
-            }
-
-            waiter.Grant(IssueToken(waiter, holders), FreePermit(waiter.Kind, holders));
-            holders.Add(waiter);
-        }
-    }
-
-    private long IssueToken(MemoryLease waiter, List<MemoryLease> holders)
-    {
-        if (waiter.Kind.IsShared && holders.Count > 0)
-        {
-            return holders[0].FencingToken;
+            return holder.FencingToken;
         }
 
         // As in Redis, a token is a time in microseconds, which does not fit into 32 bits.
@@ -126,14 +130,17 @@ internal sealed class LeaseTable(MemoryState state)
         return token;
     }
 
-    private int Expire(Predicate<MemoryLease> predicate)
+    private void ExpireDue(DeadlineSet<MemoryLease> deadlines)
     {
-        var expired = _active.FindAll(predicate);
-        foreach (var lease in expired)
+        while (deadlines.TryTakeDue(state.Now, out var lease))
         {
-            lease.Expire();
+            Expire(lease);
         }
+    }
 
-        return _active.RemoveAll(expired.Contains);
+    private void Expire(MemoryLease lease)
+    {
+        lease.Expire();
+        Remove(lease);
     }
 }

@@ -68,13 +68,18 @@ internal sealed class MemorySubscription(
         if (_work is null)
         {
             _work = new RunningWork(state);
+            state.ActiveSubscriptions.Add(this);
             _handling = Background.Run(HandleAllAsync);
         }
     }
 
     public async ValueTask DisposeAsync()
     {
-        state.Change(() => state.Subscriptions.Remove(this));
+        state.Change(() =>
+        {
+            state.Subscriptions.Remove(this);
+            state.ActiveSubscriptions.Remove(this);
+        });
         await _ended.CancelAsync().ConfigureAwait(false);
         await _handling.WaitAsync(TimeSpan.FromSeconds(5)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
@@ -91,8 +96,14 @@ internal sealed class MemorySubscription(
     /// <summary>Returns true if another message or gap is waiting; otherwise, ends the work.</summary>
     private bool HasMoreWork()
     {
-        var hasMore = !_buffer.IsEmpty && !_ended.IsCancellationRequested;
-        _work = hasMore ? new RunningWork(state) : null;
-        return hasMore;
+        if (_buffer.IsEmpty || _ended.IsCancellationRequested)
+        {
+            _work = null;
+            state.ActiveSubscriptions.Remove(this);
+            return false;
+        }
+
+        _work = new RunningWork(state);
+        return true;
     }
 }

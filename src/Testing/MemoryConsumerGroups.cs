@@ -125,13 +125,13 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
                 search.Matches(timer.Fields);
             }
 
-            foreach (var letter in stream.DeadLetters)
+            foreach (var letter in stream.DeadLetters.All)
             {
                 search.Matches(letter.Entry.Fields);
             }
 
             var unfinished = stream.Groups.Values
-                .SelectMany(group => group.Open)
+                .SelectMany(group => group.Open.All)
                 .Select(open => open.Entry)
                 .ToHashSet();
             var handled = stream.Entries
@@ -158,14 +158,9 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
                 return [];
             }
 
-            var counts = found.Open.CountBy(open => open.Entry.FairnessKey).ToDictionary();
-            counts.Remove("");
-            var paused = state.Tenants
-                .Where(tenant => tenant.Key.Group == group && tenant.Value.IsPaused)
-                .Select(tenant => tenant.Key.Key)
-                .ToHashSet();
-            var backlogs = counts.Keys.Union(paused)
-                .Select(key => new KeyBacklog(key, counts.GetValueOrDefault(key), paused.Contains(key)));
+            var paused = found.PausedTenants;
+            var backlogs = found.Open.Tenants.Take(count).Union(paused)
+                .Select(key => new KeyBacklog(key, found.Open.CountOf(key), paused.Contains(key)));
             return KeyBacklog.Select(backlogs, count);
         }
     }
@@ -177,7 +172,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
         CancellationToken cancellationToken = default)
     {
         FairnessKeys.Validate(key);
-        return ChangeIfFoundAsync(stream, group, found => found.TenantOf(key).IsPaused = true, cancellationToken);
+        return ChangeIfFoundAsync(stream, group, found => found.PauseTenant(key), cancellationToken);
     }
 
     public Task<bool> ResumeKeyAsync(
@@ -202,7 +197,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
         long Delete()
         {
             var found = Find(stream, group);
-            return found?.Open.RemoveAll(open => open.Entry.FairnessKey == key && open.Run is null) ?? 0;
+            return found?.Open.RemoveWaiting(key) ?? 0;
         }
     }
 
@@ -235,16 +230,15 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
 
     private ConsumerGroupStatus Describe(StoredStream stream, StoredGroup group)
     {
-        var pending = group.Open.FindAll(open => open.Run is not null || open.RetryAt > state.Now);
-        var dueTimers = stream.Timers.Count(timer => timer.DueAt <= state.Now);
-        var lag = group.Open.Count - pending.Count + dueTimers;
-        var oldestPendingAge = pending.Max(open => (TimeSpan?)(state.Now - StreamFields.AppendedAt(open.Entry.Id)));
+        var pending = group.Open.PendingCount;
+        var lag = group.Open.Count - pending + stream.Timers.CountDue(state.Now);
+        var oldestPendingAge = state.Now - group.Open.OldestPending?.AppendedAt;
 
         return new ConsumerGroupStatus(
             stream.Name,
             group.Name,
             lag,
-            pending.Count,
+            pending,
             oldestPendingAge,
             group.Consumers.Count,
             stream.DeadLetters.Count,

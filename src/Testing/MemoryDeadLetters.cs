@@ -7,7 +7,7 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events) : 
 {
     public override Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken)
     {
-        return state.CallAsync(() => StreamOf(stream).FindDeadLetter(id)?.Letter, cancellationToken);
+        return state.CallAsync(() => StreamOf(stream).DeadLetters.Find(id)?.Letter, cancellationToken);
     }
 
     public override Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken)
@@ -17,7 +17,7 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events) : 
 
     public override Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken)
     {
-        return state.CallAsync(() => Delete(stream, id), cancellationToken);
+        return state.CallAsync(() => StreamOf(stream).DeadLetters.Take(id) is not null, cancellationToken);
     }
 
     // All partitions share one list of dead letters.
@@ -36,8 +36,19 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events) : 
         string until,
         CancellationToken cancellationToken)
     {
-        var letters = state.Read(() => StreamOf(part.Stream).DeadLetters.ConvertAll(dead => dead.Letter));
-        return letters.Where(letter => IsBefore(after, letter.Id) && IsBefore(letter.Id, until)).ToAsyncEnumerable();
+        return Read().ToAsyncEnumerable();
+
+        IEnumerable<DeadLetter> Read()
+        {
+            var letter = FindAfter(after);
+            while (letter is not null && IsBefore(letter.Id, until))
+            {
+                yield return letter;
+                letter = FindAfter(letter.Id);
+            }
+        }
+
+        DeadLetter? FindAfter(string id) => state.Read(() => StreamOf(part.Stream).DeadLetters.FindAfter(id)?.Letter);
     }
 
     private static bool IsBefore(string left, string right)
@@ -47,21 +58,14 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events) : 
 
     private StoredStream StreamOf(string stream) => state.StreamOf(stream, events);
 
-    private bool Delete(string stream, string id)
-    {
-        var stored = StreamOf(stream);
-        return stored.FindDeadLetter(id) is { } dead && stored.DeadLetters.Remove(dead);
-    }
-
     private string? Requeue(string stream, string id)
     {
         var stored = StreamOf(stream);
-        if (stored.FindDeadLetter(id) is not { } dead)
+        if (stored.DeadLetters.Take(id) is not { } dead)
         {
             return null;
         }
 
-        stored.DeadLetters.Remove(dead);
         return stored.Append(dead.Entry.Key, dead.Entry.Fields, dead.Letter.Group);
     }
 }

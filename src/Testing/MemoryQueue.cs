@@ -14,15 +14,18 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     private static readonly TimeSpan s_burst = TimeSpan.FromMilliseconds(100);
 
     private readonly Dictionary<string, Assignment> _runs = [];
+    private readonly Dictionary<string, int> _partNumbers = group.Stream.Parts.ToDictionary(part => part.Key, part => part.Number ?? 0);
     private Action<int>? _wake;
     private bool _isStopping;
 
     public bool IsReading => _wake is not null && !_isStopping;
 
+    public int RunCount => _runs.Count;
+
     public IEnumerable<RunningWork> Running => _runs.Values.Select(run => run.Work);
 
     /// <summary>Gets a value indicating whether the consumer is starting, is running a handler, or is about to.</summary>
-    public bool IsBusy => (_wake is null && !host.HasStopped) || Running.Any(work => !work.IsAsleep) || Ready().Any();
+    public bool IsBusy => (_wake is null && !host.HasStopped) || Running.Any(work => !work.IsAsleep) || Ready().Count > 0;
 
     private StoredStream Stream => state.StreamOf(group.Stream.Name);
 
@@ -56,7 +59,7 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     public Task<ExchangeReply> ExchangeAsync(ExchangeRequest request, CancellationToken cancellationToken)
         => state.CallAsync(() => Exchange(request), cancellationToken);
 
-    public bool Reads(string key) => group.Stream.Parts.Any(part => part.Key == key);
+    public bool Reads(string key) => _partNumbers.ContainsKey(key);
 
     public void EndRuns() => _runs.Values.ToList().ForEach(End);
 
@@ -65,13 +68,13 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
         // Redis reports a pause with the next heartbeat. A test with a fake clock could not wait for that.
         foreach (var held in _runs.Values)
         {
-            held.Run.IsPaused |= Stored.IsPaused || TenantOf(held.Entries[0]).IsPaused;
+            held.Run.IsPaused |= Stored.IsPaused || Stored.PausedTenants.Contains(held.Entries[0].Entry.FairnessKey);
         }
 
-        foreach (var key in Ready().Select(open => open.Entry.Key).Distinct().Take(group.Stream.Parts.Count))
+        foreach (var line in Ready())
         {
             // If the publisher is partitioned differently, no key matches. The consumer's next call then reports the mismatch.
-            _wake!(group.Stream.Parts.FirstOrDefault(part => part.Key == key)?.Number ?? 0);
+            _wake!(_partNumbers.GetValueOrDefault(line.Key.Partition));
         }
     }
 
@@ -132,6 +135,7 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
         {
             open.Run = null;
             open.IsRepeated = true;
+            Stored.Open.Refresh(open);
         }
     }
 
@@ -140,9 +144,8 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
         List<UnreadableEvents> unreadable = [];
         foreach (var (format, until) in Stored.UnknownFormats)
         {
-            var waiting = Stored.Open.FindAll(open => open.UnknownFormat == format);
-            unreadable.Add(new(format, waiting.Count(open => open.Entry.Key == part.Key), IsExpired: until <= state.Now));
-            if (waiting.Count == 0 && group.Routes.Knows(format))
+            unreadable.Add(new(format, Stored.Open.CountWaitingFor(format, part.Key), IsExpired: until <= state.Now));
+            if (group.Routes.Knows(format) && !Stored.Open.IsAnyWaitingFor(format))
             {
                 Stored.UnknownFormats.Remove(format);
             }
@@ -153,13 +156,6 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
 
     private StoredTenant TenantOf(OpenEntry open) => Stored.TenantOf(open.Entry.FairnessKey);
 
-    /// <summary>Returns a value that the entries of one lane share.</summary>
-    private object LaneOf(OpenEntry open)
-    {
-        open.Lane ??= ChooseLane(open.Entry);
-        return open.Lane.Length == 0 ? open : (open.Entry.Key, open.Entry.FairnessKey, open.Lane);
-    }
-
     private string ChooseLane(StoredEntry entry)
     {
         string? hash = StreamFields.Find(entry.Fields, StreamFields.RawOrderingHash);
@@ -168,58 +164,46 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
         return hash ?? (isUnordered ? "" : SharedLane);
     }
 
-    /// <summary>Returns the entries with which this consumer could start a run.</summary>
-    private IEnumerable<OpenEntry> Ready()
+    /// <summary>Returns the lines from which this consumer could start its next run in each partition.</summary>
+    private List<ReadyLine> Ready()
     {
         if (!IsReading || group.IsSuspended || Stored.Open.Count == 0 || Stored.IsPaused || Stored.HeldUntil > state.Now)
         {
             return [];
         }
 
-        var runsOfGroup = state.Tenants.Where(tenant => tenant.Key.Group == group.Name).Sum(tenant => tenant.Value.Running);
-        if (_runs.Count >= group.Options.MaxConcurrency || runsOfGroup >= group.Options.MaxGroupConcurrency)
+        var isGroupAtLimit = group.Options.MaxGroupConcurrency is { } limit && Stored.RunsInAllStreams >= limit;
+        if (_runs.Count >= group.Options.MaxConcurrency || isGroupAtLimit)
         {
             return [];
         }
 
-        return Stored.Open.DistinctBy(LaneOf).Where(open => IsDue(open) && HasTurn(open));
+        Stored.Open.AssignLanes(ChooseLane);
+        return Stored.Open.Ready.FirstLines(MayDeliver, line => !IsAtLimit(line.Key.Tenant));
     }
 
-    private bool IsDue(OpenEntry open)
-    {
-        if (open.Run is not null || open.RetryAt > state.Now)
-        {
-            return false;
-        }
+    /// <summary>Returns true unless the entries of a format must wait for another instance.</summary>
+    private bool MayDeliver(EventFormat? format)
+        => format is null || group.Routes.Knows(format) || Stored.UnknownFormats[format] <= state.Now;
 
-        return open.UnknownFormat is not { } format || group.Routes.Knows(format) || Stored.UnknownFormats[format] <= state.Now;
-    }
+    private bool IsAtLimit(string tenant)
+        => tenant.Length > 0 && group.Routes.HasFairnessKey && Stored.TenantOf(tenant).Running >= group.Options.KeyConcurrency;
 
-    private bool HasTurn(OpenEntry open)
-    {
-        if (open.Entry.FairnessKey.Length == 0)
-        {
-            return true;
-        }
-
-        var tenant = TenantOf(open);
-        var isAtLimit = group.Routes.HasFairnessKey && tenant.Running >= group.Options.KeyConcurrency;
-        return !isAtLimit && !tenant.IsPaused && tenant.HeldUntil <= state.Now;
-    }
+    private IEnumerable<ReadyLine> LinesOf(string partition, string tenant)
+        => Stored.Open.Ready.LinesOf(tenant).Where(line => line.Key.Partition == partition && MayDeliver(line.Key.Format));
 
     /// <summary>Chooses the first entry of the next run. Tenants take turns, and so do a tenant's retries and new events.</summary>
     private OpenEntry? ChooseNext(StreamPart part)
     {
-        var tenants = Ready().Where(open => open.Entry.Key == part.Key).GroupBy(open => open.Entry.FairnessKey);
-        var ofTenant = tenants.MinBy(entries => (Stored.TenantOf(entries.Key).LastTurn, entries.Min(open => open.QueuedAt)));
-        if (ofTenant is null)
+        if (Ready().Where(line => line.Key.Partition == part.Key).MinBy(line => line.Turn) is not { } next)
         {
             return null;
         }
 
-        var tenant = ofTenant.Key;
-        var retry = ofTenant.Where(open => open.IsRetry).MinBy(open => open.QueuedAt);
-        var newEvent = ofTenant.Where(open => !open.IsRetry).MinBy(open => open.QueuedAt);
+        var tenant = next.Key.Tenant;
+        var candidates = LinesOf(part.Key, tenant).Select(line => line.First!).Order(OpenEntry.ByQueuedAt).ToList();
+        var retry = candidates.Find(open => open.IsRetry);
+        var newEvent = candidates.Find(open => !open.IsRetry);
         var isTurnOfRetry = Stored.RetryTurns.Remove((part.Key, tenant));
         if (retry is null || newEvent is null)
         {
@@ -238,21 +222,33 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     /// <summary>Returns the entries for one call of a handler.</summary>
     private List<OpenEntry> BatchOf(OpenEntry first)
     {
-        if (group.Routes.Of(first.Entry.Fields) is not { IsBatched: true } || !MayJoin(first))
+        if (group.Routes.Of(first.Entry.Fields) is not { IsBatched: true } || !first.IsBatchable)
         {
             return [first];
         }
 
-        return Stored.Open
-            .Where(open => open.Entry.Key == first.Entry.Key && open.Entry.FairnessKey == first.Entry.FairnessKey)
-            .GroupBy(LaneOf)
-            .SelectMany(lane => lane.TakeWhile(MayJoin))
-            .OrderBy(open => StreamEntryId.Parse(open.Entry.Id))
-            .Take(group.Options.BatchSize)
-            .ToList();
+        var size = group.Options.BatchSize;
+        var eventName = first.Entry.EventName;
+        var heads = LinesOf(first.Entry.Key, first.Entry.FairnessKey).SelectMany(line => line.BatchableOf(eventName).Take(size));
+        var candidates = new SortedSet<OpenEntry>(heads, OpenEntry.ById);
+        List<OpenEntry> batch = [];
+        while (batch.Count < size && candidates.Min is { } oldest)
+        {
+            candidates.Remove(oldest);
+            batch.Add(oldest);
+            if (oldest.LaneNode?.Next?.Value is { } follower && MayJoin(follower))
+            {
+                candidates.Add(follower);
+            }
+        }
+
+        return batch;
 
         bool MayJoin(OpenEntry open)
-            => IsDue(open) && !open.IsRepeated && !open.IsDuplicate && open.Entry.EventName == first.Entry.EventName;
+        {
+            var isDue = open.Run is null && open.RetryAt <= state.Now && MayDeliver(open.UnknownFormat);
+            return isDue && open.IsBatchable && open.Entry.EventName == eventName;
+        }
     }
 
     private EventRun Start(StreamPart part, List<OpenEntry> entries)
@@ -268,12 +264,14 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
             tenant.HeldUntil = (tenant.HeldUntil > earliest ? tenant.HeldUntil : earliest) + interval;
         }
 
+        Stored.ReorderTenant(entries[0].Entry.FairnessKey);
         var work = new RunningWork(state, entries[0]);
         var run = new EventRun(group, part, $"{state.RunCount}", Stored.Generation, [.. entries.Select(Deliver)])
         {
             OnStart = work.Begin,
         };
         entries.ForEach(open => open.Run = run);
+        entries.ForEach(Stored.Open.Refresh);
         state.Set(run.Fence, new StoredValue(EventRun.FenceVersion, ReadOnlyMemory<byte>.Empty));
         _runs.Add(run.Id, new Assignment(run, entries, work));
         return run;
@@ -282,13 +280,13 @@ internal sealed class MemoryQueue(MemoryState state, MemoryHost host, GroupConte
     private QueuedEvent Deliver(OpenEntry open)
     {
         open.HasProvokedFault = false;
-        open.UnknownFormat = null;
-        if (open.Lane is null or SharedLane)
+        Stored.Open.SetUnknownFormat(open, null);
+        if (open.Lane == SharedLane && ChooseLane(open.Entry).Length == 0)
         {
-            open.Lane = ChooseLane(open.Entry);
+            Stored.Open.LeaveLane(open);
         }
 
-        return new QueuedEvent(open.Entry.Id, open.Entry.Fields, open.Lane, open.Attempts, open.IsRepeated);
+        return new QueuedEvent(open.Entry.Id, open.Entry.Fields, open.Lane!, open.Attempts, open.IsRepeated);
     }
 
     private sealed record Assignment(EventRun Run, List<OpenEntry> Entries, RunningWork Work);

@@ -40,17 +40,23 @@ internal sealed class MemoryState
 
     public Dictionary<string, (StoredValue Stored, DateTimeOffset? ExpiresAt)> Records { get; } = [];
 
+    /// <summary>Gets the keys of the <see cref="Records"/>, in the order of a scan.</summary>
+    public RankedSet<string> RecordKeys { get; } = new(StringComparer.Ordinal);
+
     public Dictionary<string, Dictionary<string, StoredValue>> Hashes { get; } = [];
 
     /// <summary>Gets the keys of the <see cref="Hashes"/> that expire, by their deadlines.</summary>
     public PriorityQueue<string, DateTimeOffset> ExpiringHashes { get; } = new();
 
-    public Dictionary<string, Dictionary<string, double>> Indexes { get; } = [];
+    public Dictionary<string, StoredIndex> Indexes { get; } = [];
 
     /// <summary>Gets the description of the partitions of each record type and stream.</summary>
     public Dictionary<string, string> Layouts { get; } = [];
 
     public Dictionary<(string Group, string Key), StoredTenant> Tenants { get; } = [];
+
+    /// <summary>Gets the fairness keys that are paused in each group.</summary>
+    public Dictionary<string, HashSet<string>> PausedTenants { get; } = [];
 
     /// <summary>Gets or sets the number of runs that the queues have handed out.</summary>
     public long RunCount { get; set; }
@@ -65,7 +71,10 @@ internal sealed class MemoryState
 
     public IEnumerable<StoredStream> Streams => _streams.Values;
 
-    public List<MemorySubscription> Subscriptions { get; } = [];
+    public HashSet<MemorySubscription> Subscriptions { get; } = [];
+
+    /// <summary>Gets the subscriptions that are handling a message.</summary>
+    public HashSet<MemorySubscription> ActiveSubscriptions { get; } = [];
 
     /// <summary>
     /// Gets the event types of each host that has committed. They know the streams and encodings of its events.
@@ -87,7 +96,7 @@ internal sealed class MemoryState
     {
         get
         {
-            var channels = Subscriptions
+            var channels = ActiveSubscriptions
                 .Where(subscription => subscription.IsBusy)
                 .Select(subscription => $"the channel {subscription.Type.Name}");
             return Streams
@@ -97,12 +106,12 @@ internal sealed class MemoryState
     }
 
     /// <summary>
-    /// Gets the times at which timers fire, retries start, leases or their waits expire, and handlers wake up.
+    /// Gets the next times at which timers fire, retries start, leases or their waits expire, and handlers wake up.
     /// </summary>
     public IEnumerable<DateTimeOffset> Deadlines => Streams
         .SelectMany(stream => stream.Deadlines)
         .Concat(Leases.Deadlines)
-        .Concat(Subscriptions.SelectMany(subscription => subscription.Deadlines));
+        .Concat(ActiveSubscriptions.SelectMany(subscription => subscription.Deadlines));
 
     public StoredStream StreamOf(string name)
     {

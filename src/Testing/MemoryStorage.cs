@@ -81,7 +81,7 @@ internal sealed class MemoryStorage(
 
     public Task<long> CountAsync(string key, ScoreRange range, IReadOnlySet<string> exceptIds, CancellationToken cancellationToken)
     {
-        return state.CallAsync(() => EntriesOf(key, range).LongCount(entry => !exceptIds.Contains(entry.Id)), cancellationToken);
+        return state.CallAsync(() => state.Indexes.GetValueOrDefault(key)?.Count(range, exceptIds) ?? 0, cancellationToken);
     }
 
     public Task<IndexEntry[]> ListAsync(
@@ -94,32 +94,17 @@ internal sealed class MemoryStorage(
     {
         return state.CallAsync(List, cancellationToken);
 
-        IndexEntry[] List()
-        {
-            var entries = EntriesOf(key, range);
-            var sorted = descending ? entries.OrderDescending(IndexEntry.Order) : entries.Order(IndexEntry.Order);
-            return sorted.Where(FollowsCursor).Take(count).ToArray();
-        }
-
-        bool FollowsCursor(IndexEntry entry)
-        {
-            if (after is null)
-            {
-                return true;
-            }
-
-            var order = IndexEntry.Order.Compare(entry, after);
-            return descending ? order < 0 : order > 0;
-        }
+        IndexEntry[] List() => state.Indexes.GetValueOrDefault(key)?.List(range, after, count, descending) ?? [];
     }
 
     public Task<Page<string>> ScanAsync(PartitionLayout layout, string? cursor, int count, CancellationToken cancellationToken)
     {
         const int KeysPerPage = 20;
-        var keys = state.Read(() => state.Records.Keys
-            .Where(key => key.StartsWith(layout.Name + ":{", StringComparison.Ordinal))
-            .Where(key => string.CompareOrdinal(key, cursor) > 0)
-            .Order(StringComparer.Ordinal)
+        var prefix = layout.Name + ":{";
+        var start = string.CompareOrdinal(cursor, prefix) > 0 ? cursor! : prefix;
+        var keys = state.Read(() => state.RecordKeys
+            .After(start)
+            .TakeWhile(key => key.StartsWith(prefix, StringComparison.Ordinal))
             .Take(KeysPerPage)
             .ToList());
         return Task.FromResult(new Page<string>(keys, keys.LastOrDefault()));
@@ -171,12 +156,6 @@ internal sealed class MemoryStorage(
             _ => null,
         };
         return fields is not null && StreamFields.Find(ToPairs(fields), StreamFields.RawEventType) == type.Name;
-    }
-
-    private IEnumerable<IndexEntry> EntriesOf(string key, ScoreRange range)
-    {
-        var index = state.Indexes.GetValueOrDefault(key) ?? [];
-        return index.Where(entry => range.Contains(entry.Value)).Select(entry => new IndexEntry(entry.Value, entry.Key));
     }
 
     private CommitOutcome Check(Commit commit)
@@ -274,6 +253,7 @@ internal sealed class MemoryStorage(
                 break;
             case Change.Write { Stored.Value: null }:
                 state.Records.Remove(change.Key);
+                state.RecordKeys.Remove(change.Key);
                 state.Hashes.Remove(change.Key);
                 state.Indexes.Remove(change.Key);
                 break;
@@ -289,6 +269,7 @@ internal sealed class MemoryStorage(
             case Change.Write write:
                 var expires = write.TimeToLive < DateTimeOffset.MaxValue - state.Now;
                 state.Records[write.Key] = (write.Stored, expires ? state.Now + write.TimeToLive : null);
+                state.RecordKeys.Add(write.Key);
                 break;
             case Change.Move move:
                 state.Hashes[move.Target] = state.Hashes[move.Key];
@@ -300,14 +281,13 @@ internal sealed class MemoryStorage(
                 break;
             case Change.Schedule timer:
                 var dueAt = state.Now + timer.Delay ?? timer.DueAt;
-                StreamOf(timer).Schedule(timer.Timer, dueAt, timer.Key, ToPairs(timer.Fields));
+                StreamOf(timer).Timers.Set(new StoredTimer(timer.Timer, dueAt, timer.Key, ToPairs(timer.Fields)));
                 break;
             case Change.Unschedule timer:
-                StreamOf(timer).Unschedule(timer.Timer);
+                StreamOf(timer).Timers.Remove(timer.Timer);
                 break;
             case Change.Index { Score: { } score } index:
-                state.Indexes.TryAdd(index.Key, []);
-                state.Indexes[index.Key][index.Id] = score;
+                state.Indexes.GetOrAdd(index.Key, () => new StoredIndex()).Set(index.Id, score);
                 break;
             case Change.Index index:
                 state.Indexes.GetValueOrDefault(index.Key)?.Remove(index.Id);

@@ -4,10 +4,9 @@ using AspireRedis.Coordination.Queue;
 namespace AspireRedis.Testing;
 
 /// <summary>The state of a tenant, which all streams of a group share.</summary>
+/// <remarks>Call <see cref="StoredGroup.ReorderTenant"/> after a change of its delay or its turn.</remarks>
 internal sealed class StoredTenant
 {
-    public bool IsPaused { get; set; }
-
     public DateTimeOffset HeldUntil { get; set; }
 
     public int Running { get; set; }
@@ -28,8 +27,8 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     /// <summary>Gets or sets the time until which a handler has asked the whole group to wait.</summary>
     public DateTimeOffset HeldUntil { get; set; }
 
-    /// <summary>Gets the unfinished entries, oldest first.</summary>
-    public List<OpenEntry> Open { get; } = [];
+    /// <summary>Gets the unfinished entries.</summary>
+    public OpenEntries Open => field ??= new OpenEntries(state, this);
 
     /// <summary>Gets the time until which the events of each unknown format wait.</summary>
     public Dictionary<EventFormat, DateTimeOffset> UnknownFormats { get; } = [];
@@ -37,11 +36,16 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     /// <summary>Gets the tenants whose next run in a partition begins with a retry.</summary>
     public HashSet<(string Partition, string Tenant)> RetryTurns { get; } = [];
 
+    public HashSet<string> PausedTenants { get; } = state.PausedTenants.GetOrAdd(name, () => []);
+
     public List<MemoryQueue> Consumers { get; } = [];
 
     public bool HasReader => Consumers.Exists(consumer => consumer.IsReading);
 
     public bool IsBusy => Consumers.Exists(consumer => consumer.IsBusy);
+
+    /// <summary>Gets the number of runs of all consumers, in all streams of the group.</summary>
+    public int RunsInAllStreams => InAllStreams.SelectMany(group => group.Consumers).Sum(consumer => consumer.RunCount);
 
     public IEnumerable<DateTimeOffset> Deadlines
     {
@@ -53,23 +57,27 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
                 return handlerDeadlines;
             }
 
-            var waits = Open
-                .SelectMany(open => new[] { open.RetryAt, HeldUntil, TenantOf(open.Entry.FairnessKey).HeldUntil })
+            DateTimeOffset?[] delays = Open.Count == 0 ? [] : [HeldUntil, Open.NextRetry, Open.Ready.NextDeadline];
+            var waits = delays
+                .OfType<DateTimeOffset>()
                 .Concat(UnknownFormats.Values)
                 .Where(deadline => deadline > state.Now);
             return handlerDeadlines.Concat(waits);
         }
     }
 
-    public StoredTenant TenantOf(string key)
-    {
-        if (!state.Tenants.TryGetValue((name, key), out var tenant))
-        {
-            tenant = new StoredTenant();
-            state.Tenants.Add((name, key), tenant);
-        }
+    private IEnumerable<StoredGroup> InAllStreams
+        => state.Streams.Select(other => other.Groups.GetValueOrDefault(name)).OfType<StoredGroup>();
 
-        return tenant;
+    public StoredTenant TenantOf(string key) => state.Tenants.GetOrAdd((name, key), () => new StoredTenant());
+
+    /// <summary>Applies a change of a tenant to its entries in all streams.</summary>
+    public void ReorderTenant(string key)
+    {
+        foreach (var group in InAllStreams)
+        {
+            group.Open.Ready.Reorder(key);
+        }
     }
 
     public void Resume()
@@ -78,17 +86,24 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         IsPaused = false;
     }
 
+    public void PauseTenant(string key)
+    {
+        PausedTenants.Add(key);
+        ReorderTenant(key);
+    }
+
     public void ResumeTenant(string key)
     {
         TenantOf(key).HeldUntil = default;
-        TenantOf(key).IsPaused = false;
+        PausedTenants.Remove(key);
+        ReorderTenant(key);
     }
 
     public void Add(StoredEntry entry)
     {
         if (entry.OnlyFor is null || entry.OnlyFor == name)
         {
-            Open.Add(new OpenEntry(entry));
+            Open.Add(entry);
         }
     }
 
@@ -119,7 +134,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         open.Attempts = decision.Attempts ?? open.Attempts;
         open.IsRepeated |= decision.Attempts is not null;
         open.Mark ??= decision.Mark;
-        open.UnknownFormat = decision.UnknownFormat;
+        Open.SetUnknownFormat(open, decision.UnknownFormat);
         if (decision.Outcome == EntryOutcome.Running)
         {
             return;
@@ -158,6 +173,8 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
                 Delay(open, decision.Scope, state.Now + decision.Delay);
                 break;
         }
+
+        Open.Refresh(open);
     }
 
     private static void Duplicate(OpenEntry open)
@@ -180,6 +197,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         if (scope == RetryScope.FairnessKey && until > tenant.HeldUntil)
         {
             tenant.HeldUntil = until;
+            ReorderTenant(open.Entry.FairnessKey);
         }
         else if (scope == RetryScope.Group && until > HeldUntil)
         {

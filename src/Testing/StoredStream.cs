@@ -17,12 +17,6 @@ internal sealed record StoredEntry(string Id, string Key, NameValueEntry[] Field
     public string FairnessKey { get; } = StreamFields.Find(Fields, StreamFields.RawFairnessKey).ToString();
 }
 
-/// <summary>A scheduled event. The key is that of its partition.</summary>
-internal sealed record StoredTimer(string Name, DateTimeOffset DueAt, string Key, NameValueEntry[] Fields);
-
-/// <summary>A dead letter, and the entry from which it was made.</summary>
-internal sealed record StoredDeadLetter(DeadLetter Letter, StoredEntry Entry);
-
 /// <summary>
 /// A stream with all its partitions. Nothing is trimmed. Use it only under the lock of <see cref="MemoryState"/>.
 /// </summary>
@@ -34,15 +28,14 @@ internal sealed class StoredStream(MemoryState state, string name)
 
     public List<StoredEntry> Entries { get; } = [];
 
-    /// <summary>Gets the timers, ordered by time and then, as in Redis, by name.</summary>
-    public List<StoredTimer> Timers { get; } = [];
+    public StoredTimers Timers { get; } = new();
 
     public SortedDictionary<string, StoredGroup> Groups { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Gets the generation of each group that was restarted or deleted.</summary>
     public Dictionary<string, long> Generations { get; } = [];
 
-    public List<StoredDeadLetter> DeadLetters { get; } = [];
+    public StoredDeadLetters DeadLetters { get; } = new();
 
     public IEnumerable<string> Busy => Groups.Values
         .Where(group => group.IsBusy)
@@ -53,9 +46,9 @@ internal sealed class StoredStream(MemoryState state, string name)
         get
         {
             var deadlines = Groups.Values.SelectMany(group => group.Deadlines);
-            if (FiresTimers && Timers.Count > 0)
+            if (FiresTimers && Timers.Next is { } next)
             {
-                return deadlines.Append(Timers[0].DueAt);
+                return deadlines.Append(next.DueAt);
             }
 
             return deadlines;
@@ -67,8 +60,6 @@ internal sealed class StoredStream(MemoryState state, string name)
 
     /// <summary>Returns an id that is higher than those of all earlier dead letters.</summary>
     public string NextDeadLetterId() => NextId("dead");
-
-    public StoredDeadLetter? FindDeadLetter(string id) => DeadLetters.Find(dead => dead.Letter.Id == id);
 
     public string Append(string key, NameValueEntry[] fields, string? onlyFor = null)
     {
@@ -85,25 +76,6 @@ internal sealed class StoredStream(MemoryState state, string name)
             group.Add(entry);
         }
     }
-
-    public void Schedule(string timer, DateTimeOffset dueAt, string key, NameValueEntry[] fields)
-    {
-        Unschedule(timer);
-        var previous = Timers.FindLastIndex(FiresEarlier);
-        Timers.Insert(previous + 1, new StoredTimer(timer, dueAt, key, fields));
-
-        bool FiresEarlier(StoredTimer other)
-        {
-            if (other.DueAt != dueAt)
-            {
-                return other.DueAt < dueAt;
-            }
-
-            return string.CompareOrdinal(other.Name, timer) < 0;
-        }
-    }
-
-    public void Unschedule(string timer) => Timers.RemoveAll(other => other.Name == timer);
 
     /// <returns>true if the group was created; false if it already exists.</returns>
     public bool CreateGroup(string group, StartPosition from)
@@ -122,14 +94,15 @@ internal sealed class StoredStream(MemoryState state, string name)
 
     public void StartDueWork()
     {
-        while (Timers is [var first, ..] && first.DueAt <= state.Now && FiresTimers)
+        while (Timers.Next is { } first && first.DueAt <= state.Now && FiresTimers)
         {
-            Timers.RemoveAt(0);
+            Timers.Remove(first.Name);
             Append(first.Key, first.Fields);
         }
 
         foreach (var group in Groups.Values)
         {
+            group.Open.ReleaseDue();
             group.Consumers.ForEach(consumer => consumer.WakeIfReady());
         }
     }

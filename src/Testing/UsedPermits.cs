@@ -9,6 +9,7 @@ internal sealed class UsedPermits
 
     // For a window: the permits of each call, and the time at which they become available again, in ascending order.
     private readonly Queue<(int Permits, DateTimeOffset Until)> _calls = [];
+    private DateTimeOffset _lastCallUntil;
 
     // A token bucket is refilled continuously, so this can be a fraction.
     private decimal _used;
@@ -34,6 +35,7 @@ internal sealed class UsedPermits
             if (permits > 0 && EndOfWindow(limit, now) is { } end)
             {
                 _calls.Enqueue((permits, end));
+                _lastCallUntil = end;
             }
 
             Action? release = limit is ConcurrencyLimit ? () => Release(permits) : null;
@@ -87,7 +89,7 @@ internal sealed class UsedPermits
     {
         Source = RateLimitSource.Local,
         Remaining = (long)Math.Max(0, limit.MaxPermits - Used),
-        Reset = TimeToReplenish(limit, Used, now),
+        Reset = _calls.Count > 0 ? _lastCallUntil - now : TimeToReplenish(limit, Used, now),
     };
 
     private void Release(int permits)
