@@ -38,6 +38,9 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
 
     public Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken) => real.ReadAsync(key, cancellationToken);
 
+    public Task<StoredValue?> TryReadAsync(string key, int maxBytes, CancellationToken cancellationToken)
+        => real.TryReadAsync(key, maxBytes, cancellationToken);
+
     public Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken)
         => real.ReadFieldsAsync(key, numbers, cancellationToken);
 

@@ -48,7 +48,7 @@ public sealed class RedisRangeTests(RedisFixture redis, ITestOutputHelper output
 
         // The other commands belong to the connection. Whether a script is sent again depends on the server's cache.
         var statistics = $"{Assert.Single(await Servers.OnEachPrimaryAsync("INFO", "commandstats"))}";
-        var calls = Regex.Matches(statistics, @"cmdstat_(?:z\w+|m?get|exists|scan):calls=(\d+)");
+        var calls = Regex.Matches(statistics, @"cmdstat_(?:z\w+|m?get|getrange|exists|scan):calls=(\d+)");
         return calls.Sum(call => long.Parse(call.Groups[1].Value, CultureInfo.InvariantCulture));
     }
 }

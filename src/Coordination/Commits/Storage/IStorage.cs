@@ -8,6 +8,10 @@ internal interface IStorage
     /// <summary>Returns the current value and version of a key, a <see cref="HashField"/> or a <see cref="MarkKey"/>.</summary>
     Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken);
 
+    /// <summary>Returns the value and version of a key; null if the value is too large, or another program has written it.</summary>
+    async Task<StoredValue?> TryReadAsync(string key, int maxBytes, CancellationToken cancellationToken)
+        => await ReadAsync(key, cancellationToken).ConfigureAwait(false);
+
     /// <summary>Returns the first of these fields of a hash that fit into one read, and at least one, as they were at one moment.</summary>
     Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken);
 

@@ -40,6 +40,21 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             : database.HashGetAsync(name, field.Value.Name, CommandFlags.DemandMaster);
     }
 
+    public async Task<StoredValue?> TryReadAsync(string key, int maxBytes, CancellationToken cancellationToken)
+    {
+        // The range includes its end, so a longer value shows one byte more.
+        var maxLength = HeaderLength + maxBytes;
+        byte[]? text = await QueryAsync(key, GetRangeAsync, cancellationToken).ConfigureAwait(false);
+        if (text is null or [])
+        {
+            return StoredValue.Missing;
+        }
+
+        return text.Length <= maxLength && HasHeader(text) ? Parse(key, text) : null;
+
+        Task<RedisValue> GetRangeAsync(IDatabase database) => database.StringGetRangeAsync(key, 0, maxLength, CommandFlags.DemandMaster);
+    }
+
     public Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken)
         => ReadFieldsAsync(key, new FieldRequest(numbers), cancellationToken);
 

@@ -106,7 +106,10 @@ public interface IRedisStore
     /// Returns a page of the records in an index. They are sorted by the index's sort key, and
     /// then by id.
     /// </summary>
-    /// <remarks>A page is not a snapshot.</remarks>
+    /// <remarks>
+    /// A page is not a snapshot. It ends early when its records have reached 16 MB, so only <see cref="Page{T}.Next"/> shows whether
+    /// more records follow.
+    /// </remarks>
     /// <param name="index">The name of the index; see <see cref="RecordBuilder{T}.Index"/>.</param>
     /// <param name="value">The value that the records must have; null for an <see cref="RecordBuilder{T}.OrderedIndex"/>.</param>
     /// <param name="cursor"><see cref="Page{T}.Next"/> of the previous page; null for the first page.</param>

@@ -8,13 +8,18 @@ internal sealed class IndexQuery
 {
     // Limits the work for one page if many records have just expired.
     private const int MaxListRounds = 50;
+    private const int MaxPageBytes = 16 * 1024 * 1024;
     private const int NotesPerRead = 1000;
+
+    // Each record of a batch may have to replay its history.
+    private const int RecordsPerBatch = 50;
 
     private readonly RedisStore _store;
     private readonly RecordType _type;
     private readonly RecordIndex _index;
     private readonly string _list;
     private readonly IReadOnlyList<string> _tags;
+    private readonly RecordBatches _batches;
     private readonly ILogger _logger;
     private readonly CancellationToken _cancellationToken;
 
@@ -33,6 +38,7 @@ internal sealed class IndexQuery
         _index = type.IndexOf(index, isUnique: false);
         _list = _index.GetListName(value, id: null, store.Records.Json);
         _tags = type.Layout.TagsOf(partition);
+        _batches = new RecordBatches(store.Storage, type, cancellationToken);
         _logger = logger;
         _cancellationToken = cancellationToken;
     }
@@ -111,8 +117,9 @@ internal sealed class IndexQuery
         var keys = _tags.Select(tag => _type.IndexKeyOf(_list, tag)).ToList();
         List<KeyValuePair<string, T>> items = [];
         List<string> unreadable = [];
+        long bytes = 0;
         var hasMore = true;
-        for (var round = 0; round < MaxListRounds && hasMore && items.Count < count; round++)
+        for (var round = 0; round < MaxListRounds && hasMore && !IsFull(); round++)
         {
             var size = round == 0 ? count : Math.Max(count, 100);
             var pages = keys.Select(key => _store.Storage.ListAsync(key, range, after, size + 1, descending, _cancellationToken));
@@ -120,29 +127,46 @@ internal sealed class IndexQuery
             var found = parts.SelectMany(entries => entries).ToList();
             var ordered = descending ? found.OrderDescending(IndexEntry.Order) : found.Order(IndexEntry.Order);
             var entries = ordered.Take(size).ToList();
-            var reads = entries.ConvertAll(entry => ReadMemberAsync(entry.Id, range).Observed());
 
-            var used = 0;
-            while (used < entries.Count && items.Count < count)
-            {
-                after = entries[used];
-                await AddAsync(after.Id, reads[used]).ConfigureAwait(false);
-                used++;
-            }
-
+            var used = await AddUntilFullAsync(entries.ConvertAll(entry => entry.Id)).ConfigureAwait(false);
+            after = entries.Take(used).LastOrDefault(after);
             hasMore = used < found.Count;
         }
 
         var next = hasMore ? after!.ToCursor() : null;
         return new(items, next) { UnreadableIds = unreadable };
 
-        async Task AddAsync(string id, Task<object?> read)
+        bool IsFull() => items.Count == count || bytes >= MaxPageBytes;
+
+        // Returns the number of ids that the page has passed.
+        async Task<int> AddUntilFullAsync(List<string> ids)
+        {
+            var used = 0;
+            await foreach (var batch in _batches.ReadAsync(ids, RecordsPerBatch).ConfigureAwait(false))
+            {
+                var members = batch.ConvertAll(read => ReadMemberAsync(read, range).Observed());
+                foreach (var (read, member) in batch.Zip(members))
+                {
+                    await AddAsync(read, member).ConfigureAwait(false);
+                    used++;
+                    if (IsFull())
+                    {
+                        return used;
+                    }
+                }
+            }
+
+            return used;
+        }
+
+        async Task AddAsync(RecordRead read, Task<object?> member)
         {
             try
             {
-                if (await read.ConfigureAwait(false) is T item)
+                if (await member.ConfigureAwait(false) is T item)
                 {
-                    items.Add(KeyValuePair.Create(id, item));
+                    items.Add(KeyValuePair.Create(read.Id, item));
+                    bytes += read.Bytes;
                 }
             }
             catch (InvalidDataException e) when (!skipsUnreadable)
@@ -151,23 +175,23 @@ internal sealed class IndexQuery
             }
             catch (InvalidDataException e)
             {
-                _logger.LogWarning(e, "A page of the index {Index} leaves out the unreadable record {Key}.", _index.Name, _type.KeyOf(id));
-                unreadable.Add(id);
+                _logger.LogWarning(e, "A page of the index {Index} leaves out the unreadable record {Key}.", _index.Name, read.Key);
+                unreadable.Add(read.Id);
             }
         }
     }
 
     /// <summary>Returns the record of an entry; null if it no longer belongs to the list and the range.</summary>
-    private async Task<object?> ReadMemberAsync(string id, ScoreRange range)
+    private async Task<object?> ReadMemberAsync(RecordRead read, ScoreRange range)
     {
         // The entry may belong to a record that has expired, and another record may have its id by now.
-        var stored = await _store.ReadRecordAsync(_type, id, _cancellationToken).ConfigureAwait(false);
+        var stored = await _store.CompleteReadAsync(_type, read, _cancellationToken).ConfigureAwait(false);
         if (!Memberships.Of(stored).Lists.Contains(_list))
         {
             return null;
         }
 
-        var record = _type.Read(_type.KeyOf(id), stored!);
+        var record = _type.Read(read.Key, stored!);
         if (range == ScoreRange.All)
         {
             return record;
@@ -195,17 +219,20 @@ internal sealed class IndexQuery
                 .ListAsync(_type.SweepKeyOf(tag), due, notes.LastOrDefault(), NotesPerRead, descending: false, _cancellationToken)
                 .ConfigureAwait(false);
             var ofList = notes.Select(note => Memberships.ParseSweepNote(note.Id)).Where(note => note.Lists.Contains(_list));
-            var ids = await Task.WhenAll(ofList.Select(note => IdIfExpiredAsync(note.Id))).ConfigureAwait(false);
-            expired.UnionWith(ids.OfType<string>());
+            await foreach (var batch in _batches.ReadAsync([.. ofList.Select(note => note.Id)], RecordsPerBatch).ConfigureAwait(false))
+            {
+                var ids = await Task.WhenAll(batch.Select(IdIfExpiredAsync)).ConfigureAwait(false);
+                expired.UnionWith(ids.OfType<string>());
+            }
         }
         while (notes.Length == NotesPerRead);
 
         return expired;
 
-        async Task<string?> IdIfExpiredAsync(string id)
+        async Task<string?> IdIfExpiredAsync(RecordRead read)
         {
-            var stored = await _store.ReadRecordAsync(_type, id, _cancellationToken).ConfigureAwait(false);
-            return Memberships.Of(stored).Lists.Contains(_list) ? null : id;
+            var stored = await _store.CompleteReadAsync(_type, read, _cancellationToken).ConfigureAwait(false);
+            return Memberships.Of(stored).Lists.Contains(_list) ? null : read.Id;
         }
     }
 }

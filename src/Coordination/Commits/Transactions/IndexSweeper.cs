@@ -42,10 +42,20 @@ internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store,
         {
             while (await ListDueAsync(key).ConfigureAwait(false) is [_, ..] notes)
             {
-                await store
-                    .RunAsync(tx => Task.WhenAll(notes.Select(note => RemoveAsync(tx, type, note, now))), s_options, cancellationToken)
-                    .ConfigureAwait(false);
+                var notesById = notes.ToLookup(note => Memberships.ParseSweepNote(note).Id);
+                var batches = new RecordBatches(store.Storage, type, cancellationToken);
+                await foreach (var batch in batches.ReadAsync([.. notesById.Select(ofId => ofId.Key)]).ConfigureAwait(false))
+                {
+                    await store.RunAsync(tx => RemoveAllAsync(tx, batch, notesById), s_options, cancellationToken).ConfigureAwait(false);
+                }
             }
+        }
+
+        Task RemoveAllAsync(Transaction tx, List<RecordRead> batch, ILookup<string, string> notesById)
+        {
+            batch.ForEach(read => read.ShareWith(tx));
+            var notes = batch.SelectMany(read => notesById[read.Id]);
+            return Task.WhenAll(notes.Select(note => RemoveAsync(tx, type, note, now)));
         }
 
         async Task<string[]> ListDueAsync(string key)

@@ -119,12 +119,19 @@ internal sealed partial class RedisStore
     }
 
     /// <summary>Returns a record outside of a transaction; null if it does not exist.</summary>
-    public async Task<StoredRecord?> ReadRecordAsync(RecordType type, string id, CancellationToken cancellationToken)
+    public Task<StoredRecord?> ReadRecordAsync(RecordType type, string id, CancellationToken cancellationToken)
     {
         var key = type.KeyOf(id);
+        var reading = storage.ReadAsync(key, cancellationToken).Observed();
+        return CompleteReadAsync(type, new RecordRead(id, key, reading), cancellationToken);
+    }
+
+    /// <summary>Returns the record of a read that has begun, after replaying its history if necessary; null if it does not exist.</summary>
+    public async Task<StoredRecord?> CompleteReadAsync(RecordType type, RecordRead read, CancellationToken cancellationToken)
+    {
+        var (id, key, reading) = read;
 
         // Until the first record of a type is written, each read checks its partitions. Both share a round trip.
-        var reading = storage.ReadAsync(key, cancellationToken).Observed();
         await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
         var stored = await reading.ConfigureAwait(false);
         var record = StoredRecord.Parse(key, stored.Value);

@@ -11,8 +11,8 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
 {
     private const int MaxReasonLength = 500;
 
-    // The records of a page commit together, and other writes wait meanwhile.
-    private const int KeysPerPage = 50;
+    // The records of a batch commit together, and other writes wait meanwhile.
+    private const int RecordsPerBatch = 50;
 
     private static readonly RedisTransactionOptions s_options = new() { IsRepeatable = true };
 
@@ -28,10 +28,11 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
     {
         var start = store.Clock.GetTimestamp();
         var stored = await store.Storage.ReadAsync(_key, cancellationToken).ConfigureAwait(false);
-        var progress = await ResumeAsync(Parse(stored), cancellationToken).ConfigureAwait(false);
+        var scan = new ResumableScan(store, type.Layout, RecordsPerBatch, cancellationToken);
+        var progress = await ResumeAsync(scan, Parse(stored), cancellationToken).ConfigureAwait(false);
         while (!progress.HasScanEnded)
         {
-            await MigratePageAsync(progress, cancellationToken).ConfigureAwait(false);
+            await MigratePageAsync(scan, progress, cancellationToken).ConfigureAwait(false);
             if (store.Clock.GetElapsedTime(start) >= period)
             {
                 break;
@@ -41,14 +42,19 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
         byte[]? json = null;
         if (progress is { HasScanEnded: true, BlockingRecords: [], HasUnlistedRecords: false })
         {
-            await FinishAsync(progress, cancellationToken).ConfigureAwait(false);
+            await FinishAsync(scan, cancellationToken).ConfigureAwait(false);
         }
         else
         {
             json = JsonSerializer.SerializeToUtf8Bytes(progress, MigrationJson.Default.MigrationProgress);
         }
 
-        await store.RunAsync(SaveAsync, s_options, cancellationToken).ConfigureAwait(false);
+        // While the same records block a migration, its runs have nothing new to store.
+        var isUnchanged = stored.Value is { } earlier && earlier.Span.SequenceEqual(json);
+        if (!isUnchanged)
+        {
+            await store.RunAsync(SaveAsync, s_options, cancellationToken).ConfigureAwait(false);
+        }
 
         async Task SaveAsync(Transaction tx)
         {
@@ -114,12 +120,13 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
     }
 
     /// <summary>Retries the blocking records of the stored scan, or begins a new scan.</summary>
-    private async Task<MigrationProgress> ResumeAsync(MigrationProgress? progress, CancellationToken cancellationToken)
+    private async Task<MigrationProgress> ResumeAsync(ResumableScan scan, MigrationProgress? progress, CancellationToken cancellationToken)
     {
-        var servers = await store.Storage.IdentifyServersAsync(type.Layout, cancellationToken).ConfigureAwait(false);
-        if (progress?.Servers == servers)
+        progress ??= new MigrationProgress(_changes);
+        scan.Position = progress.Position;
+        if (await scan.KeepPositionOrRestartAsync().ConfigureAwait(false))
         {
-            var ids = progress.BlockingRecords.Select(record => record.Id);
+            var ids = progress.BlockingRecords.ConvertAll(record => record.Id);
             progress.BlockingRecords = await MigrateAsync(ids, cancellationToken).ConfigureAwait(false);
 
             var mustFindUnlistedRecords = progress is { HasScanEnded: true, HasUnlistedRecords: true }
@@ -131,49 +138,60 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
         }
 
         await RequireChangesAsync(cancellationToken).ConfigureAwait(false);
-        return new MigrationProgress(_changes, servers);
+        scan.Position = new ScanPosition(scan.Position.Servers);
+        return new MigrationProgress(_changes) { Position = scan.Position };
     }
 
-    private async Task MigratePageAsync(MigrationProgress progress, CancellationToken cancellationToken)
+    private async Task MigratePageAsync(ResumableScan scan, MigrationProgress progress, CancellationToken cancellationToken)
     {
-        var page = await store.Storage.ScanAsync(type.Layout, progress.Cursor, KeysPerPage, cancellationToken).ConfigureAwait(false);
-        var ids = page.Items.Select(type.IdIn).OfType<string>().ToList();
+        var keys = await scan.ReadNextAsync().ConfigureAwait(false);
+        var ids = keys.Select(type.IdIn).OfType<string>().ToList();
         progress.Add(await MigrateAsync(ids, cancellationToken).ConfigureAwait(false));
         progress.CheckedRecords += ids.Count;
-        progress.Cursor = page.Next;
-        progress.HasScanEnded = page.Next is null;
+        progress.Position = scan.Position;
     }
 
     /// <summary>Migrates each record in a transaction of its own, and returns those that fail.</summary>
-    private async Task<List<BlockingRecord>> MigrateAsync(IEnumerable<string> ids, CancellationToken cancellationToken)
+    private async Task<List<BlockingRecord>> MigrateAsync(List<string> ids, CancellationToken cancellationToken)
     {
-        var failures = await Task.WhenAll(ids.Select(TryMigrateAsync)).ConfigureAwait(false);
-        return [.. failures.OfType<BlockingRecord>()];
+        List<BlockingRecord> blocking = [];
+        var batches = new RecordBatches(store.Storage, type, cancellationToken);
+        await foreach (var batch in batches.ReadAsync(ids, RecordsPerBatch).ConfigureAwait(false))
+        {
+            var failures = await Task.WhenAll(batch.Select(TryMigrateAsync)).ConfigureAwait(false);
+            blocking.AddRange(failures.OfType<BlockingRecord>());
+        }
 
-        async Task<BlockingRecord?> TryMigrateAsync(string id)
+        return blocking;
+
+        Task RunAsync(Transaction tx, RecordRead read)
+        {
+            read.ShareWith(tx);
+            return MigrateAsync(tx, read.Id);
+        }
+
+        async Task<BlockingRecord?> TryMigrateAsync(RecordRead read)
         {
             try
             {
-                await store.RunAsync(tx => MigrateAsync(tx, id), s_options, cancellationToken)
-                    .ConfigureAwait(false);
+                await store.RunAsync(tx => RunAsync(tx, read), s_options, cancellationToken).ConfigureAwait(false);
                 return null;
             }
             catch (Exception e) when (e is not LeaseLostException && !RedisFailure.IsOutage(e))
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                return new BlockingRecord(id, e.Message[..Math.Min(e.Message.Length, MaxReasonLength)]);
+                return new BlockingRecord(read.Id, e.Message[..Math.Min(e.Message.Length, MaxReasonLength)]);
             }
         }
     }
 
     /// <summary>Marks the changes as finished, unless a failover or a moved slot may have left a record unmigrated.</summary>
-    private async Task FinishAsync(MigrationProgress progress, CancellationToken cancellationToken)
+    private async Task FinishAsync(ResumableScan scan, CancellationToken cancellationToken)
     {
         // Redis may still fail over after the check below, so rewrite the catalogs first.
         // If the promoted replica has the new catalog versions, it also has all earlier writes.
         var versions = await RequireChangesAsync(cancellationToken).ConfigureAwait(false);
-        var servers = await store.Storage.IdentifyServersAsync(type.Layout, cancellationToken).ConfigureAwait(false);
-        if (servers != progress.Servers)
+        if (!await scan.KeepPositionOrRestartAsync().ConfigureAwait(false))
         {
             return;
         }

@@ -4,10 +4,19 @@ namespace AspireRedis.Coordination;
 
 /// <summary>The stored state of a migration, from which any instance can continue it.</summary>
 /// <param name="Changes">The <see cref="RecordType.Changes"/> of the code that runs the migration.</param>
-/// <param name="Servers">The result of <see cref="IStorage.IdentifyServersAsync"/> before the scan began.</param>
-internal sealed record MigrationProgress(string Changes, string Servers)
+internal sealed record MigrationProgress(string Changes)
 {
     public const int MaxBlockingRecords = 100;
+
+    /// <summary>Gets or sets the position of the scan. The stored format has its parts as the next three properties.</summary>
+    [JsonIgnore]
+    public ScanPosition Position
+    {
+        get => new(Servers, Cursor, HasScanEnded);
+        set => (Servers, Cursor, HasScanEnded) = value;
+    }
+
+    public string? Servers { get; set; }
 
     public string? Cursor { get; set; }
 

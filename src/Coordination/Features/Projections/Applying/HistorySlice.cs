@@ -34,8 +34,11 @@ internal sealed record HistorySlice(SliceStart Start, HistoryPosition End, long 
     /// <summary>Gets the changes of rows, in the order of their events.</summary>
     public IReadOnlyList<RowChange> Changes { get; init; } = [];
 
+    /// <summary>Gets a value indicating whether the position moves out of a history, which therefore has been deleted.</summary>
+    public bool LeavesHistory => Start.Position is { First: { } first } && first != End.First;
+
     /// <summary>Gets the number of events that the position leaves behind, because their deleted history has expired.</summary>
-    public long LostEvents => Start.Position is { } position && position.First != End.First ? position.WaitingDeletedEvents : 0;
+    public long LostEvents => LeavesHistory ? Start.Position!.WaitingDeletedEvents : 0;
 }
 
 /// <summary>The effect of one event on one row.</summary>

@@ -150,6 +150,11 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
         }
 
         var fitting = slices.FindAll(slice => !slice.IsNextEventTooLarge);
+        if (source.HasSharedRows)
+        {
+            await projection.Writer.ExpireCountsAsync(pass, fitting).ConfigureAwait(false);
+        }
+
         foreach (var slice in await projection.Writer.WriteAsync(pass, fitting).ConfigureAwait(false))
         {
             WarnOfLostEvents(projection, source, slice.LostEvents);

@@ -7,7 +7,9 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class RowWriter(Projection projection)
 {
-    // The position of a deleted history stays for a while, so that a stalled worker cannot create its row again.
+    private const int MaxRowBytesPerCommit = 8 * 1024 * 1024;
+
+    // The position and the counts of a deleted history stay for a while, so that a stalled worker cannot apply its events again.
     private static readonly TimeSpan s_deletedPositionTtl = TimeSpan.FromDays(1);
 
     // Concurrent commits of this instance would conflict on shared rows, and then acquire a lock for each of them.
@@ -16,6 +18,7 @@ internal sealed class RowWriter(Projection projection)
 
     /// <summary>Applies slices, and returns those whose position no other worker has moved meanwhile.</summary>
     /// <exception cref="BuildChangedException">The build has been replaced or removed.</exception>
+    /// <exception cref="InvalidDataException">A function has failed, or the rows are too large for one commit.</exception>
     public async Task<List<HistorySlice>> WriteAsync(BuildPass pass, List<HistorySlice> slices)
     {
         var elsewhere = slices
@@ -28,14 +31,49 @@ internal sealed class RowWriter(Projection projection)
         return [.. moved.SelectMany(ofPartition => ofPartition)];
     }
 
+    /// <summary>Lets the counts of the histories that these slices leave expire.</summary>
+    /// <remarks>Call it before <see cref="WriteAsync"/>, because a moved position no longer names its earlier history.</remarks>
+    /// <exception cref="BuildChangedException">The build has been replaced or removed.</exception>
+    public Task ExpireCountsAsync(BuildPass pass, List<HistorySlice> slices)
+    {
+        var leaving = slices.FindAll(slice => slice.LeavesHistory);
+        if (leaving is [])
+        {
+            return Task.CompletedTask;
+        }
+
+        return Task.WhenAll(projection.Rows.Layout.Tags.Select(tag => ExpireCountsAsync(pass, tag, leaving)));
+    }
+
     private static IEnumerable<string> OtherPartitionsOf(HistorySlice slice)
         => slice.Changes.Select(change => change.Tag).Where(tag => tag != slice.Start.Tag).Distinct();
+
+    private async Task ExpireCountsAsync(BuildPass pass, string tag, List<HistorySlice> leaving)
+    {
+        // A history usually has counts in only a few partitions, and a read is cheaper than a commit.
+        var elsewhere = leaving.Where(slice => slice.Start.Tag != tag);
+        var keys = elsewhere.Select(slice => projection.Keys.CountOf(tag, slice.Start.Position!)).ToList();
+        var reads = keys.Select(key => projection.Store.Storage.ReadAsync(key, pass.CancellationToken));
+        var counts = await Task.WhenAll(reads).ConfigureAwait(false);
+        var existing = keys.Where((_, number) => counts[number].Value is not null).ToList();
+        if (existing.Count > 0)
+        {
+            await projection.Store.RunSystemAsync(RunAsync, pass.Options, pass.CancellationToken).ConfigureAwait(false);
+        }
+
+        async Task RunAsync(Transaction tx)
+        {
+            await projection.Builds.RequireAsync(tx, tag, pass.Build).ConfigureAwait(false);
+            existing.ForEach(key => tx.Expire(key, s_deletedPositionTtl));
+        }
+    }
 
     private async Task<List<HistorySlice>> CommitAsync(
         BuildPass pass,
         IGrouping<string, HistorySlice> partition,
         Func<Transaction, IGrouping<string, HistorySlice>, Task<List<HistorySlice>>> moveAsync)
     {
+        List<RecordRead>? rows = null;
         var turn = _turns[partition.Key];
         await turn.WaitAsync(pass.CancellationToken).ConfigureAwait(false);
         try
@@ -49,15 +87,40 @@ internal sealed class RowWriter(Projection projection)
 
         async Task<List<HistorySlice>> RunAsync(Transaction tx)
         {
-            var changes = partition.SelectMany(slice => slice.Changes).Where(change => change.Tag == partition.Key);
-            foreach (var rowId in changes.Select(change => change.RowId).Distinct())
+            tx.Prefetch(projection.Keys.StateOf(partition.Key));
+            rows ??= await ReadRowsAsync(partition, pass.CancellationToken).ConfigureAwait(false);
+            foreach (var row in rows)
             {
-                tx.Prefetch(projection.Rows.KeyOf(rowId));
+                row.ShareWith(tx);
+                tx.Prefetch(row.Key);
             }
 
             await projection.Builds.RequireAsync(tx, partition.Key, pass.Build).ConfigureAwait(false);
             return await moveAsync(tx, partition).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Throws if the rows are too large, so that the <see cref="Projector"/> tries fewer events. One event always fits.</summary>
+    private async Task<List<RecordRead>> ReadRowsAsync(IGrouping<string, HistorySlice> partition, CancellationToken cancellationToken)
+    {
+        var changes = partition.SelectMany(slice => slice.Changes).Where(change => change.Tag == partition.Key);
+        var ids = changes.Select(change => change.RowId).Distinct().ToList();
+        var isDivisible = partition.Count() > 1 || partition.First().Events.Count > 1;
+
+        List<RecordRead> rows = [];
+        long bytes = 0;
+        var batches = new RecordBatches(projection.Store.Storage, projection.Rows, cancellationToken);
+        await foreach (var batch in batches.ReadAsync(ids).ConfigureAwait(false))
+        {
+            rows.AddRange(batch);
+            bytes += batch.Sum(row => row.Bytes);
+            if (isDivisible && bytes > MaxRowBytesPerCommit && rows.Count < ids.Count)
+            {
+                throw new InvalidDataException("The rows of these events are too large for one commit.");
+            }
+        }
+
+        return rows;
     }
 
     private async Task<List<HistorySlice>> MovePositionsAsync(Transaction tx, IGrouping<string, HistorySlice> partition)
@@ -102,7 +165,9 @@ internal sealed class RowWriter(Projection projection)
             if (count < slice.End.Count)
             {
                 changes.AddRange(slice.Changes.Where(change => change.Tag == tag && change.Version > count));
-                tx.Write(key, ProjectionJson.ToBytes(new HistoryPosition(slice.End.Count)));
+
+                // If this worker has stalled, another one may have finished the deleted history.
+                tx.Write(key, ProjectionJson.ToBytes(new HistoryPosition(slice.End.Count)), keepsTimeToLive: true);
                 moved.Add(slice);
             }
         }

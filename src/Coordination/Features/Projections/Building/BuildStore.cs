@@ -72,13 +72,22 @@ internal sealed class BuildStore(RedisStore store, RecordType rows)
     }
 
     /// <summary>Replaces the current build in all partitions. From then on, nobody can read or change its rows.</summary>
+    /// <returns>true if an earlier build may have left keys.</returns>
     /// <exception cref="BuildChangedException">Another instance has changed a state meanwhile.</exception>
-    public async Task ReplaceAsync(BuildState? current, BuildState next, CancellationToken cancellationToken)
+    public async Task<bool> ReplaceAsync(BuildState? current, BuildState next, CancellationToken cancellationToken)
     {
         // These reads come first. If this call stalls until a later build has begun, its writes then find other values.
         var others = await Task.WhenAll(OtherTags.Select(tag => ReadAsync(tag, cancellationToken))).ConfigureAwait(false);
         await SwapAsync(FirstTag, current, next, cancellationToken).ConfigureAwait(false);
         await Task.WhenAll(OtherTags.Zip(others, (tag, other) => SwapAsync(tag, other, next, cancellationToken))).ConfigureAwait(false);
+        if (current is not null || Array.Exists(others, other => other is not null))
+        {
+            return true;
+        }
+
+        // If Redis has lost only the states, the new build must not continue from the progress of the earlier one.
+        var progress = await store.Storage.ReadAsync(_keys.Progress, cancellationToken).ConfigureAwait(false);
+        return progress.Value is not null;
     }
 
     /// <summary>Moves a build to its next phase in all partitions. Null ends a removal.</summary>
@@ -91,60 +100,55 @@ internal sealed class BuildStore(RedisStore store, RecordType rows)
 
     /// <summary>Deletes the rows and positions of earlier builds. Call it after <see cref="ReplaceAsync"/>.</summary>
     /// <exception cref="BuildChangedException">The build has been replaced.</exception>
-    public async Task ClearAsync(BuildState build, CancellationToken cancellationToken)
+    public Task ClearAsync(BuildState build, CancellationToken cancellationToken)
     {
-        var servers = await store.Storage.IdentifyServersAsync(rows.Layout, cancellationToken).ConfigureAwait(false);
-        while (true)
-        {
-            await DeleteAllAsync(build, cancellationToken).ConfigureAwait(false);
+        var scan = new ResumableScan(store, rows.Layout, ResumableScan.MaxKeysPerPage, cancellationToken);
+        return scan.RunToEndAsync(keys => DeleteFoundAsync(build, keys, cancellationToken), DeleteIndexesAsync);
 
-            // A scan can miss keys if a server fails over, or a slot moves.
-            var before = servers;
-            servers = await store.Storage.IdentifyServersAsync(rows.Layout, cancellationToken).ConfigureAwait(false);
-            if (servers == before)
-            {
-                return;
-            }
+        // These commits also wait until the replicas have each deletion that the scan has seen.
+        Task DeleteIndexesAsync() => DeleteKeysAsync(build, rows.Layout.Tags.Select(_keys.BlockedOf), cancellationToken);
+    }
+
+    private async Task DeleteFoundAsync(BuildState build, IReadOnlyList<string> keys, CancellationToken cancellationToken)
+    {
+        await DeleteKeysAsync(build, keys.Where(key => rows.IdIn(key) is null), cancellationToken).ConfigureAwait(false);
+
+        // Only a row itself names its index entries, so it is read before it is deleted.
+        var ids = keys.Select(rows.IdIn).OfType<string>().ToList();
+        await foreach (var batch in new RecordBatches(store.Storage, rows, cancellationToken).ReadAsync(ids).ConfigureAwait(false))
+        {
+            await DeleteAsync(build, batch, row => row.Key, DeleteRow, cancellationToken).ConfigureAwait(false);
+        }
+
+        void DeleteRow(Transaction tx, RecordRead row)
+        {
+            row.ShareWith(tx);
+            tx.Records.Write(new RecordWrite(rows, row.Id, Json: null));
         }
     }
 
-    private async Task DeleteAllAsync(BuildState build, CancellationToken cancellationToken)
+    private Task DeleteKeysAsync(BuildState build, IEnumerable<string> keys, CancellationToken cancellationToken)
+        => DeleteAsync(build, keys, key => key, (tx, key) => tx.Write(key, value: null), cancellationToken);
+
+    private Task DeleteAsync<T>(
+        BuildState build,
+        IEnumerable<T> items,
+        Func<T, string> keyOf,
+        Action<Transaction, T> delete,
+        CancellationToken cancellationToken)
     {
         // Each row can have several index entries, and a commit has a limit of changes.
         const int KeysPerCommit = 100;
 
-        string? cursor = null;
-        do
+        var chunks = items.GroupBy(item => HashTag.Of(keyOf(item))).SelectMany(partition => partition.Chunk(KeysPerCommit));
+        return Task.WhenAll(chunks.Select(chunk => store.RunSystemAsync(tx => RunAsync(tx, chunk), s_evenIfFull, cancellationToken)));
+
+        async Task RunAsync(Transaction tx, T[] chunk)
         {
-            var page = await store.Storage.ScanAsync(rows.Layout, cursor, HistoryScan.KeysPerPage, cancellationToken).ConfigureAwait(false);
-            var chunks = page.Items.GroupBy(key => HashTag.Of(key)).SelectMany(partition => partition.Chunk(KeysPerCommit));
-            await Task.WhenAll(chunks.Select(keys => DeleteAsync(build, keys, cancellationToken))).ConfigureAwait(false);
-            cursor = page.Next;
-        }
-        while (cursor is not null);
-
-        // These commits also wait until the replicas have each deletion that the scan has seen.
-        await Task.WhenAll(rows.Layout.Tags.Select(tag => DeleteAsync(build, [_keys.BlockedOf(tag)], cancellationToken)))
-            .ConfigureAwait(false);
-    }
-
-    private Task DeleteAsync(BuildState build, string[] keys, CancellationToken cancellationToken)
-    {
-        return store.RunSystemAsync(RunAsync, s_evenIfFull, cancellationToken);
-
-        async Task RunAsync(Transaction tx)
-        {
-            await RequireAsync(tx, HashTag.Of(keys[0]), build).ConfigureAwait(false);
-            foreach (var key in keys)
+            await RequireAsync(tx, HashTag.Of(keyOf(chunk[0])), build).ConfigureAwait(false);
+            foreach (var item in chunk)
             {
-                if (rows.IdIn(key) is { } id)
-                {
-                    tx.Records.Write(new RecordWrite(rows, id, Json: null));
-                }
-                else
-                {
-                    tx.Write(key, value: null);
-                }
+                delete(tx, item);
             }
         }
     }

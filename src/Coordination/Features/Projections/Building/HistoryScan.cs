@@ -4,13 +4,14 @@ namespace AspireRedis.Coordination;
 /// <remarks>The consumer groups exist before the scan begins, so they deliver each change that the scan misses.</remarks>
 internal sealed class HistoryScan(Projection projection, BuildState build, CancellationToken cancellationToken)
 {
-    public const int KeysPerPage = 1000;
+    public const int KeysPerPage = ResumableScan.MaxKeysPerPage;
 
     private const int RecordsPerCall = 50;
 
-    private readonly BuildPass _pass = new(build, EvenIfFull: false, cancellationToken);
+    // Each call has its own limit of bytes.
+    private const int MaxConcurrentCalls = 8;
 
-    private IStorage Storage => projection.Store.Storage;
+    private readonly BuildPass _pass = new(build, EvenIfFull: false, cancellationToken);
 
     public static async Task<ScanProgress> ReadProgressAsync(Projection projection, CancellationToken cancellationToken)
     {
@@ -25,41 +26,58 @@ internal sealed class HistoryScan(Projection projection, BuildState build, Cance
         var progress = await ReadProgressAsync(projection, cancellationToken).ConfigureAwait(false);
         while (progress.Source < projection.Sources.Count)
         {
-            progress = await ScanPageAsync(progress).ConfigureAwait(false);
-            await projection.Store.RunSystemAsync(SaveAsync, options: null, cancellationToken).ConfigureAwait(false);
+            progress = await ScanSourceAsync(progress).ConfigureAwait(false);
+            await SaveAsync(progress).ConfigureAwait(false);
         }
 
         return progress.Records;
+    }
 
-        async Task SaveAsync(Transaction tx)
+    /// <summary>Applies the remaining histories of one source, and returns the progress at the beginning of the next.</summary>
+    private async Task<ScanProgress> ScanSourceAsync(ScanProgress start)
+    {
+        var source = projection.Sources[start.Source];
+        var type = source.Type;
+        await projection.Store.Storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+
+        var count = start.Records;
+        var scan = new ResumableScan(projection.Store, type.Layout, KeysPerPage, cancellationToken)
+        {
+            Position = new ScanPosition(start.Servers, start.Cursor),
+        };
+        await scan.RunToEndAsync(VisitAsync, WaitForAllReplicasAsync).ConfigureAwait(false);
+        return new ScanProgress(start.Source + 1, count);
+
+        async Task VisitAsync(IReadOnlyList<string> keys)
+        {
+            var records = keys.Select(type.IdIn).OfType<string>().Select(SourceRecord.Of).ToList();
+            await ApplyAsync(source, records).ConfigureAwait(false);
+            count += records.Count;
+            if (scan.Position is { HasEnded: false } position)
+            {
+                await SaveAsync(new ScanProgress(start.Source, count, position.Servers, position.Cursor)).ConfigureAwait(false);
+            }
+        }
+
+        Task WaitForAllReplicasAsync() => Task.WhenAll(type.Layout.Tags.Select(tag => WaitForReplicasAsync(type, tag)));
+    }
+
+    private Task ApplyAsync(ProjectionSource source, List<SourceRecord> records)
+    {
+        var projector = new Projector(projection, source, _pass);
+        var options = new ParallelOptions { MaxDegreeOfParallelism = MaxConcurrentCalls, CancellationToken = cancellationToken };
+        return Parallel.ForEachAsync(records.Chunk(RecordsPerCall), options, (chunk, _) => new ValueTask(projector.ApplyAsync([.. chunk])));
+    }
+
+    private Task SaveAsync(ScanProgress progress)
+    {
+        return projection.Store.RunSystemAsync(WriteAsync, options: null, cancellationToken);
+
+        async Task WriteAsync(Transaction tx)
         {
             await projection.Builds.RequireAsync(tx, projection.Rows.Layout.Tags[0], build).ConfigureAwait(false);
             tx.Write(projection.Keys.Progress, ProjectionJson.ToBytes(progress));
         }
-    }
-
-    private async Task<ScanProgress> ScanPageAsync(ScanProgress progress)
-    {
-        var source = projection.Sources[progress.Source];
-        var type = source.Type;
-        await Storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
-        var servers = progress.Servers ?? await Storage.IdentifyServersAsync(type.Layout, cancellationToken).ConfigureAwait(false);
-
-        var page = await Storage.ScanAsync(type.Layout, progress.Cursor, KeysPerPage, cancellationToken).ConfigureAwait(false);
-        var records = page.Items.Select(type.IdIn).OfType<string>().Select(SourceRecord.Of).ToList();
-        var projector = new Projector(projection, source, _pass);
-        await Task.WhenAll(records.Chunk(RecordsPerCall).Select(chunk => projector.ApplyAsync([.. chunk]))).ConfigureAwait(false);
-
-        var count = progress.Records + records.Count;
-        if (page.Next is not null)
-        {
-            return new ScanProgress(progress.Source, count, servers, page.Next);
-        }
-
-        // After a failover or a moved slot, the scan may have missed records, so it begins again.
-        await Task.WhenAll(type.Layout.Tags.Select(tag => WaitForReplicasAsync(type, tag))).ConfigureAwait(false);
-        var isComplete = servers == await Storage.IdentifyServersAsync(type.Layout, cancellationToken).ConfigureAwait(false);
-        return new ScanProgress(isComplete ? progress.Source + 1 : progress.Source, count);
     }
 
     // Otherwise, a later failover could undo the creation of a group, or the deletion of a record that the scan has not seen.
@@ -71,6 +89,6 @@ internal sealed class HistoryScan(Projection projection, BuildState build, Cance
 /// <summary>The stored state of a <see cref="HistoryScan"/>.</summary>
 /// <param name="Source">The index of the record type that is being scanned.</param>
 /// <param name="Records">The number of records that the scan has read.</param>
-/// <param name="Servers">The result of <see cref="IStorage.IdentifyServersAsync"/> before the first page of this type.</param>
-/// <param name="Cursor">The cursor of the next page; null for the first.</param>
+/// <param name="Servers">The <see cref="ScanPosition.Servers"/> of the scan of that type.</param>
+/// <param name="Cursor">Its <see cref="ScanPosition.Cursor"/>.</param>
 internal sealed record ScanProgress(int Source = 0, long Records = 0, string? Servers = null, string? Cursor = null);

@@ -75,7 +75,8 @@ internal sealed class ProjectionKeeper(Projection projection, IBackendGroups gro
             try
             {
                 var current = await projection.Builds.ReadAsync(cancellationToken).ConfigureAwait(false);
-                await ReplaceAsync(current, cancellationToken).ConfigureAwait(false);
+                var clearing = projection.Identity.CreateSuccessorOf(current);
+                await projection.Builds.ReplaceAsync(current, clearing, cancellationToken).ConfigureAwait(false);
                 _rebuildRequested.Raise();
                 return;
             }
@@ -221,8 +222,13 @@ internal sealed class ProjectionKeeper(Projection projection, IBackendGroups gro
     /// <summary>Begins a build with a new id, deletes all earlier rows, and lets the build accept changes.</summary>
     private async Task<BuildState> StartOverAsync(BuildState? current, CancellationToken cancellationToken)
     {
-        var clearing = await ReplaceAsync(current, cancellationToken).ConfigureAwait(false);
-        await projection.Builds.ClearAsync(clearing, cancellationToken).ConfigureAwait(false);
+        var clearing = projection.Identity.CreateSuccessorOf(current);
+        var mayHaveOldRows = await projection.Builds.ReplaceAsync(current, clearing, cancellationToken).ConfigureAwait(false);
+        if (mayHaveOldRows)
+        {
+            await projection.Builds.ClearAsync(clearing, cancellationToken).ConfigureAwait(false);
+        }
+
         await projection.Identity.StoreOutlineAsync(clearing, cancellationToken).ConfigureAwait(false);
 
         // The generations are read first, so that a later deletion of a group always changes them.
@@ -236,13 +242,6 @@ internal sealed class ProjectionKeeper(Projection projection, IBackendGroups gro
         var scanning = clearing with { Phase = BuildPhase.Scanning, Generations = generations };
         await projection.Builds.AdvanceAsync(clearing, scanning, cancellationToken).ConfigureAwait(false);
         return scanning;
-    }
-
-    private async Task<BuildState> ReplaceAsync(BuildState? current, CancellationToken cancellationToken)
-    {
-        var clearing = projection.Identity.CreateSuccessorOf(current);
-        await projection.Builds.ReplaceAsync(current, clearing, cancellationToken).ConfigureAwait(false);
-        return clearing;
     }
 
     /// <summary>Makes the sources keep their deleted histories for a build. Rows with the id of their record need none.</summary>
