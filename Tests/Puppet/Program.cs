@@ -3,6 +3,7 @@ using AspireRedis.Puppet.Contending;
 using AspireRedis.Puppet.Counting;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Puppet.Jobs;
+using AspireRedis.Puppet.Limits;
 using AspireRedis.Puppet.Projecting;
 using AspireRedis.Puppet.Regions;
 using AspireRedis.Puppet.StreamWorkers;
@@ -44,6 +45,9 @@ switch (args)
     case ["project", .. var rest]:
         await ProjectCommand.RunAsync(rest);
         break;
+    case ["largest-inputs", var connection]:
+        await LargestInputsCommand.RunAsync(connection);
+        break;
     case ["count", .. var rest]:
         await CountCommand.RunAsync(rest);
         break;
@@ -71,6 +75,7 @@ switch (args)
         break;
     default:
         Console.Error.WriteLine("lease | queue | permits | consume | child | port | bank | contend | stream-worker | partitions | job | "
+            + "largest-inputs | "
             + "starve | faulty-telemetry | count | project | tenants | plain | region-operator | region-stalling-switch | region-agent");
         return 2;
 }

@@ -40,7 +40,7 @@ internal static class FanOut
 
 internal sealed class StartChapters : ITransactionalStep<Book>, IUndo<Book>
 {
-    // A transaction can make 10,000 changes, and each start needs four.
+    // Redis runs no other command during a commit, so each commit starts only some children.
     private const int BatchSize = 500;
 
     public Task<Next<Book>> RunAsync(Book book, IRedisTransaction tx, StepContext context)

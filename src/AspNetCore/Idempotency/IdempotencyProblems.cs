@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Common;
 using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Idempotency;
@@ -9,7 +10,7 @@ internal static class IdempotencyProblems
         StatusCodes.Status400BadRequest,
         kind: "invalid",
         title: "Invalid idempotency key",
-        detail: $"Send one header Idempotency-Key with 1 to {IdempotentRequest.MaxKeyLength} characters, for example a UUID. "
+        detail: $"Send one header Idempotency-Key with 1 to {InputLimits.MaxIdempotencyKeyLength} characters, for example a UUID. "
             + "A key with a comma needs quotes.");
 
     public static IResult GuessableKey => Create(

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Common;
 using Microsoft.AspNetCore.Antiforgery;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Mvc.ApiExplorer;
@@ -21,7 +22,6 @@ internal sealed class IdempotentRequest(
     : IIdempotentRequest
 {
     public const string Header = "Idempotency-Key";
-    public const int MaxKeyLength = 255;
     public const int MinAnonymousKeyLength = 32;
 
     private RequestAttempt? _attempt;
@@ -111,7 +111,7 @@ internal sealed class IdempotentRequest(
         var key = header.Trim('"');
         var isOneString = keys.Count == 1 && header is ['"', .., '"'] && !key.Contains('"', StringComparison.Ordinal);
         var mayBeJoined = !isOneString && key.Contains(',', StringComparison.Ordinal);
-        if (key.Length is 0 or > MaxKeyLength || mayBeJoined)
+        if (key.Length is 0 or > InputLimits.MaxIdempotencyKeyLength || mayBeJoined)
         {
             return IdempotencyProblems.InvalidKey;
         }

@@ -41,6 +41,8 @@ internal sealed class RequestAttempt(
 
     private volatile IResult? _final;
 
+    public override bool HandlesStoredData => false;
+
     public bool HasFinalResponse => _final is not null;
 
     /// <summary>Runs the endpoint, and returns the response that has yet to be sent.</summary>

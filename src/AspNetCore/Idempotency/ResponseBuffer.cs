@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Common;
 using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Idempotency;
@@ -6,8 +7,6 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <remarks>In a derived class, <see cref="MemoryStream"/> passes its other writes to the methods below.</remarks>
 internal sealed class ResponseBuffer(HttpResponse response) : MemoryStream
 {
-    private const int MaxBytes = 1024 * 1024;
-
     // Also counts the bytes of writes that threw. Otherwise, an endpoint could catch the exception and store a truncated body.
     private long _offeredBytes;
 
@@ -25,7 +24,7 @@ internal sealed class ResponseBuffer(HttpResponse response) : MemoryStream
     public void ThrowIfUnstorable()
     {
         var isEventStream = response.ContentType?.StartsWith("text/event-stream", StringComparison.OrdinalIgnoreCase);
-        if (isEventStream == true || _offeredBytes > MaxBytes)
+        if (isEventStream == true || _offeredBytes > InputLimits.MaxResponseBytes)
         {
             throw new InvalidOperationException(
                 "The response of an idempotent request must be stored, so it cannot be a stream of events or larger "

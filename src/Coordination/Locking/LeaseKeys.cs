@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.RegularExpressions;
+using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -9,8 +10,6 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal readonly partial struct LeaseKeys
 {
-    private const int MaxNameBytes = 1024;
-
     // The other keys of a lease end with these suffixes, so a lease name with a hash tag must not end with one of them.
     private static readonly string[] s_reservedSuffixes
         = [":fence", ":queue", ":holders", ":permits", ":shared", ":semaphore"];
@@ -98,9 +97,9 @@ internal readonly partial struct LeaseKeys
             return "A lease name must not be empty.";
         }
 
-        if (Encoding.UTF8.GetByteCount(resource) > MaxNameBytes)
+        if (Encoding.UTF8.GetByteCount(resource) > InputLimits.MaxLockNameBytes)
         {
-            return $"A lease name must not be longer than {MaxNameBytes} bytes.";
+            return $"A lease name must not be longer than {InputLimits.MaxLockNameBytes} bytes.";
         }
 
         // The other keys of a lease always have a hash tag. If the lease name has the form "{a}", they also end with a

@@ -14,8 +14,6 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 public abstract record RedisRateLimit
 {
-    private const int MaxPolicyLength = 64;
-
     private protected RedisRateLimit()
     {
     }
@@ -83,11 +81,11 @@ public abstract record RedisRateLimit
     internal virtual void Validate()
     {
         if (Policy is null
-            || Policy.Length is 0 or > MaxPolicyLength
+            || Policy.Length is 0 or > InputLimits.MaxPolicyNameLength
             || !Policy.All(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-'))
         {
             throw new ArgumentException(
-                $"{GetType().Name}.{nameof(Policy)} must be 1 to {MaxPolicyLength} letters, digits, '.', '_' and '-'.",
+                $"{GetType().Name}.{nameof(Policy)} must be 1 to {InputLimits.MaxPolicyNameLength} letters, digits, '.', '_' and '-'.",
                 nameof(Policy));
         }
 

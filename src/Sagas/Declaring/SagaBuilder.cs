@@ -177,6 +177,7 @@ public sealed class SagaBuilder<T>
             throw new ArgumentException($"Each step of {typeof(T)} needs a name of its own, unlike '{step.Name}'.");
         }
 
+        InputLimits.CheckName(step.Name, "The name of a step");
         configure?.Invoke(step.Options);
         step.Options.Validate();
         Definition.Steps.Add(step);

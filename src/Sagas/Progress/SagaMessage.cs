@@ -51,5 +51,7 @@ internal sealed record SagaPayload(string Type, string Shape, int Version, JsonE
     public static SagaPayload Of(RecordType type, object value)
         => new(type.Name, type.Shape, type.Options.Version, JsonElement.Parse(type.Serialize(value)));
 
-    public StoredRecord ToRecord() => new(Shape, Version, Memberships: "", JsonMarshal.GetRawUtf8Value(Value).ToArray());
+    public ReadOnlySpan<byte> GetJson() => JsonMarshal.GetRawUtf8Value(Value);
+
+    public StoredRecord ToRecord() => new(Shape, Version, Memberships: "", GetJson().ToArray());
 }

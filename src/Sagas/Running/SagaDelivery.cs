@@ -121,7 +121,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
             var next = commit.Decode();
             if (next.State is T state)
             {
-                turn.SetState(tx, state);
+                turn.SetState(tx, state, isInput: false);
                 turn.Change(tx, saga, rules => rules.AssumeSuccess(next));
             }
 
@@ -148,7 +148,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         {
             case SagaCommand.Start:
                 var start = Message with { Headers = turn.Delivery.Context.Headers };
-                await Writer.StartAsync(tx, saga, start, change => turn.Change(tx, saga, change)).ConfigureAwait(false);
+                await Writer.StartAsync(tx, saga, start, change => turn.Change(tx, saga, change), isInput: false).ConfigureAwait(false);
                 break;
             case SagaCommand.Signal:
                 await ReceiveAsync(tx, saga).ConfigureAwait(false);
@@ -345,7 +345,9 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         var next = signal is null ? wait.OnTimeout(state) : wait.OnSignal(state, type.Read(type.Name, signal.Payload.ToRecord()));
         if (next.State is T changed)
         {
-            turn.SetState(tx, changed);
+            // An earlier release may have stored a signal above the limit, and the state may keep its content.
+            var hasLargeSignal = signal?.Payload.GetJson().Length > InputLimits.MaxValueBytes;
+            turn.SetState(tx, changed, isInput: !hasLargeSignal);
         }
 
         var cancellation = await turn.ReadCancellationAsync(tx).ConfigureAwait(false);

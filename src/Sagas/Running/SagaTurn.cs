@@ -195,8 +195,12 @@ internal sealed class SagaTurn(SagaWriter writer, Delivery delivery, InboxSet in
         where T : class
         => await tx.Records.GetAsync<T>(Id, isWatched: false).ConfigureAwait(false) ?? throw SagaObstacle.StateWasDeleted(Id);
 
-    public void SetState(Transaction tx, object state)
-        => tx.Records.Write(new RecordWrite(writer.State, Id, writer.State.Serialize(state)));
+    /// <summary>Replaces the state.</summary>
+    /// <param name="tx">The transaction.</param>
+    /// <param name="state">The new state.</param>
+    /// <param name="isInput">false if the state comes from stored data, so that no limit applies.</param>
+    public void SetState(Transaction tx, object state, bool isInput)
+        => tx.Records.Write(new RecordWrite(writer.State, Id, writer.State.Serialize(state)) { IsInput = isInput });
 
     /// <summary>Runs code of the application and its commit inside the middleware, with the headers of the saga's start.</summary>
     public Task RunPipelineAsync(WorkKind kind, IServiceProvider scope, Func<Task> workAsync)

@@ -36,7 +36,7 @@ internal sealed class StepAttempt<T>
         var record = StoredRecord.Parse(turn.StateKey, stored.Value) ?? throw SagaObstacle.StateWasDeleted(turn.Id);
         _state = Writer.State.Read<T>(turn.StateKey, record)!;
         _stateBefore = Writer.State.Schema.Serialize(_state);
-        _inbox = new StepCommit(turn);
+        _inbox = new StepCommit(turn) { StoredState = record };
         _context = CreateContext(turn, _inbox);
         _scope = scope;
         _hasEarlierAttempt = turn.MayHaveBegun;
@@ -359,7 +359,7 @@ internal sealed class StepAttempt<T>
 
         if (next.State is T state)
         {
-            _turn.SetState(tx, state);
+            _turn.SetState(tx, state, isInput: !_inbox.HasCommitted);
         }
 
         foreach (var changeAsync in _context.Changes)
@@ -424,7 +424,7 @@ internal sealed class StepAttempt<T>
 
         if (next.State is T changed)
         {
-            _turn.SetState(tx, changed);
+            _turn.SetState(tx, changed, isInput: true);
         }
 
         var cancellation = await _turn.ReadCancellationAsync(tx).ConfigureAwait(false);

@@ -30,6 +30,9 @@ internal sealed class StepCommit(SagaTurn turn) : IStepCommit
 
     public UnitOfWork Work { get; } = new(RemedyForWrite) { Fence = turn.Delivery.Fence, MayExceedMemory = turn.Delivery.MayExceedMemory };
 
+    /// <summary>Gets the state with which the step is called; null if no step is called.</summary>
+    public StoredRecord? StoredState { get; init; }
+
     public bool HasBegun { get; set; }
 
     /// <summary>Gets the text that an inbox has committed, in this attempt or an earlier one; null if none is known.</summary>
@@ -55,6 +58,11 @@ internal sealed class StepCommit(SagaTurn turn) : IStepCommit
         }
 
         var state = next.State is null ? null : SagaPayload.Of(turn.Writer.State, next.State);
+        if (state is not null)
+        {
+            turn.Writer.CheckLimits(turn.Id, state, StoredState);
+        }
+
         var key = turn.Writer.Store.KeyOf(turn.Id);
         var stored = new StoredResult(key, _saga.Visit, state, next.Step, next.FailureReason, next.IsFinish, next.IsNewRound, next.Delay);
         return JsonSerializer.Serialize(stored, SagaJson.Default.StoredResult);

@@ -72,14 +72,24 @@ internal sealed class SagaWriter : IStoreExtension
 
     public async Task<SagaInfo?> GetAsync(Transaction tx, string id)
     {
-        _ = State.TagOf(id);
+        tx.Input.AddRead(State.KeyOf(id));
         var saga = await Store.ReadAsync(tx, id).ConfigureAwait(false);
         saga.CancellationReason ??= await Store.ReadCancellationAsync(tx, id).ConfigureAwait(false);
         return saga.Status is null ? null : new SagaInfo(Definition.Name, id, saga);
     }
 
     /// <summary>Starts a saga through an event, without reading from Redis.</summary>
-    public void SendStart(Transaction tx, string id, object state) => Store.Send(tx, CreateStart(tx, id, state));
+    public void SendStart(Transaction tx, string id, object state)
+    {
+        var start = CreateStart(tx, id, state);
+        CheckLimits(id, start.Payload!, earlier: null);
+        Store.Send(tx, start);
+    }
+
+    /// <summary>Checks a state before SQL stores it. Afterwards, Redis must accept it.</summary>
+    /// <exception cref="ArgumentException">The state or one of its indexed values is too large.</exception>
+    public void CheckLimits(string id, SagaPayload state, StoredRecord? earlier)
+        => new RecordWrite(State, id, state.GetJson().ToArray()).CheckLimits(earlier);
 
     public void Signal(Transaction tx, string id, object signal, string? signalId)
     {
@@ -97,17 +107,25 @@ internal sealed class SagaWriter : IStoreExtension
                 new ArgumentException("A repeatable write must give a signalId, or each repetition would count.", nameof(signalId)));
         }
 
-        var message = CreateMessage(id, SagaCommand.Signal) with
+        var message = CreateMessage(tx, id, SagaCommand.Signal) with
         {
             SignalId = signalId is null ? null : SagaRecord.HashOf($"{type.Name} {signalId}"),
             Payload = SagaPayload.Of(type, signal),
         };
+        var bytes = message.Payload.GetJson().Length;
+        InputLimits.CheckValue(bytes, "signal", type.Name);
+        tx.Input.AddChange(bytes + InputLimits.BytesOf(message.Headers));
         Store.Send(tx, message);
     }
 
     public void Cancel(Transaction tx, string id, string reason)
     {
         _ = State.TagOf(id);
+        var bytes = InputLimits.BytesOf(reason);
+        InputLimits.CheckValue(bytes, "reason for the cancellation of", id);
+
+        // Both the message and the flag contain the reason.
+        tx.Input.AddChange(2 * bytes);
         Store.Cancel(tx, id, reason);
     }
 
@@ -116,7 +134,8 @@ internal sealed class SagaWriter : IStoreExtension
     /// <param name="saga">The record, which the transaction has read.</param>
     /// <param name="start">The request. Its tag becomes the seed of the saga.</param>
     /// <param name="apply">The function that applies rules to the record.</param>
-    public async Task StartAsync(Transaction tx, SagaRecord saga, SagaMessage start, Action<Action<SagaRules>> apply)
+    /// <param name="isInput">true if the application makes the request now; false if it comes from the stream.</param>
+    public async Task StartAsync(Transaction tx, SagaRecord saga, SagaMessage start, Action<Action<SagaRules>> apply, bool isInput)
     {
         var id = start.SagaId;
         if (saga.Seed == start.Tag)
@@ -134,7 +153,7 @@ internal sealed class SagaWriter : IStoreExtension
         var stored = await tx.Records.ReadAsync(State, id).ConfigureAwait(false);
         var own = tx.Records.FindWrite(State.KeyOf(id));
         saga.KeepsState = own is null ? stored is not null : own.Json is not null;
-        tx.Records.Write(new RecordWrite(State, id, State.Serialize(state), Timeout.InfiniteTimeSpan));
+        tx.Records.Write(new RecordWrite(State, id, State.Serialize(state), Timeout.InfiniteTimeSpan) { IsInput = isInput });
         saga.Headers = start.Headers is { Count: > 0 } ? start.Headers : null;
         apply(rules => rules.Start(start.Tag));
     }
@@ -181,9 +200,11 @@ internal sealed class SagaWriter : IStoreExtension
 
     private async Task<bool> TryStartAsync(Transaction tx, SagaMessage start)
     {
+        tx.Input.AddRead(State.KeyOf(start.SagaId));
+        tx.Input.AddBytes(InputLimits.BytesOf(start.Headers));
         var saga = await Store.ReadAsync(tx, start.SagaId).ConfigureAwait(false);
         var isNew = saga.Status is null;
-        await StartAsync(tx, saga, start, change => Change(tx, start.SagaId, saga, change)).ConfigureAwait(false);
+        await StartAsync(tx, saga, start, change => Change(tx, start.SagaId, saga, change), isInput: true).ConfigureAwait(false);
         return isNew;
     }
 
@@ -205,10 +226,10 @@ internal sealed class SagaWriter : IStoreExtension
     }
 
     /// <exception cref="ArgumentException">The id is not valid for a record.</exception>
-    private SagaMessage CreateMessage(string id, SagaCommand command)
+    private SagaMessage CreateMessage(Transaction tx, string id, SagaCommand command)
     {
         _ = State.TagOf(id);
-        return SagaMessage.Create(id, command) with { Headers = Records.Headers.Collect() };
+        return SagaMessage.Create(id, command) with { Headers = tx.Input.CollectHeaders() };
     }
 
     private SagaMessage CreateStart(Transaction tx, string id, object state)
@@ -216,6 +237,6 @@ internal sealed class SagaWriter : IStoreExtension
         ArgumentNullException.ThrowIfNull(state);
         var payload = SagaPayload.Of(State, state);
         tx.Watched.Remove(state);
-        return CreateMessage(id, SagaCommand.Start) with { Payload = payload };
+        return CreateMessage(tx, id, SagaCommand.Start) with { Payload = payload };
     }
 }

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Text;
 using System.Diagnostics;
 using System.Text.Json;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 
@@ -16,6 +17,7 @@ internal static class ChannelEnvelope
     // The database comes first, so that a subscriber can drop a message without parsing it.
     private static ReadOnlySpan<byte> DatabasePrefix => """{"database":"""u8;
 
+    /// <exception cref="ArgumentException">The message is too large.</exception>
     public static byte[] Write(ChannelType channel, object value, string id, Activity? context)
     {
         var buffer = new ArrayBufferWriter<byte>(256);
@@ -31,7 +33,9 @@ internal static class ChannelEnvelope
             writer.WriteString(StreamFields.EventType, channel.Name);
             context.InjectTraceContext(writer.WriteString);
             writer.WritePropertyName(Data);
+            var start = writer.BytesCommitted + writer.BytesPending;
             JsonSerializer.Serialize(writer, value, channel.Json);
+            InputLimits.CheckValue(writer.BytesCommitted + writer.BytesPending - start, "message", channel.Name);
             writer.WriteEndObject();
         }
 

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
+using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -58,6 +59,7 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, RedisChannelOptions
     {
         var options = configured.GetValueOrDefault(type) ?? new RedisChannelOptions();
 
+        InputLimits.CheckName(options.Name, "The name of a channel");
         var name = string.IsNullOrWhiteSpace(options.Name) ? TypeName.Of(type, options.Name) : options.Name;
         var owner = _names.GetOrAdd(name, type);
         if (owner != type)

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -22,6 +23,7 @@ internal sealed class EventType
         Type = type;
         Name = TypeName.Of(type, options.Name);
         HasConfiguredName = options.Name is not null;
+        IsOfLibrary = options.Schema is not null;
         Version = options.Version;
         Stream = stream;
         _partitionKeyOf = options.PartitionKeyOf;
@@ -32,6 +34,12 @@ internal sealed class EventType
         {
             throw new InvalidOperationException(
                 $"The Version of the event {type} must be at least 1, and above each version in Upcast.");
+        }
+
+        if (!IsOfLibrary)
+        {
+            InputLimits.CheckName(options.Name, "The name of an event");
+            InputLimits.CheckName(options.Stream, "The name of a stream");
         }
 
         _schema = options.Schema ?? new Schema(type, json);
@@ -48,6 +56,9 @@ internal sealed class EventType
     public string Name { get; }
 
     public bool HasConfiguredName { get; }
+
+    /// <summary>Gets a value indicating whether the library defines the event. It may carry stored data, so it has no limit.</summary>
+    public bool IsOfLibrary { get; }
 
     public int Version { get; }
 
@@ -90,6 +101,11 @@ internal sealed class EventType
         Activity? span)
     {
         var json = _schema.SerializeChecked(value);
+        if (!IsOfLibrary)
+        {
+            InputLimits.CheckValue(json.Length, "event", Name);
+        }
+
         var fields = new List<RedisValue>(24);
         StreamFields.AddMetadata(fields, eventId, Name, Version, occurredAt);
         AddKeys(fields, value);

@@ -1,3 +1,5 @@
+using AspireRedis.Coordination.Common;
+
 namespace AspireRedis.Coordination;
 
 public sealed partial class RecordBuilder<T>
@@ -103,6 +105,7 @@ public sealed partial class RecordBuilder<T>
     private void ValidateIndexName(string name)
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
+        InputLimits.CheckName(name, "The name of an index");
         var isValid = name.All(character => char.IsAsciiLetterOrDigit(character) || character == '-');
         if (!isValid || Options.Indexes.ContainsKey(name) || Options.RemovedIndexes.Contains(name))
         {

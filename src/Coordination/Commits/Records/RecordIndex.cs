@@ -42,6 +42,9 @@ internal sealed record RecordIndex(string Name)
 
     public static bool IsUniqueList(string list) => list[0] == '=';
 
+    /// <summary>Returns the text of the value at the end of a list's name.</summary>
+    public static string ValueIn(string list) => Uri.UnescapeDataString(list.AsSpan(list.LastIndexOf('/') + 1));
+
     /// <summary>Returns the score of a sort key; NaN if it is neither a number nor a time.</summary>
     public static double ScoreOf(object order) => order switch
     {

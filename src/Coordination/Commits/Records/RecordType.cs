@@ -6,6 +6,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Unicode;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 
@@ -15,7 +16,7 @@ internal sealed class RecordType
     /// <summary>The text between the name of a projection and its version. No other name may contain it.</summary>
     public const string VersionMark = "@v";
 
-    public const int MaxIdBytes = 512;
+    public const int MaxIdBytes = InputLimits.MaxIdBytes;
 
     // Permissions and the restore of a region recognize the records of jobs by this prefix, so no other type may use it.
     public const string JobPrefix = "recurring-job-";
@@ -27,6 +28,7 @@ internal sealed class RecordType
     public RecordType(Type type, RecordDeclaration options, JsonSerializerOptions json)
     {
         Options = options;
+        InputLimits.CheckName(options.Name, "The name of a record");
         NameWithoutVersion = TypeName.Of(type, options.Name);
 
         // Each version of a projection has its own keys, so that two can run side by side.

@@ -29,6 +29,9 @@ internal sealed record RecordWrite(
     /// <summary>Gets a value indicating whether the record must not expire, because the caller has not chosen its expiry.</summary>
     public bool RequiresNoExpiry { get; init; }
 
+    /// <summary>Gets a value indicating whether the application hands over the value, so that the <see cref="InputLimits"/> apply.</summary>
+    public bool IsInput { get; init; }
+
     /// <summary>Gets the new value, without unknown properties and memberships; null if the record is deleted.</summary>
     public StoredRecord? Record => Json is null ? null : new(Type.Shape, Type.Options.Version, "", Json);
 
@@ -41,6 +44,52 @@ internal sealed record RecordWrite(
         + "Pass 'keepTimeToLive: true' to keep its deadline, Timeout.InfiniteTimeSpan to remove it, or a new time.");
 
     public bool IsIn(string list) => Places.Exists(place => place.List == list);
+
+    /// <summary>Checks the size of the record and of its indexed values, unless the stored record already exceeds that limit.</summary>
+    /// <exception cref="ArgumentException">The record or an indexed value is too large.</exception>
+    public void CheckLimits(StoredRecord? earlier)
+    {
+        if (earlier is not { Json.Length: > InputLimits.MaxValueBytes })
+        {
+            InputLimits.CheckValue(Json?.Length ?? 0, "record", Key);
+        }
+
+        foreach (var place in Places)
+        {
+            // The name of a list contains the value, and escaping never shortens it.
+            if (place.List.Length > InputLimits.MaxKeyBytes && !HadValue(earlier, place))
+            {
+                InputLimits.CheckKey(RecordIndex.ValueIn(place.List), $"The value of '{Key}' in the index '{place.Index.Name}'");
+            }
+        }
+    }
+
+    /// <summary>Returns the size of the index entries. A stored value above its limit counts as if it were at the limit.</summary>
+    public long CountIndexBytes() => Places.Sum(static place => (long)Math.Min(place.List.Length, InputLimits.MaxKeyBytes));
+
+    private bool HadValue(StoredRecord? earlier, Placement place)
+    {
+        if (earlier is null)
+        {
+            return false;
+        }
+
+        if (Memberships.Of(earlier).Lists.Contains(place.List))
+        {
+            return true;
+        }
+
+        // The index may be new, and its migration may not have reached the record yet.
+        try
+        {
+            return place.Index.Place(Type.Read(Key, earlier), Id, Type.Schema.Json.Options)?.List == place.List;
+        }
+        catch (Exception)
+        {
+            // The record may be unreadable, and the functions of an index can throw any exception.
+            return false;
+        }
+    }
 
     private List<Placement> FindPlaces()
     {

@@ -62,9 +62,6 @@ internal sealed class Commit
     /// <summary>Gets a value indicating whether a full Redis accepts the commit: it may exceed the limit, or adds no data.</summary>
     public bool EvenIfFull => MayExceedMemory || (Writes.Values.All(AddsNoData) && Changes.TrueForAll(AddsNoData));
 
-    /// <summary>Counts the changes, without those that report a deletion to projections.</summary>
-    public int CountOwnChanges() => Writes.Values.Concat(Changes).Count(change => !change.ReportsDeletion);
-
     private static bool AddsNoData(Change change) => change switch
     {
         { ReportsDeletion: true } => true,

@@ -6,7 +6,8 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// A record is identified by its type and an id of 1 to 512 bytes, and stored as JSON. Values are copied at the call, so call
 /// <see cref="Set"/> after the last change of an object. Otherwise, the transaction fails, unless it only reads and returns a result.
-/// A transaction can make up to 10,000 changes. Each member throws a <see cref="PartitionException"/> if it would use a second
+/// A transaction can make up to 10,000 changes with 8 MB in all, and a record or an event can have 3 MB. See
+/// docs/reference/errors.md for all limits. Each member throws a <see cref="PartitionException"/> if it would use a second
 /// partition. Safe for concurrent use, so you can await several reads together.
 /// </remarks>
 public interface IRedisTransaction

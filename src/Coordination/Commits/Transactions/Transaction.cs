@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using AspireRedis.Coordination.Common;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -18,12 +19,18 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         : base(commit, cache)
     {
         Store = store;
+        Input = new TransactionInput(this);
         Records = new TransactionRecords(this);
         Indexes = new TransactionIndexes(this);
         Watched = new WatchedObjects(this);
     }
 
     public RedisStore Store { get; }
+
+    /// <summary>Gets the attempt whose rules apply to the transaction; null if there is none.</summary>
+    public UnitOfWork? Work { get; init; }
+
+    public TransactionInput Input { get; }
 
     public TransactionRecords Records { get; }
 
@@ -73,7 +80,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
 
         var json = type.Serialize(value);
         var requiresNoExpiry = timeToLive is null && !keepTimeToLive;
-        var write = Records.Write(new RecordWrite(type, id, json, timeToLive) { RequiresNoExpiry = requiresNoExpiry });
+        var write = Records.Write(new RecordWrite(type, id, json, timeToLive) { RequiresNoExpiry = requiresNoExpiry, IsInput = true });
         Watched.Add(value, type, write.Key, write, json);
     }
 
@@ -81,7 +88,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         where T : class
     {
         var type = WritableTypeOf<T>();
-        Records.Write(new RecordWrite(type, id, Json: null, Timeout.InfiniteTimeSpan));
+        Records.Write(new RecordWrite(type, id, Json: null, Timeout.InfiniteTimeSpan) { IsInput = true });
     }
 
     public Task<long> AppendAsync<T>(string id, object message, long? expectedVersion)
@@ -106,7 +113,8 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             ArgumentException.ThrowIfNullOrWhiteSpace(eventId);
         }
 
-        PublishEntry(EventTypeOf(message), message, Store.Headers.Collect(headers), eventId);
+        Input.CheckKey(eventId, "The event id");
+        PublishEntry(EventTypeOf(message), message, Input.CollectHeaders(headers), eventId);
     }
 
     public void Schedule<T>(
@@ -124,7 +132,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             delay = TimeSpan.Zero;
         }
 
-        Schedule(TimerTypeOf(message, key), message, now + delay, delay, key, Store.Headers.Collect(headers));
+        Schedule(TimerTypeOf(message, key), message, now + delay, delay, key, Input.CollectHeaders(headers));
     }
 
     public void Schedule<T>(
@@ -133,12 +141,15 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         string? key = null,
         IReadOnlyDictionary<string, string>? headers = null)
         where T : class
-        => Schedule(TimerTypeOf(message, key), message, dueAt, null, key, Store.Headers.Collect(headers));
+        => Schedule(TimerTypeOf(message, key), message, dueAt, null, key, Input.CollectHeaders(headers));
 
     public void CancelScheduled<T>(string key)
         where T : class
     {
         ArgumentException.ThrowIfNullOrEmpty(key);
+
+        // The key has no limit of its own, because an earlier release may have scheduled a timer with a longer one.
+        Input.AddChange(InputLimits.BytesOf(key));
         CancelScheduled(Store.Events.Of(typeof(T)), key);
     }
 
@@ -152,6 +163,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         var type = Store.Channels.Of(typeof(T));
         var (payload, span) = type.Prepare(message, Activity.Current);
         _spans.Push(span);
+        Input.AddChange(payload.Length);
         Add(new Change.Broadcast(type, payload));
     }
 
@@ -164,6 +176,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     {
         var part = type.PartOf(type.PartitionKeyOf(message));
         var fields = Encode(type, part, message, eventId ?? NewId(), Store.Clock.GetUtcNow(), headers, isTimer: false);
+        CountEvent(type, fields, timerKey: null);
         Add(new Change.Append(part.Key, fields), type.Stream.Layout);
         return fields;
     }
@@ -190,6 +203,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         var part = type.PartOf(partitionKey);
         var eventId = NewId();
         var fields = Encode(type, part, message, eventId, dueAt, headers, isTimer: true);
+        CountEvent(type, fields, key);
         if (isRetry)
         {
             fields = [.. fields, StreamFields.RawQueuedAsRetry, 1];
@@ -244,6 +258,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         {
             _lastAppend = Task.FromResult(0L);
             _deferred.Clear();
+            Input.DiscardChanges();
             Records.Writes.Clear();
             Watched.Clear();
             Commit.KeysWithoutExpiry.Clear();
@@ -309,6 +324,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         var type = EventTypeOf(message);
         if (key is not null)
         {
+            Input.CheckKey(key, "The timer key");
             Store.TimerOwners.BeginClaim(type);
             lock (Lock)
             {
@@ -317,6 +333,14 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         }
 
         return type;
+    }
+
+    private void CountEvent(EventType type, RedisValue[] fields, string? timerKey)
+    {
+        if (!type.IsOfLibrary)
+        {
+            Input.AddChange(TransactionInput.BytesOf(fields) + InputLimits.BytesOf(timerKey));
+        }
     }
 
     private RedisValue[] Encode(

@@ -20,9 +20,6 @@ internal sealed class TransactionCall<T>(
     CommitKind kind,
     CancellationToken cancellationToken)
 {
-    // Redis runs no other command during a commit.
-    private const int MaxChanges = 10_000;
-
     // Only a history that keeps growing faster than it is replayed, or keeps being replaced, needs this many replays.
     private const int MaxReplaysOfRecord = 10;
 
@@ -139,6 +136,7 @@ internal sealed class TransactionCall<T>(
         var transaction = new Transaction(store, commit, queued?.Round!.Cache ?? new ReadCache(store.Storage))
         {
             Replays = _replays,
+            Work = work,
         };
 
         ExceptionDispatchInfo? error;
@@ -254,11 +252,6 @@ internal sealed class TransactionCall<T>(
         _result = await transaction.CallAsync(() => function(transaction)).ConfigureAwait(false);
         await transaction.CompleteAsync().ConfigureAwait(false);
         var commit = transaction.Commit;
-        if (commit.CountOwnChanges() > MaxChanges)
-        {
-            throw Misuse.Create($"A transaction can make at most {MaxChanges} changes. Divide the work into several.");
-        }
-
         if (commit.HasChanges)
         {
             work?.Guard(commit);

@@ -23,6 +23,7 @@ internal sealed class TransactionRecords(Transaction tx)
     {
         var type = tx.Store.Records.Of<T>();
         var key = type.KeyOf(id);
+        tx.Input.AddRead(key);
         var own = FindWrite(key);
         var record = own is null ? await GetStoredAsync<T>(type, id, key).ConfigureAwait(false) : type.Read<T>(key, own.Record);
         if (isWatched && record is not null)
@@ -113,7 +114,8 @@ internal sealed class TransactionRecords(Transaction tx)
 
         lock (tx.Lock)
         {
-            if (FindWrite(write.Key) is { } before)
+            var before = FindWrite(write.Key);
+            if (before is not null)
             {
                 if (write.RequiresNoExpiry && before.TimeToLive > TimeSpan.Zero)
                 {
@@ -127,6 +129,7 @@ internal sealed class TransactionRecords(Transaction tx)
                 };
             }
 
+            tx.Input.AddWrite(write, before);
             Writes[write.Key] = write;
             tx.Commit.Records.Add(write.Key);
             return write;
@@ -166,7 +169,10 @@ internal sealed class TransactionRecords(Transaction tx)
 
             // The fold must get the same event as in a later replay.
             var next = fold.Apply(state, eventType.RoundTrip(message), tx.Store.Events);
-            var fields = tx.PublishEntry(eventType, message, tx.Store.Headers.Collect());
+            var fields = tx.PublishEntry(eventType, message, tx.Input.CollectHeaders());
+
+            // The history stores the event a second time.
+            tx.Input.AddBytes(TransactionInput.BytesOf(fields));
             tx.Write(address, EncodedEvent.Encode(fields));
             if (own is not null && type.Schema.IsUnchangedByJson)
             {
@@ -175,7 +181,7 @@ internal sealed class TransactionRecords(Transaction tx)
             }
             else
             {
-                Write(new RecordWrite(type, id, type.Serialize(next)) { HistoryVersion = version });
+                Write(new RecordWrite(type, id, type.Serialize(next)) { HistoryVersion = version, IsInput = true });
             }
 
             return version;
@@ -187,6 +193,7 @@ internal sealed class TransactionRecords(Transaction tx)
     {
         RecordFold.Of(type);
         var key = type.KeyOf(id);
+        tx.Input.AddRead(key);
         var earlier = await ReadAsync(type, id).ConfigureAwait(false);
         return FindWrite(key)?.HistoryVersion ?? CountEvents(key, earlier);
     }
@@ -227,6 +234,12 @@ internal sealed class TransactionRecords(Transaction tx)
             await tx.Store.Storage.EnsureAsync(write.Type.Layout, store: true).ConfigureAwait(false);
             var earlier = await ReadAsync(write.Type, write.Id).ConfigureAwait(false);
             var memberships = await tx.Indexes.UpdateAsync(write, earlier).ConfigureAwait(false);
+            if (write.IsInput)
+            {
+                write.CheckLimits(earlier);
+                tx.Input.AddBytes(write.CountIndexBytes());
+            }
+
             await histories.CompleteAsync(write, Memberships.Of(earlier).Version).ConfigureAwait(false);
 
             var value = write.Type.Encode(write, earlier, memberships.ToString());
@@ -262,7 +275,9 @@ internal sealed class TransactionRecords(Transaction tx)
         var current = new RecordWrite(write.Type, write.Id, json, write.TimeToLive, write.IsReplacement)
         {
             HistoryVersion = write.HistoryVersion,
+            IsInput = write.IsInput,
         };
+        tx.Input.AddWrite(current, write);
         Writes[write.Key] = current;
         return current;
     }

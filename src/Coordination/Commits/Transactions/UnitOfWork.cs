@@ -27,6 +27,10 @@ internal class UnitOfWork(string remedy)
     /// <summary>Gets a value indicating whether a full Redis accepts the writes, because the work frees memory.</summary>
     public bool MayExceedMemory { get; init; }
 
+    /// <summary>Gets a value indicating whether the work began with stored data, such as an event.</summary>
+    /// <remarks>Its code may pass on an id, a key or headers that an earlier release has stored without a limit.</remarks>
+    public virtual bool HandlesStoredData => true;
+
     /// <summary>Gets a value indicating whether the final commit has returned in this attempt.</summary>
     public bool HasCommitted { get; private set; }
 
