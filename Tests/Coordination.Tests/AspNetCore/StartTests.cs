@@ -31,7 +31,11 @@ public sealed class StartTests
             redis => Enumerable.Range(0, Many).ToList().ForEach(_ => redis.AddChannelHandler<Numbered, Idle>()))
             .WaitAsync(Eventually.DefaultBound);
 
-        Assert.Contains(host.Log.Lines, line => line.Text.StartsWith("Could not connect to Redis", StringComparison.Ordinal));
+        // Redis may be starting too, so the warning comes later.
+        Assert.False(HasWarned());
+        await Eventually.TrueAsync(HasWarned, "the host warns");
+
+        bool HasWarned() => host.Log.Lines.Any(line => line.Text.StartsWith("Could not connect to Redis", StringComparison.Ordinal));
     }
 
     [ProgramFact(RequiredProgram.Python)]

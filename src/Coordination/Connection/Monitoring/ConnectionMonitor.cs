@@ -16,6 +16,9 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
     // On a busy machine, the client stops waiting before its first connection is ready. This is the additional time to wait.
     private static readonly TimeSpan s_firstConnectionGrace = TimeSpan.FromSeconds(2);
 
+    // A service often starts together with its Redis, and is faster. A region that becomes active also reconnects within this time.
+    private static readonly TimeSpan s_warningDelay = TimeSpan.FromSeconds(10);
+
     private volatile bool _hasStopped;
     private volatile string? _node;
 
@@ -66,10 +69,11 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
 
     private async Task WarnIfDisconnectedAsync(ConnectionMultiplexer connection)
     {
-        if (deployment.Guard is not null && !connection.IsConnected)
+        // Waiting does not mend a wrong password or certificate, unless a region is changing its role.
+        var isMisconfigured = deployment.Guard is null && deployment.Topology.Any.Diagnosis.Error is not null;
+        if (!connection.IsConnected && !isMisconfigured)
         {
-            // All clients reconnect when their region becomes active, which it may be doing right now.
-            await Task.Delay(RegionGrace.Period, deployment.Clock).ConfigureAwait(false);
+            await Task.Delay(s_warningDelay, deployment.Clock).ConfigureAwait(false);
         }
 
         if (connection.IsConnected || deployment.IsCluster || deployment.Guard?.Standby is not null || _hasStopped)
