@@ -9,8 +9,8 @@ namespace AspireRedis.Coordination.Tests.Commits.Records;
 /// <summary>Tests how releases with different folds read and replay one history.</summary>
 public abstract class ReplayCases : TestHosts
 {
-    /// <summary>A number of events that no transaction replays itself.</summary>
-    protected const int LongHistory = RecordHistory.EventsPerRead + 50;
+    /// <summary>A number of events that no transaction replays itself, and that exceeds a reader's current and next page.</summary>
+    protected const int LongHistory = (2 * RecordHistory.EventsPerRead) + 50;
 
     private readonly LogLines _log = new();
 

@@ -113,8 +113,8 @@ internal sealed partial class EventEncoding
         }
     }
 
-    /// <exception cref="StreamDecodeException">The fields do not contain a valid event.</exception>
-    public object Decode(NameValueEntry[] fields)
+    /// <inheritdoc cref="EventType.Decode"/>
+    public object Decode(NameValueEntry[] fields, bool isStrict = false)
     {
         var isOwn = StreamFields.IsOwn(fields);
         var jsonProperties = ReadJsonField(fields);
@@ -145,8 +145,15 @@ internal sealed partial class EventEncoding
                 PlainValues.Check(buffer.WrittenMemory, _json);
             }
 
-            var value = JsonSerializer.Deserialize(buffer.WrittenSpan, _json);
-            return value ?? throw new StreamDecodeException($"'{_eventType}' is empty");
+            var value = JsonSerializer.Deserialize(buffer.WrittenSpan, _json)
+                ?? throw new StreamDecodeException($"'{_eventType}' is empty");
+            if (isStrict)
+            {
+                UnknownFields.ThrowIfAny(fields, _properties.ContainsKey);
+                UnknownFields.ThrowIfLost(buffer.WrittenSpan, JsonSerializer.SerializeToUtf8Bytes(value, _json));
+            }
+
+            return value;
         }
         catch (Exception e) when (IsInvalidData(e))
         {
@@ -176,16 +183,6 @@ internal sealed partial class EventEncoding
 
     /// <summary>Returns true if the event's type, or a property's type, has the subtype or enum member of a format.</summary>
     public bool Knows(EventFormat format) => format.Member is { } member ? _enums.Value.Knows(member) : _subtypes.Contains(format.Subtype);
-
-    /// <exception cref="StreamDecodeException">The fields do not contain a valid event, or it has unknown properties.</exception>
-    public object DecodeWhole(NameValueEntry[] fields)
-    {
-        var value = Decode(fields);
-        List<RedisValue> known = new(2 * _properties.Count);
-        Encode(JsonSerializer.SerializeToUtf8Bytes(value, _json), known);
-        UnknownFields.ThrowIfAny(fields, known);
-        return value;
-    }
 
     private bool IsPlainClass => _json is { Kind: JsonTypeInfoKind.Object, PolymorphismOptions: null }
         && !_json.Properties.Any(property => property.IsExtensionData || property.Name == "$type");

@@ -123,7 +123,7 @@ internal sealed class EventType
         var version = VersionOf(Stream, fields);
         if (version == Version)
         {
-            return isStrict ? _encoding.DecodeWhole(fields) : _encoding.Decode(fields);
+            return _encoding.Decode(fields, isStrict);
         }
 
         if (!_earlier.TryGetValue(version, out var earlier))
@@ -134,7 +134,7 @@ internal sealed class EventType
             };
         }
 
-        var old = isStrict ? earlier.Encoding.DecodeWhole(fields) : earlier.Encoding.Decode(fields);
+        var old = earlier.Encoding.Decode(fields, isStrict);
         try
         {
             return earlier.Upcast(old) ?? throw new InvalidOperationException("the function returned null");

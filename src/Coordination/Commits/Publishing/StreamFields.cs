@@ -159,11 +159,11 @@ internal static partial class StreamFields
 
     internal static RedisValue Find(NameValueEntry[] fields, RedisValue name)
     {
-        // Comparing two values is slow, because it first tries to parse both as numbers.
+        // The operator == is slow, because it first tries to parse both as numbers.
         var length = name.Length();
         foreach (var field in fields)
         {
-            if (field.Name.Length() == length && field.Name == name)
+            if (field.Name.Length() == length && field.Name.StartsWith(name))
             {
                 return field.Value;
             }

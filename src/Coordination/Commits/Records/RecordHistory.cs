@@ -1,4 +1,5 @@
 using System.Globalization;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 
@@ -10,7 +11,7 @@ namespace AspireRedis.Coordination;
 /// <param name="readAsync">Reads versions from the hash at one moment. It returns the first ones that fit, and at least one.</param>
 internal sealed class RecordHistory(RecordType type, string id, EventTypes events, Func<string, List<long>, Task<StoredValue[]>> readAsync)
 {
-    public const int EventsPerRead = 500;
+    public const int EventsPerRead = 200;
 
     private readonly string _key = KeyOf(type, id);
     private readonly Dictionary<string, EventType> _eventTypes = RecordFold.Of(type).EventTypesIn(events);
@@ -83,23 +84,31 @@ internal sealed class RecordHistory(RecordType type, string id, EventTypes event
     private async IAsyncEnumerable<IEnumerable<EncodedEvent>> ReadPagesAsync(long after, long last)
     {
         var version = after;
-        string? stamp = null;
-        while (version < last)
+        var reading = version < last ? ReadPageAsync(version, last, stamp: null) : null;
+        while (reading is not null)
         {
+            var page = await reading.ConfigureAwait(false);
             var first = version + 1;
-            var size = (int)Math.Min(EventsPerRead, last - version);
-            var page = await readAsync(_key, [.. Enumerable.Range(0, size).Select(offset => first + offset)]).ConfigureAwait(false);
-
-            // Each page is read at one moment, so it belongs to the earlier ones if their last event still exists.
-            if (stamp is not null && await ReadStampAsync(version).ConfigureAwait(false) != stamp)
-            {
-                throw new InvalidDataException($"The history of '{type.KeyOf(id)}' was deleted while it was being read.");
-            }
-
-            yield return page.Select((stored, offset) => new EncodedEvent(type, id, first + offset, stored));
             version += page.Length;
-            stamp = page[^1].Version;
+
+            // Redis reads the next page while the caller decodes this one.
+            reading = version < last ? ReadPageAsync(version, last, page[^1].Version).Observed() : null;
+            yield return page.Select((stored, offset) => new EncodedEvent(type, id, first + offset, stored));
         }
+    }
+
+    private async Task<StoredValue[]> ReadPageAsync(long after, long last, string? stamp)
+    {
+        var size = (int)Math.Min(EventsPerRead, last - after);
+        var page = await readAsync(_key, [.. Enumerable.Range(1, size).Select(offset => after + offset)]).ConfigureAwait(false);
+
+        // Each page is read at one moment, so it belongs to the earlier ones if their last event still exists.
+        if (stamp is not null && await ReadStampAsync(after).ConfigureAwait(false) != stamp)
+        {
+            throw new InvalidDataException($"The history of '{type.KeyOf(id)}' was deleted while it was being read.");
+        }
+
+        return page;
     }
 
     private object Apply(object? state, EncodedEvent encoded, bool isLast)
