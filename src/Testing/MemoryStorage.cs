@@ -1,4 +1,3 @@
-using System.Globalization;
 using AspireRedis.Coordination;
 using StackExchange.Redis;
 
@@ -19,10 +18,39 @@ internal sealed class MemoryStorage(
         return state.CallAsync(() => state.ValueOf(key), cancellationToken);
     }
 
-    public Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken)
+    public async Task<StoredValue?> TryReadAsync(string key, int maxBytes, CancellationToken cancellationToken)
     {
-        var addresses = numbers.Select(number => new HashField(key, number.ToString(CultureInfo.InvariantCulture)).Address);
-        return state.CallAsync(() => addresses.Select(state.ValueOf).ToArray(), cancellationToken);
+        var stored = await ReadAsync(key, cancellationToken).ConfigureAwait(false);
+        return stored.Value?.Length > maxBytes ? null : stored;
+    }
+
+    public Task<StoredValue[]> ReadFieldsAsync(string key, FieldRequest request, CancellationToken cancellationToken)
+    {
+        return state.CallAsync(Read, cancellationToken);
+
+        StoredValue[] Read()
+        {
+            var stamps = request.Stamps.Select(ValueOf).Select(WithoutContent);
+            List<StoredValue> values = [];
+            long bytes = 0;
+            foreach (var stored in request.Numbers.Select(ValueOf))
+            {
+                bytes += stored.Value?.Length ?? 0;
+                if (bytes > request.MaxBytes && values.Count >= request.MinValues)
+                {
+                    break;
+                }
+
+                values.Add(stored);
+            }
+
+            return [.. stamps, .. values];
+        }
+
+        StoredValue ValueOf(long number) => state.ValueOf(RecordHistory.AddressIn(key, number));
+
+        static StoredValue WithoutContent(StoredValue stored)
+            => stored.Value is null ? stored : stored with { Value = ReadOnlyMemory<byte>.Empty };
     }
 
     public Task<long> CountFieldsAsync(string key, CancellationToken cancellationToken)

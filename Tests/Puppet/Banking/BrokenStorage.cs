@@ -41,9 +41,6 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
     public Task<StoredValue?> TryReadAsync(string key, int maxBytes, CancellationToken cancellationToken)
         => real.TryReadAsync(key, maxBytes, cancellationToken);
 
-    public Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken)
-        => real.ReadFieldsAsync(key, numbers, cancellationToken);
-
     public Task<StoredValue[]> ReadFieldsAsync(string key, FieldRequest request, CancellationToken cancellationToken)
         => real.ReadFieldsAsync(key, request, cancellationToken);
 

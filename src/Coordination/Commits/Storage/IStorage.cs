@@ -9,15 +9,14 @@ internal interface IStorage
     Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken);
 
     /// <summary>Returns the value and version of a key; null if the value is too large, or another program has written it.</summary>
-    async Task<StoredValue?> TryReadAsync(string key, int maxBytes, CancellationToken cancellationToken)
-        => await ReadAsync(key, cancellationToken).ConfigureAwait(false);
+    Task<StoredValue?> TryReadAsync(string key, int maxBytes, CancellationToken cancellationToken);
 
     /// <summary>Returns the first of these fields of a hash that fit into one read, and at least one, as they were at one moment.</summary>
-    Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken);
+    Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken)
+        => ReadFieldsAsync(key, new FieldRequest(numbers), cancellationToken);
 
     /// <summary>Returns fields of a hash, as they were at one moment.</summary>
-    Task<StoredValue[]> ReadFieldsAsync(string key, FieldRequest request, CancellationToken cancellationToken)
-        => ReadFieldsAsync(key, [.. request.Stamps, .. request.Numbers], cancellationToken);
+    Task<StoredValue[]> ReadFieldsAsync(string key, FieldRequest request, CancellationToken cancellationToken);
 
     /// <summary>Returns the number of fields in a hash.</summary>
     Task<long> CountFieldsAsync(string key, CancellationToken cancellationToken);

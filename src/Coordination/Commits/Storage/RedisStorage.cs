@@ -55,9 +55,6 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         Task<RedisValue> GetRangeAsync(IDatabase database) => database.StringGetRangeAsync(key, 0, maxLength, CommandFlags.DemandMaster);
     }
 
-    public Task<StoredValue[]> ReadFieldsAsync(string key, List<long> numbers, CancellationToken cancellationToken)
-        => ReadFieldsAsync(key, new FieldRequest(numbers), cancellationToken);
-
     public async Task<StoredValue[]> ReadFieldsAsync(string key, FieldRequest request, CancellationToken cancellationToken)
     {
         RedisValue[] arguments = [request.MaxBytes, request.MinValues, request.Stamps.Count, .. request.Stamps, .. request.Numbers];

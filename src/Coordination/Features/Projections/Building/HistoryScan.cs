@@ -4,8 +4,6 @@ namespace AspireRedis.Coordination;
 /// <remarks>The consumer groups exist before the scan begins, so they deliver each change that the scan misses.</remarks>
 internal sealed class HistoryScan(Projection projection, BuildState build, CancellationToken cancellationToken)
 {
-    public const int KeysPerPage = ResumableScan.MaxKeysPerPage;
-
     private const int RecordsPerCall = 50;
 
     // Each call has its own limit of bytes.
@@ -41,7 +39,7 @@ internal sealed class HistoryScan(Projection projection, BuildState build, Cance
         await projection.Store.Storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
 
         var count = start.Records;
-        var scan = new ResumableScan(projection.Store, type.Layout, KeysPerPage, cancellationToken)
+        var scan = new ResumableScan(projection.Store, type.Layout, ResumableScan.MaxKeysPerPage, cancellationToken)
         {
             Position = new ScanPosition(start.Servers, start.Cursor),
         };

@@ -1,27 +1,21 @@
-using System.Collections.Concurrent;
-using AspireRedis.Harness;
-using AspireRedis.LocalServers;
+using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Commits.Records;
 
 /// <summary>Checks that reads of many records or events have a limit of bytes, and still miss nothing.</summary>
-public sealed class LargeRecordTests(RedisFixture redis) : IClassFixture<RedisFixture>, IAsyncLifetime
+public abstract class LargeRecordCases : TestHosts
 {
-    private const int Megabyte = 1024 * 1024;
-
-    public Task InitializeAsync() => redis.Redis.OnEachPrimaryAsync("FLUSHALL");
-
-    public Task DisposeAsync() => Task.CompletedTask;
+    protected const int Megabyte = 1024 * 1024;
 
     [Fact]
     public async Task Page_of_large_records_ends_early_and_its_cursor_leads_to_all_others()
     {
-        await using var app = await StartAsync(record => record.OrderedIndex("all"));
+        var app = await StartAsync(redis => redis.Record<Document>(record => record.OrderedIndex("all")));
         var sizes = Enumerable.Range(0, 100).Select(number => number % 2 == 0 ? Megabyte / 2 : number * 1000).ToList();
         var ids = await StoreAsync(app, sizes);
 
-        var first = await app.Store.ListAsync<Document>("all");
-        var second = await app.Store.ListAsync<Document>("all", cursor: first.Next);
+        var first = await app.Store().ListAsync<Document>("all");
+        var second = await app.Store().ListAsync<Document>("all", cursor: first.Next);
 
         Assert.InRange(first.Items.Sum(item => item.Value.Text.Length), 15 * Megabyte, 17 * Megabyte);
         Assert.Null(second.Next);
@@ -31,9 +25,9 @@ public sealed class LargeRecordTests(RedisFixture redis) : IClassFixture<RedisFi
     [Fact]
     public async Task Batches_of_large_records_have_about_4_MB()
     {
-        await using var app = await StartAsync(_ => { });
+        var app = await StartAsync();
         var ids = await StoreAsync(app, [.. Enumerable.Repeat(Megabyte / 2, 20), 10]);
-        var store = (RedisStore)app.Store;
+        var store = (RedisStore)app.Store();
         var reader = new RecordBatches(store.Storage, store.Records.Of<Document>(), default);
 
         var batches = await reader.ReadAsync([.. ids, "missing"]).ToListAsync();
@@ -47,9 +41,9 @@ public sealed class LargeRecordTests(RedisFixture redis) : IClassFixture<RedisFi
     [InlineData(0, true)]
     public async Task Value_is_never_returned_in_part(int spareBytes, bool isReturned)
     {
-        await using var app = await StartAsync(_ => { });
+        var app = await StartAsync();
         await StoreAsync(app, [100]);
-        var storage = ((RedisStore)app.Store).Storage;
+        var storage = ((RedisStore)app.Store()).Storage;
         var whole = (await storage.ReadAsync("document:{default}:000", default)).Value!.Value;
 
         var stored = await storage.TryReadAsync("document:{default}:000", whole.Length + spareBytes, default);
@@ -64,8 +58,8 @@ public sealed class LargeRecordTests(RedisFixture redis) : IClassFixture<RedisFi
     [InlineData(9000, 1, 4)]
     public async Task Read_of_fields_returns_all_stamps_and_the_values_that_fit(int maxBytes, int minValues, int expected)
     {
-        await using var app = await StartAsync(_ => { });
-        var store = (RedisStore)app.Store;
+        var app = await StartAsync();
+        var store = (RedisStore)app.Store();
         var key = "document:history:{default}:1";
         await store.RunSystemAsync(WriteAsync, options: null, default);
         var request = new FieldRequest([1, 2, 3, 4]) { Stamps = [3, 9], MaxBytes = maxBytes, MinValues = minValues };
@@ -83,46 +77,16 @@ public sealed class LargeRecordTests(RedisFixture redis) : IClassFixture<RedisFi
         }
     }
 
-    [Fact]
-    public async Task Migration_commits_only_a_few_large_records_at_once()
-    {
-        // The job waits for this instance, so only the test advances the migration.
-        await using var old = await StartAsync(_ => { });
-        await old.Get<InstanceReporter>().ReportAsync(default);
-        await StoreAsync(old, [.. Enumerable.Repeat(Megabyte / 2, 30)]);
-        ConcurrentQueue<long> pendingBytes = [];
-        long pending = 0;
-        await using var current = await TestHost.StartAsync(
-            redis.ConnectionString,
-            app => app.Record<Document>(record => record.OrderedIndex("all")).Services.InterceptCommits(MeasureAsync));
-
-        Assert.Empty(await current.Store.MigrateAsync<Document>());
-
-        Assert.Equal(30, await current.Store.CountAsync<Document>("all"));
-        Assert.InRange(pendingBytes.Max(), Megabyte / 2, 5 * Megabyte);
-
-        async Task<CommitOutcome> MeasureAsync(Commit commit, IStorage storage)
-        {
-            pendingBytes.Enqueue(Interlocked.Add(ref pending, commit.ReadBytes));
-            var outcome = await storage.CommitAsync(commit);
-            Interlocked.Add(ref pending, -commit.ReadBytes);
-            return outcome;
-        }
-    }
-
-    private static async Task<List<string>> StoreAsync(TestHost app, List<int> sizes)
+    protected static async Task<List<string>> StoreAsync(IHost app, List<int> sizes)
     {
         var ids = sizes.Select((_, number) => $"{number:D3}").ToList();
         foreach (var (id, size) in ids.Zip(sizes))
         {
-            await app.Store.WriteAsync(tx => tx.Set(id, new Document(new string('x', size))));
+            await app.Store().WriteAsync(tx => tx.Set(id, new Document(new string('x', size))));
         }
 
         return ids;
     }
-
-    private Task<TestHost> StartAsync(Action<RecordBuilder<Document>> declare)
-        => TestHost.StartAsync(redis.ConnectionString, app => app.Record(declare));
 
     public sealed record Document(string Text);
 }
