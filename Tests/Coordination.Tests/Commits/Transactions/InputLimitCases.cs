@@ -233,7 +233,8 @@ public abstract class InputLimitCases : TestHosts
         .Record<Link>(record => record.Index("url", link => link.Url).Unique("code", link => link.Code))
         .Record<Tally>(record => record.StartsWith<Audited>(audited => new Tally(audited.Note.Length)));
 
-    private static void DeclareNames(RedisCoordinationBuilder redis, string record, string index, string name, string stream, string channel)
+    private static void DeclareNames(
+        RedisCoordinationBuilder redis, string record, string index, string name, string stream, string channel)
         => redis
             .Record<Account>(account => account.Name(record).OrderedIndex(index))
             .ConfigureEvent<Credited>(events => (events.Name, events.Stream) = (name, stream))

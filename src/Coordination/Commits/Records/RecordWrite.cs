@@ -29,7 +29,7 @@ internal sealed record RecordWrite(
     /// <summary>Gets a value indicating whether the record must not expire, because the caller has not chosen its expiry.</summary>
     public bool RequiresNoExpiry { get; init; }
 
-    /// <summary>Gets a value indicating whether the application hands over the value, so that the <see cref="InputLimits"/> apply.</summary>
+    /// <summary>Gets a value indicating whether the application hands over the value, so that its limits apply.</summary>
     public bool IsInput { get; init; }
 
     /// <summary>Gets the new value, without unknown properties and memberships; null if the record is deleted.</summary>
