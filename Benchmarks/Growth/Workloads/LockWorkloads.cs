@@ -10,6 +10,7 @@ internal static class LockWorkloads
         .. Constant("locks.acquire", 90, "held locks", AcquireAsync, Library),
         .. Linear("locks.waiters", 35, "waiters", WaitForLockAsync, Library),
         .. Linear("locks.semaphore", 35, "waiters", WaitForPermitAsync, Library),
+        .. Linear("locks.permits", 35, "holders", HoldPermitsAsync, Library),
         .. Linear("locks.readers", 35, "readers", ShareAsync, Library),
         .. Linear("locks.list", 18, "held locks", ListAsync, Via.Page),
     ];
@@ -51,6 +52,13 @@ internal static class LockWorkloads
 
     private static Task MeasureWaitersAsync(Scene scene, ILeaseProvider provider)
         => scene.Meter.RepeatAsync(() => Task.WhenAll(Enumerable.Range(0, scene.Size).Select(_ => UseAsync(provider))));
+
+    private static async Task HoldPermitsAsync(Scene scene)
+    {
+        await scene.StartAsync();
+        var semaphore = scene.Get<ISemaphoreProvider>().WithPermits(scene.Size);
+        await scene.Meter.RepeatAsync(() => WhileHeldAsync(scene, semaphore, _ => "exports", () => Task.CompletedTask));
+    }
 
     private static async Task ShareAsync(Scene scene)
     {
