@@ -13,7 +13,7 @@ internal static class OperationWorkloads
 
     public static Workload[] All { get; } =
     [
-        .. Linear("health.groups", 4, "groups", scene => CheckGroupsAsync(scene, scene.Size, partitions: 3), s_health),
+        .. Linear("health.groups", 4, "groups", scene => CheckGroupsAsync(scene, scene.Size, partitionCount: 3), s_health),
         .. Linear("health.partitions", 5, "partitions", scene => CheckGroupsAsync(scene, groups: 2, scene.Size), s_health),
         .. Constant("health.data", 110, "of each kind", CheckDataAsync, s_health),
         .. Constant("doctor.examine", 420, "records", RunDoctorAsync, Via.Tool),
@@ -32,21 +32,33 @@ internal static class OperationWorkloads
         }),
     };
 
-    // Each group has a dead letter, because a check then does more work.
-    private static async Task CheckGroupsAsync(Scene scene, int groups, int partitions)
+    private static async Task CheckGroupsAsync(Scene scene, int groups, int partitionCount)
     {
+        var partitions = new Partitions("notes", partitionCount);
         await scene.StartAsync(Declare, MapHealth);
-        await scene.Get<IEventPublisher>().PublishAsync(new Note(0, Fails: true));
+        var publisher = scene.Get<IEventPublisher>();
+        var consumerGroups = scene.Get<IConsumerGroups>();
+        await publisher.PublishAsync(new Note(0, Fails: true));
         await scene.UntilAsync(async () =>
         {
             var counted = await scene.Get<IDeadLetters>().CountAsync(Note.Stream);
             return counted.Count == groups;
         });
+
+        // An event waits in each partition. Otherwise, only some of the checks would read, and the others would reuse their reading.
+        await consumerGroups.PauseAsync(Note.Stream, "group-0");
+        var numbers = Enumerable.Range(0, int.MaxValue).DistinctBy(number => partitions.NumberOf($"{number}")).Take(partitionCount);
+        await Task.WhenAll(numbers.Select(number => publisher.PublishAsync(new Note(number))));
+        await scene.UntilAsync(async () =>
+        {
+            var statuses = await consumerGroups.ListAsync();
+            return statuses.All(status => status is { IsPaused: true } or { Lag: 0, Pending: 0 });
+        });
         await MeasureHealthAsync(scene);
 
         void Declare(RedisCoordinationBuilder redis)
         {
-            redis.Partition("notes", partitions).Event<Note>(note => $"{note.Number}");
+            redis.Partition(partitions).Event<Note>(note => $"{note.Number}");
             for (var group = 0; group < groups; group++)
             {
                 redis.AddHandler<Note, NoteHandler>($"group-{group}");
