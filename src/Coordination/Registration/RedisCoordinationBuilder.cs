@@ -51,6 +51,7 @@ public sealed class RedisCoordinationBuilder
     public PartitionBuilder Partition(Partitions partitions)
     {
         ArgumentNullException.ThrowIfNull(partitions);
+        InputLimits.CheckName(partitions.Name, "The name of a partition");
         return new PartitionBuilder(this, partitions);
     }
 
@@ -195,10 +196,10 @@ public sealed class RedisCoordinationBuilder
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
 
-        if (name.Length > 100 || name.AsSpan().ContainsAny(":{}"))
+        if (name.Length > InputLimits.MaxJobNameLength || name.AsSpan().ContainsAny(":{}"))
         {
             throw new ArgumentException(
-                $"The job name '{name}' must have at most 100 characters, and no colon or brace.",
+                $"The job name '{name}' must have at most {InputLimits.MaxJobNameLength} characters, and no colon or brace.",
                 nameof(name));
         }
 
@@ -266,6 +267,7 @@ public sealed class RedisCoordinationBuilder
         where THandler : class
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(handler.Group, "group");
+        InputLimits.CheckName(handler.Group, "The name of a group");
         Services.TryAddScoped<THandler>();
         if (configure is not null)
         {

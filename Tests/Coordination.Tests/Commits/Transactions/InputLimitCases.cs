@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Tests.Features.Releases.Support;
 using System.Globalization;
 using AspireRedis.Coordination.Common;
 
@@ -152,6 +153,18 @@ public abstract class InputLimitCases : TestHosts
         Assert.Contains($"name of {kind} has 481 bytes, but can have at most 480", refusal.Message);
 
         string NameOf(string other) => new(other[^1], other == kind ? 481 : 1);
+    }
+
+    [Fact]
+    public async Task Name_of_a_group_or_a_partition_past_its_limit_is_refused()
+    {
+        var name = new string('n', 481);
+
+        var group = await Assert.ThrowsAsync<ArgumentException>(() => StartAsync(redis => redis.AddHandler<Credited, Counting>(name)));
+        var partition = await Assert.ThrowsAsync<ArgumentException>(() => StartAsync(redis => redis.Partition(name, 2)));
+
+        Assert.Contains("name of a group has 481 bytes", group.Message);
+        Assert.Contains("name of a partition has 481 bytes", partition.Message);
     }
 
     [Fact]
