@@ -94,7 +94,8 @@ public sealed partial class ManyGroupsTests : IAsyncLifetime
         const int Groups = 10;
         await CreateGroupsAsync(Groups);
         await using var page = await PageHost.StartAsync(
-            _servers.ConnectionString, configure: services => services.AddRedisCoordinationCore().ConfigureEvent<Numbered>(_topic.Configure));
+            _servers.ConnectionString,
+            configure: services => services.AddRedisCoordinationCore().ConfigureEvent<Numbered>(_topic.Configure));
         await page.Publisher.PublishAsync(new Numbered(1));
 
         // The page's own groups and the work in the background need some scripts too.

@@ -1,6 +1,6 @@
-using AspireRedis.Coordination.Tests.Features.Releases.Support;
 using System.Globalization;
 using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Tests.Features.Releases.Support;
 
 namespace AspireRedis.Coordination.Tests.Commits.Transactions;
 

@@ -6,7 +6,7 @@ internal sealed record FieldRequest(List<long> Numbers)
 {
     public const int DefaultMaxBytes = 512 * 1024;
 
-    /// <summary>Gets the fields of which only the version is needed. The result begins with all of them, each with an empty value.</summary>
+    /// <summary>Gets the fields of which only the version is needed. The result begins with all of them, with empty values.</summary>
     public List<long> Stamps { get; init; } = [];
 
     /// <summary>Gets the maximum total size of the values.</summary>

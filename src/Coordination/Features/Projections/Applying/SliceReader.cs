@@ -128,7 +128,11 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
 
         var evidence = (RecordHistory.AddressIn(window.Key, Math.Max(1, end.Count)), last);
         var events = window.Next.Select((stored, index) => new EncodedEvent(source.Type, end.Id!, applied.Count + index + 1, stored));
-        return new HistorySlice(start, end, window.Length, evidence) { Events = [.. events], IsNextEventTooLarge = window.IsNextEventTooLarge };
+        return new HistorySlice(start, end, window.Length, evidence)
+        {
+            Events = [.. events],
+            IsNextEventTooLarge = window.IsNextEventTooLarge,
+        };
     }
 
     /// <summary>Moves the position into a deleted history. The next slice has its events.</summary>
