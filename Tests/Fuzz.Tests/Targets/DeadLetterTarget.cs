@@ -9,5 +9,5 @@ internal sealed class DeadLetterTarget : IFuzzTarget
 
     // Entries that are not dead letters must be skipped without an exception.
     public void Read(byte[] input)
-        => RedisDeadLetters.Read(new("orders", "orders", null), new("1764406800000-0", Fields.Of(input)));
+        => RedisDeadLetters.Read(new("orders", "orders", null), new("1764406800000-0", Fields.Of(input), Size: input.Length));
 }
