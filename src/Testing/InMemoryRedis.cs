@@ -85,7 +85,10 @@ public sealed class InMemoryRedis
         {
             cancellationToken.ThrowIfCancellationRequested();
             var haveCallbacksEnded = timersFired.Task.IsCompleted && State.Read(() => State.Cancellations.IsCompleted);
-            var (busy, changed) = State.Read(() => (State.Busy.ToList(), State.Changed));
+
+            // Only the exception needs all work. Listing it after each change would be quadratic.
+            var hasTimedOut = timeout.IsCancellationRequested;
+            var (busy, changed) = State.Read(() => (State.Busy.Take(hasTimedOut ? int.MaxValue : 1).ToList(), State.Changed));
             if (!builds.IsCompleted)
             {
                 busy.Add("the build of a projection");
@@ -108,7 +111,7 @@ public sealed class InMemoryRedis
                 }
             }
 
-            if (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
+            if (hasTimedOut && !cancellationToken.IsCancellationRequested)
             {
                 throw new TimeoutException(
                     $"This work is still running after {IdleTimeout}: {string.Join("; ", busy.Distinct())}. "

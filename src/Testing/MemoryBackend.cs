@@ -18,6 +18,7 @@ internal sealed class MemoryBackend(
     private readonly MemoryLeaseProvider _leases = new(state, LeaseKind.Plain);
     private readonly MemoryLeaseProviders _sharedLeases = new(state);
     private readonly MemoryLeaseProviders _semaphores = new(state);
+    private readonly MemoryConsumerGroups _groups = new(state, types.Events);
 
     public bool IsInMemory => true;
 
@@ -41,7 +42,7 @@ internal sealed class MemoryBackend(
 
     public IChannels Channels { get; } = new MemoryChannels(state, types.Channels, loggers.CreateSafeLogger<RedisChannels>());
 
-    public IBackendGroups ConsumerGroups { get; } = new MemoryConsumerGroups(state, types.Events);
+    public IBackendGroups ConsumerGroups => _groups;
 
     public IGroupDirectory GroupDirectory { get; } = new MemoryGroupDirectory(state);
 
@@ -49,6 +50,12 @@ internal sealed class MemoryBackend(
 
     public Task<ConsumerGroupStatus?> SampleGroupAsync(EventStream stream, string group, CancellationToken cancellationToken)
         => ConsumerGroups.DescribeAsync(stream.Name, group, cancellationToken);
+
+    public Task<IReadOnlyList<ConsumerGroupStatus>> SampleGroupsAsync(
+        EventStream stream,
+        IReadOnlyCollection<string> groups,
+        CancellationToken cancellationToken)
+        => _groups.DescribeAllAsync(stream.Name, groups, cancellationToken);
 
     public IEventQueue CreateQueue(GroupContext group) => new MemoryQueue(state, host(), group);
 

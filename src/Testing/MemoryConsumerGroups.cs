@@ -25,13 +25,17 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
         string group,
         CancellationToken cancellationToken = default)
     {
-        return state.CallAsync(DescribeIfFound, cancellationToken);
+        return state.CallAsync(() => DescribeIfFound(stream, group), cancellationToken);
+    }
 
-        ConsumerGroupStatus? DescribeIfFound()
-        {
-            var found = Find(stream, group);
-            return found is null ? null : Describe(state.StreamOf(stream), found);
-        }
+    /// <inheritdoc cref="IBackend.SampleGroupsAsync"/>
+    public Task<IReadOnlyList<ConsumerGroupStatus>> DescribeAllAsync(
+        string stream,
+        IEnumerable<string> groups,
+        CancellationToken cancellationToken)
+    {
+        var statuses = groups.Select(group => DescribeIfFound(stream, group)).OfType<ConsumerGroupStatus>();
+        return state.CallAsync<IReadOnlyList<ConsumerGroupStatus>>(() => [.. statuses], cancellationToken);
     }
 
     public Task<bool> CreateAsync(
@@ -220,6 +224,12 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
             change(found);
             return true;
         }
+    }
+
+    private ConsumerGroupStatus? DescribeIfFound(string stream, string group)
+    {
+        var found = Find(stream, group);
+        return found is null ? null : Describe(state.StreamOf(stream), found);
     }
 
     private StoredGroup? Find(string stream, string group)

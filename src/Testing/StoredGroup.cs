@@ -51,6 +51,12 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     {
         get
         {
+            // Each change asks all groups, and most of them have no work.
+            if (Open.Count == 0 && UnknownFormats.Count == 0 && !Consumers.Exists(consumer => consumer.RunCount > 0))
+            {
+                return [];
+            }
+
             var handlerDeadlines = Consumers.SelectMany(consumer => consumer.Running).SelectMany(work => work.Deadlines);
             if (!HasReader || IsPaused)
             {

@@ -40,14 +40,10 @@ internal interface IBackend
     Task<ConsumerGroupStatus?> SampleGroupAsync(EventStream stream, string group, CancellationToken cancellationToken);
 
     /// <summary>Does the same as <see cref="SampleGroupAsync"/> for several groups, and omits those that do not exist.</summary>
-    async Task<IReadOnlyList<ConsumerGroupStatus>> SampleGroupsAsync(
+    Task<IReadOnlyList<ConsumerGroupStatus>> SampleGroupsAsync(
         EventStream stream,
         IReadOnlyCollection<string> groups,
-        CancellationToken cancellationToken)
-    {
-        var statuses = await Task.WhenAll(groups.Select(group => SampleGroupAsync(stream, group, cancellationToken))).ConfigureAwait(false);
-        return [.. statuses.OfType<ConsumerGroupStatus>()];
-    }
+        CancellationToken cancellationToken);
 
     IEventQueue CreateQueue(GroupContext group);
 }

@@ -38,14 +38,13 @@ local dead_letters, schedule, scheduled, erased = unpack(KEYS, 19, 22)
 local BACKLOG, PAUSED = '(backlog)', 1e15
 local now = server_us() / 1000
 
--- The replies of XINFO GROUPS for all groups of the stream, and for this group. The latter is nil if it does not exist.
-local all_groups, info = {}, nil
-local replies = redis.pcall('XINFO', 'GROUPS', stream)
+-- The replies of XINFO GROUPS for all groups of the stream, and the fields of this group's reply, or nil if it does not exist.
+local all_groups, info = redis.pcall('XINFO', 'GROUPS', stream), nil
 -- If the stream does not exist, it has no groups. Otherwise, the second call raises the error.
-if replies.err then replies = redis.call('EXISTS', stream) == 1 and redis.call('XINFO', 'GROUPS', stream) or {} end
-for i, reply in ipairs(replies) do
-  all_groups[i] = fields_of(reply)
-  if all_groups[i]['name'] == group then info = all_groups[i] end
+if all_groups.err then all_groups = redis.call('EXISTS', stream) == 1 and redis.call('XINFO', 'GROUPS', stream) or {} end
+for _, reply in ipairs(all_groups) do
+  -- The name is the first field.
+  if reply[2] == group then info = fields_of(reply) end
 end
 
 -- Deletes all tickets and runs. Running handlers can then no longer commit, and their consumers cancel them.

@@ -1,7 +1,7 @@
 -- Stores runs, and takes their events back from the workers.
 -- From archive-marks.lua: archive_marks.
 -- From dead-letter.lua: dead_letter.
--- From entry-ids.lua: id_before.
+-- From entry-ids.lua: fields_of, id_before.
 -- From queue-functions.lua: assign, call_for_all, push, ticket_of.
 -- From queue-keys.lua: all_groups, BACKLOG, dead_letters, delayed, formats, group, holds, info, runs, slots, state, stream, unreadable.
 -- From read-count.lua: read_count.
@@ -48,8 +48,9 @@ local function new_settler(call, tickets, notes, held_until)
   end
 
   local function is_needed_by_other_group(id)
-    for _, other in ipairs(all_groups) do
-      if other ~= info then
+    for _, reply in ipairs(all_groups) do
+      local other = fields_of(reply)
+      if other['name'] ~= group then
         if id_before(other['last-delivered-id'], id) then return true end
         if other['pending'] > 0 and redis.call('XPENDING', stream, other['name'], id, id, 1)[1] then return true end
       end
