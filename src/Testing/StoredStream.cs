@@ -102,6 +102,12 @@ internal sealed class StoredStream(MemoryState state, string name)
 
         foreach (var group in Groups.Values)
         {
+            // Each change comes here, and most groups have no work.
+            if (group.Open.Count == 0)
+            {
+                continue;
+            }
+
             group.Open.ReleaseDue();
             group.Consumers.ForEach(consumer => consumer.WakeIfReady());
         }

@@ -3,7 +3,7 @@
 -- From dead-letter.lua: dead_letter.
 -- From entry-ids.lua: fields_of, id_before.
 -- From queue-functions.lua: assign, call_for_all, push, ticket_of.
--- From queue-keys.lua: all_groups, BACKLOG, dead_letters, delayed, formats, group, holds, info, runs, slots, state, stream, unreadable.
+-- From queue-keys.lua: all_groups, BACKLOG, dead_letters, delayed, formats, group, holds, runs, slots, state, stream, unreadable.
 -- From read-count.lua: read_count.
 local function new_settler(call, tickets, notes, held_until)
   local settler = {}
