@@ -4,22 +4,17 @@ using OxyPlot;
 
 namespace AspireRedis.Benchmarks;
 
-/// <summary>Writes a suite's results to its page, and keeps the text above them.</summary>
+/// <summary>Writes a suite's results and charts as a Markdown page.</summary>
 internal static class Report
 {
-    private const string Results = "## Results";
-
     public static async Task WriteAsync(string folder, ISuite suite, OrderedDictionary<Disk, SuiteResult> results, bool quick)
     {
         Directory.CreateDirectory(folder);
         var path = Path.Combine(folder, suite.Name + ".md");
-        var earlier = File.Exists(path) ? await File.ReadAllTextAsync(path) : $"# Benchmark: {suite.Name}\n\n";
-        var page = new StringBuilder(earlier.Split(Results)[0]);
-        page.AppendLine(Results);
-        page.AppendLine();
+        var page = new StringBuilder($"# Benchmark: {suite.Name}\n\n");
         page.AppendLine(CultureInfo.InvariantCulture,
             $"`dotnet run -c Release --project Benchmarks -- {suite.Name}{(quick ? " --quick" : "")}`, "
-            + $"{DateTime.UtcNow:yyyy-MM-dd}, {Environment.ProcessorCount} cores. [How to read the figures](README.md)");
+            + $"{DateTime.UtcNow:yyyy-MM-dd}, {Environment.ProcessorCount} cores.");
         page.AppendLine();
         AppendTable(page, results);
         foreach (var chart in results.Values.First().Charts)

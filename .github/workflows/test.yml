@@ -68,15 +68,15 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [availability, backlog, fairness, growth, locks, migration, orders, outbox, rate-limits, sagas, schedules,
-          streams, transactions, twin]
+        suite: [availability, backlog, fairness, growth, locks, migration, orders, outbox, projections, rate-limits, sagas,
+          schedules, streams, transactions]
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
         with:
           global-json-file: global.json
       # The runner already has Node.js, for the comparisons with npm packages.
-      - run: eng/setup ${{ contains(fromJSON('["orders", "outbox", "sagas", "transactions", "twin"]'), matrix.suite) && '--postgres' || '' }}
+      - run: eng/setup ${{ contains(fromJSON('["orders", "outbox", "projections", "sagas", "transactions"]'), matrix.suite) && '--postgres' || '' }}
       - if: matrix.suite == 'outbox'
         run: sudo apt-get update && sudo apt-get install -y --no-install-recommends rabbitmq-server
       - run: dotnet run -c Release --project Benchmarks -- ${{ matrix.suite }} --quick
