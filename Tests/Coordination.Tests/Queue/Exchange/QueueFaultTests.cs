@@ -237,8 +237,13 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
         }
 
         var reply = await ExchangeOnceAsync();
+        var read = await _client.Database.StreamGroupInfoAsync(_plain.Keys.Single());
+        var next = await ExchangeOnceAsync();
 
-        Assert.InRange(Assert.Single(reply.Runs).Events.Count, 1, 8);
+        // The first call has used up its bytes, so the next one starts the run.
+        Assert.InRange(Assert.Single(read).PendingMessageCount, 1, 8);
+        Assert.True(reply.HasMore);
+        Assert.InRange(Assert.Single(reply.Runs.Concat(next.Runs)).Events.Count, 1, 8);
     }
 
     [Fact]
