@@ -1,4 +1,3 @@
-using System.Net.Http.Json;
 using AspireRedis.Harness;
 
 namespace AspireRedis.Benchmarks.Orders;

@@ -19,7 +19,7 @@ internal sealed class SqlShopSystem() : SmallShop("the peer", roleSuffix: "")
         {
             throw new InvalidOperationException($"Could not build {Project}:\n{build.Output}");
         }
-        return Path.Combine(folder, "bin/Release/net10.0/SqlShop.dll");
+        return Path.Combine(folder, "bin/Release/net11.0/SqlShop.dll");
     }
 
     /// <summary>Starts standbys, and makes each commit wait for all of them.</summary>

@@ -1,4 +1,3 @@
-using System.Net.Http.Json;
 using AspireRedis.Benchmarks.Orders;
 using AspireRedis.Harness;
 

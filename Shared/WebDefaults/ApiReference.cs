@@ -58,7 +58,8 @@ public static class ApiReference
     {
         return endpoint.AddOpenApiOperationTransformer((operation, _, _) =>
         {
-            operation.RequestBody!.Content![MediaTypeNames.Application.Json].Example = JsonSerializer.SerializeToNode(body);
+            var json = (OpenApiMediaType)operation.RequestBody!.Content![MediaTypeNames.Application.Json];
+            json.Example = JsonSerializer.SerializeToNode(body);
             return Task.CompletedTask;
         });
     }
@@ -85,7 +86,7 @@ public static class ApiReference
             var response = new OpenApiResponse
             {
                 Description = ReasonPhrases.GetReasonPhrase(status),
-                Content = new Dictionary<string, OpenApiMediaType> { [MediaTypeNames.Application.ProblemJson] = problem },
+                Content = new Dictionary<string, IOpenApiMediaType> { [MediaTypeNames.Application.ProblemJson] = problem },
             };
             operation.Responses!.TryAdd(status.ToString(CultureInfo.InvariantCulture), response);
         }

@@ -50,7 +50,7 @@ public sealed class SimulatedNetworkTests : IAsyncLifetime
             {
                 cutOff = heard["one"].ReadLineAsync();
             }
-            while (await Task.WhenAny(cutOff, Task.Delay(TimeSpan.FromSeconds(1))) == cutOff);
+            while (await Record.ExceptionAsync(() => cutOff.WaitAsync(TimeSpan.FromSeconds(1))) is not TimeoutException);
             for (var i = 0; i < 10; i++)
             {
                 Assert.Equal("two", await heard["two"].ReadLineAsync().WaitAsync(Eventually.DefaultBound));

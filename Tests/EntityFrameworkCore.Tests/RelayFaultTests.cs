@@ -186,8 +186,8 @@ public sealed class RelayFaultTests() : SqlTestBase(TestDatabase.Sqlite())
         await admin.GetDatabase().ExecuteAsync("ACL", ["SETUSER", "ledger", "on", ">secret", .. rules.ToString().Split(' ')]);
         options.User = "ledger";
         options.Password = "secret";
-        var relay = await StartAsync(new App { RedisConnection = options.ToString(), Handle = App.NoteAsync });
-        var writer = await StartAsync(new App { RedisConnection = options.ToString() });
+        var relay = await StartAsync(new App { RedisConnection = options.ToString(includePassword: true), Handle = App.NoteAsync });
+        var writer = await StartAsync(new App { RedisConnection = options.ToString(includePassword: true) });
 
         await writer.SaveAsync(ledger =>
         {

@@ -100,7 +100,7 @@ public sealed class RelayProgressTests(PostgresFixture postgres) : SqlTestBase(T
         options.Password = "secret";
         var app = await StartAsync(new App
         {
-            RedisConnection = options.ToString(),
+            RedisConnection = options.ToString(includePassword: true),
             Handle = App.NoteAsync,
             ConfigureOutbox = outbox => outbox.PollInterval = TimeSpan.FromMilliseconds(100),
         });

@@ -3,7 +3,7 @@ namespace AspireRedis.Harness;
 /// <summary>Finds the build output of this repository's projects.</summary>
 public static class BuiltProject
 {
-    private const string Framework = "net10.0";
+    public const string Framework = "net11.0";
 
 #if DEBUG
     public const string Configuration = "Debug";

@@ -70,7 +70,7 @@ public sealed class LiveStream : IAsyncDisposable
 
     /// <summary>Returns the JSON data of all received events of the given type.</summary>
     public IReadOnlyList<JsonElement> Data(string type)
-        => [.. Events.Where(e => e.EventType == type).Select(e => JsonDocument.Parse(e.Data).RootElement)];
+        => [.. Events.Where(e => e.EventType == type).Select(e => JsonElement.Parse(e.Data))];
 
     /// <summary>Returns a product's stock levels in the order received, without consecutive duplicates.</summary>
     public IReadOnlyList<int> StocksOf(string sku)

@@ -43,10 +43,8 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
     public async Task Outbox_works_in_an_application_that_pins_older_versions(string name)
     {
         const string Lowest = """
-            <PackageVersion Include="Microsoft.Extensions.Diagnostics.HealthChecks" Version="10.0.0" />
-            <PackageVersion Include="Microsoft.Extensions.Hosting.Abstractions" Version="10.0.0" />
-            <PackageVersion Include="Microsoft.Extensions.Logging" Version="10.0.0" />
-            <PackageVersion Include="Microsoft.Extensions.Options" Version="10.0.0" />
+            <PackageVersion Include="Microsoft.Extensions.Diagnostics.HealthChecks" Version="11.0.0" />
+            <PackageVersion Include="Microsoft.Extensions.Logging" Version="11.0.0" />
             <PackageVersion Include="OpenTelemetry.Api.ProviderBuilderExtensions" Version="1.15.3" />
             """;
         const string Aspire13 = """<PackageVersion Include="Aspire.StackExchange.Redis" Version="13.6.5" />""";
@@ -61,7 +59,7 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
               <ItemGroup>
                 <PackageVersion Include="AspireRedis.AspNetCore;AspireRedis.EntityFrameworkCore" Version="{packages.Version}" />
                 <PackageVersion Include="MediatR" Version="12.5.0" />
-                <PackageVersion Include="Microsoft.EntityFrameworkCore.Sqlite" Version="10.0.0" />
+                <PackageVersion Include="Microsoft.EntityFrameworkCore.Sqlite" Version="11.0.0" />
                 {(name == "lowest" ? Lowest : Aspire13)}
               </ItemGroup>
             </Project>
@@ -70,7 +68,7 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
             $"""
             <Project Sdk="Microsoft.NET.Sdk.Web">
               <PropertyGroup>
-                <TargetFramework>net10.0</TargetFramework>
+                <TargetFramework>net11.0</TargetFramework>
                 <ImplicitUsings>enable</ImplicitUsings>
                 <Nullable>enable</Nullable>
               </PropertyGroup>
@@ -120,7 +118,7 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
             <Project Sdk="Microsoft.NET.Sdk">
               <PropertyGroup>
                 <OutputType>Exe</OutputType>
-                <TargetFramework>net10.0</TargetFramework>
+                <TargetFramework>net11.0</TargetFramework>
                 <ImplicitUsings>enable</ImplicitUsings>
                 <Nullable>enable</Nullable>
               </PropertyGroup>

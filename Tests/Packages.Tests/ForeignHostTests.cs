@@ -123,7 +123,7 @@ public sealed class ForeignHostTests(PackedPackages packages)
             $"""
             <Project Sdk="Microsoft.NET.Sdk.Web">
               <PropertyGroup>
-                <TargetFramework>net10.0</TargetFramework>
+                <TargetFramework>net11.0</TargetFramework>
                 <ImplicitUsings>enable</ImplicitUsings>
                 <Nullable>enable</Nullable>
                 <OpenApiDocumentsDirectory>.</OpenApiDocumentsDirectory>
@@ -131,10 +131,10 @@ public sealed class ForeignHostTests(PackedPackages packages)
               <ItemGroup>
                 <PackageReference Include="AspireRedis.AspNetCore" Version="{packages.Version}" />
                 <PackageReference Include="Aspire.StackExchange.Redis" Version="17.0.0" />
-                <PackageReference Include="Microsoft.AspNetCore.OpenApi" Version="10.0.15" />
-                <PackageReference Include="Microsoft.AspNetCore.SignalR.StackExchangeRedis" Version="10.0.15" />
-                <PackageReference Include="Microsoft.Extensions.ApiDescription.Server" Version="10.0.15" />
-                <PackageReference Include="Microsoft.Extensions.Caching.StackExchangeRedis" Version="10.0.15" />
+                <PackageReference Include="Microsoft.AspNetCore.OpenApi" Version="11.0.1" />
+                <PackageReference Include="Microsoft.AspNetCore.SignalR.StackExchangeRedis" Version="11.0.0" />
+                <PackageReference Include="Microsoft.Extensions.ApiDescription.Server" Version="11.0.1" />
+                <PackageReference Include="Microsoft.Extensions.Caching.StackExchangeRedis" Version="11.0.1" />
               </ItemGroup>
             </Project>
             """);

@@ -36,7 +36,7 @@ public sealed class GuideServiceTests(PackedPackages packages, SentinelFixture r
     public async Task Outbox_example_writes_an_invoice_for_a_sale()
     {
         var dll = await packages.BuildExampleAsync(
-            "web", "Outbox", ("AspireRedis.EntityFrameworkCore", packages.Version), ("Microsoft.EntityFrameworkCore.Sqlite", "10.0.15"));
+            "web", "Outbox", ("AspireRedis.EntityFrameworkCore", packages.Version), ("Microsoft.EntityFrameworkCore.Sqlite", "11.0.1"));
         await using var service = await StartAsync(dll);
 
         using var response = await _http.PostAsync("/sales?sku=chair", content: null);

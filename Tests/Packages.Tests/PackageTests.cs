@@ -26,7 +26,7 @@ public sealed class PackageTests(PackedPackages packages)
         using var zip = ZipFile.OpenRead(Path.Combine(packages.Feed, $"AspireRedis.AspNetCore.{packages.Version}.nupkg"));
 
         Assert.NotNull(zip.GetEntry("ConfigurationSchema.json"));
-        Assert.NotNull(zip.GetEntry("buildTransitive/net10.0/AspireRedis.AspNetCore.targets"));
+        Assert.NotNull(zip.GetEntry("buildTransitive/net11.0/AspireRedis.AspNetCore.targets"));
     }
 
     [Theory]
@@ -50,8 +50,8 @@ public sealed class PackageTests(PackedPackages packages)
         Assert.Equal("README.md", Of("readme"));
         Assert.True(Of("description").Length > 60);
         Assert.Contains("redis", Of("tags").Split(' '));
-        Assert.NotNull(zip.GetEntry($"lib/net10.0/{package}.dll"));
-        Assert.NotNull(zip.GetEntry($"lib/net10.0/{package}.xml"));
+        Assert.NotNull(zip.GetEntry($"lib/net11.0/{package}.dll"));
+        Assert.NotNull(zip.GetEntry($"lib/net11.0/{package}.xml"));
         using var readme = new StreamReader(zip.GetEntry("README.md")!.Open());
         Assert.Equal(File.ReadAllText(Path.Combine(Repository.Root, folder, "README.md")), readme.ReadToEnd());
         var dependencies = metadata.Descendants().Where(e => e.Name.LocalName == "dependency")

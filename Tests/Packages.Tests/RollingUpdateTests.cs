@@ -96,7 +96,7 @@ public sealed class RollingUpdateTests(RedisFixture redis) : IClassFixture<Redis
         await File.WriteAllTextAsync(Path.Combine(project, "Parcels.csproj"), $"""
             <Project Sdk="Microsoft.NET.Sdk.Web">
               <PropertyGroup>
-                <TargetFramework>net10.0</TargetFramework>
+                <TargetFramework>net11.0</TargetFramework>
                 <ImplicitUsings>enable</ImplicitUsings>
                 <Nullable>enable</Nullable>
                 <DefineConstants>$(Symbols.Replace(' ', ';'))</DefineConstants>

@@ -115,7 +115,7 @@ public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegi
         var file = Path.Combine(folder.Path, "lost.ndjson");
         var (exit, failback) = await RunAsync("failback", "--file", file);
         Assert.Equal(ExitCode.Success, exit);
-        var saved = (await File.ReadAllLinesAsync(file)).Select(l => JsonDocument.Parse(l).RootElement.GetProperty("command")
+        var saved = (await File.ReadAllLinesAsync(file)).Select(l => JsonElement.Parse(l).GetProperty("command")
             .Deserialize<string[]>()!).Where(c => c[0] == "RPUSH").Select(c => c[2]);
         // On a busy machine, some of the last writes may reach the standby before its connection is cut.
         var lost = divergent.Except(saved).Except(await standby.ReadAsync()).ToList();
@@ -182,6 +182,6 @@ public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegi
         var configuration = shared.Regions.ConfigurationFor(TwoRegions.A, SharedRegions.Configure);
         using var output = new StringWriter();
         var exit = await CommandLine.RunAsync(["region", .. arguments, "--json", "--config", configuration], output: output);
-        return (exit, JsonDocument.Parse(output.ToString()).RootElement);
+        return (exit, JsonElement.Parse(output.ToString()));
     }
 }

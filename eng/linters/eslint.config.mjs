@@ -1,4 +1,3 @@
-// We use ESLint 9, because later versions do not run on the Node.js 18 of Debian 12 and Ubuntu 24.04.
 import js from "@eslint/js";
 import stylistic from "@stylistic/eslint-plugin";
 import globals from "globals";

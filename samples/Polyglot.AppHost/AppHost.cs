@@ -1,4 +1,4 @@
-// A Node.js service places an order, and a C# service answers with an invoice. This needs Node.js 18 or newer, and npm.
+// A Node.js service places an order, and a C# service answers with an invoice. This needs Node.js 26 or newer, and npm.
 // Run: dotnet run --project samples/Polyglot.AppHost, and read the console log of "storefront" on the dashboard.
 var builder = DistributedApplication.CreateBuilder(args);
 

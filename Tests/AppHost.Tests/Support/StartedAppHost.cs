@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Globalization;
 using System.Net;
 using System.Net.Http.Headers;
-using System.Net.Http.Json;
 using System.Text.Json;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
@@ -150,7 +149,7 @@ public sealed class StartedAppHost : IAsyncLifetime
     }
 
     /// <summary>Returns the value of a span's attribute, or null if the span does not have this attribute.</summary>
-    public static string? Tag(string span, string name) => JsonDocument.Parse(span).RootElement.GetProperty("attributes").EnumerateArray()
+    public static string? Tag(string span, string name) => JsonElement.Parse(span).GetProperty("attributes").EnumerateArray()
         .Where(a => a.GetProperty("key").GetString() == name)
         .Select(a => a.GetProperty("value").EnumerateObject().First().Value.ToString().ToLowerInvariant()).FirstOrDefault();
 

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Net;
-using System.Net.Http.Json;
 using System.Text.Json;
 using AspireRedis.Chaos.Checking;
 using AspireRedis.Chaos.Regions;
@@ -167,7 +166,7 @@ public sealed class RegionShopTests : IDisposable
         using var output = new StringWriter();
         using var progress = new StringWriter();
         var exit = await CommandLine.RunAsync(["region", .. arguments], new StringReader(input), output, progress);
-        return (exit, JsonDocument.Parse(output.ToString() is { Length: > 0 } json ? json : "{}").RootElement, progress.ToString());
+        return (exit, JsonElement.Parse(output.ToString() is { Length: > 0 } json ? json : "{}"), progress.ToString());
     }
 
     private static async Task ServesMetricsOfAlertsAsync(RegionSite site)

@@ -46,7 +46,7 @@ internal sealed class BackupDrill(RegionDrillOptions options, string directory, 
             saving = await BackUpAsync(shop, cancellationToken);
             mails.AddRange(await StateReader.MailsAsync(shop.MailDirectory));
         }
-        await progress.WriteLineAsync("The old system was deleted. Restoring the backup into a new one.");
+        await progress.WriteLineAsync("The old system was deleted. Restoring the backup into a new one.", cancellationToken);
         await using var empty = await StartAsync("after", cancellationToken);
         var restoring = await RestoreAsync(empty, cancellationToken);
         await using var reader = await ReaderAsync(empty, cancellationToken);
@@ -120,7 +120,7 @@ internal sealed class BackupDrill(RegionDrillOptions options, string directory, 
             if (number % (20 * Batch) == 0)
             {
                 await progress.WriteLineAsync(string.Create(CultureInfo.InvariantCulture,
-                    $"{_history.Acknowledged} orders after {Stopwatch.GetElapsedTime(began).TotalSeconds:0} s"));
+                    $"{_history.Acknowledged} orders after {Stopwatch.GetElapsedTime(began).TotalSeconds:0} s"), cancellationToken);
             }
         }
         var took = Stopwatch.GetElapsedTime(began);

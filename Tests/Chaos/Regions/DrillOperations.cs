@@ -111,7 +111,7 @@ internal sealed class DrillOperations(TwoRegionShop shop, string directory, Text
         }
         catch (TimeoutException)
         {
-            await progress.WriteLineAsync($"    The failback of {lost.Name} failed: {reason}");
+            await progress.WriteLineAsync($"    The failback of {lost.Name} failed: {reason}", cancellationToken);
             return false;
         }
         return true;
@@ -128,7 +128,8 @@ internal sealed class DrillOperations(TwoRegionShop shop, string directory, Text
         }
         if (missing.Count > 0)
         {
-            await progress.WriteLineAsync($"    {missing.Count} lost orders are missing from the failback files: {string.Join(", ", missing)}");
+            await progress.WriteLineAsync($"    {missing.Count} lost orders are missing from the failback files: {string.Join(", ", missing)}",
+                cancellationToken);
         }
         return missing.Count == 0;
     }

@@ -62,7 +62,7 @@ internal sealed class LagWatch(Uri agent, TimeProvider clock) : IAsyncDisposable
                 using var answer = await _http.GetAsync(new Uri(agent, "/health"), _stopping.Token);
                 // The time is measured after the response, so CompleteUpTo may be slightly later than the true value, but never earlier.
                 var now = clock.GetUtcNow();
-                var health = JsonDocument.Parse(await answer.Content.ReadAsStringAsync(_stopping.Token)).RootElement;
+                var health = JsonElement.Parse(await answer.Content.ReadAsStringAsync(_stopping.Token));
                 if (health.GetProperty("checks").GetProperty("region-agent").TryGetProperty("data", out var data)
                     && data.TryGetProperty("lagSeconds", out var lag))
                 {

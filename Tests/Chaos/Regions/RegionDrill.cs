@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Net;
-using System.Net.Http.Json;
 using AspireRedis.Chaos.Checking;
 using AspireRedis.Chaos.Load;
 using AspireRedis.Coordination;
@@ -34,7 +33,7 @@ internal sealed class RegionDrill(TwoRegionShop shop, RegionDrillOptions options
     public static async Task<RegionDrillResult> RunAsync(RegionDrillOptions options, string directory, TextWriter progress,
         CancellationToken cancellationToken)
     {
-        await progress.WriteLineAsync("Starting two regions.");
+        await progress.WriteLineAsync("Starting two regions.", cancellationToken);
         await using var shop = await TwoRegionShop.StartAsync(directory, options.Latency, options.Durability, automatic: true,
             cancellationToken, isChecked: !options.WithoutPermissionCheck);
         using var drill = new RegionDrill(shop, options, directory, progress);
@@ -67,7 +66,7 @@ internal sealed class RegionDrill(TwoRegionShop shop, RegionDrillOptions options
         }
         await closing.CancelAsync();
         await buying.WaitAsync(cancellationToken);
-        await progress.WriteLineAsync("No more orders. Waiting until the services have finished their work.");
+        await progress.WriteLineAsync("No more orders. Waiting until the services have finished their work.", cancellationToken);
         var violations = await _operations.CheckAsync(shop[active], _history, _assortment, _gone, cancellationToken);
         return new RegionDrillResult(_losses, _switches, _history.Accepted.Count, violations);
     }
@@ -147,7 +146,8 @@ internal sealed class RegionDrill(TwoRegionShop shop, RegionDrillOptions options
             + (loss.Promotion is { } promotion ? string.Create(CultureInfo.InvariantCulture, $", {promotion.TotalSeconds:0.00} s after the command")
                 : ", automatically")
             + string.Create(CultureInfo.InvariantCulture,
-                $"; {loss.LostOrders} of {before.Count} orders lost (lag {(killed - complete).TotalSeconds:0.00} s, {loss.LostBeyondLag} of them already replicated); {loss.StaleAccepted} accepted by {lost.Name} after its return{(loss.IsBack ? "" : "; its failback failed or did not save all lost orders")}"));
+                $"; {loss.LostOrders} of {before.Count} orders lost (lag {(killed - complete).TotalSeconds:0.00} s, {loss.LostBeyondLag} of them already replicated); {loss.StaleAccepted} accepted by {lost.Name} after its return{(loss.IsBack ? "" : "; its failback failed or did not save all lost orders")}"),
+            cancellationToken);
         return other.Name;
     }
 
@@ -173,10 +173,11 @@ internal sealed class RegionDrill(TwoRegionShop shop, RegionDrillOptions options
         var switched = new RegionSwitched(result.Held, _history.LongestWait(begin, _clock.GetUtcNow()), failures.Count, lost.Count);
         _switches.Add(switched);
         await progress.WriteLineAsync(string.Create(CultureInfo.InvariantCulture,
-            $"{_switches.Count,3} {from.Name} to {to.Name}: no writes for {switched.Held.TotalMilliseconds:0} ms, slowest order {switched.LongestOrder.TotalSeconds:0.00} s, {switched.Failed} failed, {switched.Lost} lost"));
+            $"{_switches.Count,3} {from.Name} to {to.Name}: no writes for {switched.Held.TotalMilliseconds:0} ms, slowest order {switched.LongestOrder.TotalSeconds:0.00} s, {switched.Failed} failed, {switched.Lost} lost"),
+            cancellationToken);
         foreach (var (answer, count) in failures.CountBy(a => a.Answer))
         {
-            await progress.WriteLineAsync($"    {count} failed with {answer}");
+            await progress.WriteLineAsync($"    {count} failed with {answer}", cancellationToken);
         }
         return to.Name;
     }

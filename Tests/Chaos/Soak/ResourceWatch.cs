@@ -144,7 +144,7 @@ internal sealed class ResourceWatch(TextWriter output) : IRunWatch
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested)
         {
-            await output.WriteLineAsync($"Could not measure {what}: {e.Message}");
+            await output.WriteLineAsync($"Could not measure {what}: {e.Message}", cancellationToken);
         }
     }
 

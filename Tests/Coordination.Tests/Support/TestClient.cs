@@ -75,7 +75,7 @@ internal sealed class TestClient : IAsyncDisposable
         configure?.Invoke(options);
         var deployment = await RedisDeployment.OpenAndWaitAsync(options, loggers, guard: null, isCluster);
         // On a busy machine, the client may report a timeout before a node has answered, and connect a moment later.
-        await Task.WhenAny(deployment.Connected, Task.Delay(TimeSpan.FromSeconds(10)));
+        await Record.ExceptionAsync(() => deployment.Connected.WaitAsync(TimeSpan.FromSeconds(10)));
         return new TestClient(deployment, clock ?? TimeProvider.System);
     }
 

@@ -35,6 +35,6 @@ internal static class PlainRedisSnippets
     private sealed class PrintOrder : IEventHandler<OrderPlaced>
     {
         public Task HandleAsync(OrderPlaced message, EventContext context, CancellationToken cancellationToken)
-            => Console.Out.WriteLineAsync(message.OrderId);
+            => Console.Out.WriteLineAsync(message.OrderId, cancellationToken);
     }
 }

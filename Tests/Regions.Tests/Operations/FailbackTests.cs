@@ -24,7 +24,7 @@ public sealed class FailbackTests : OwnRegionsTests
         });
 
         var commands = (await File.ReadAllLinesAsync(result.File))
-            .Select(line => JsonDocument.Parse(line).RootElement.GetProperty("command").Deserialize<string[]>()!)
+            .Select(line => JsonElement.Parse(line).GetProperty("command").Deserialize<string[]>()!)
             .ToList();
         Assert.Contains(commands, command => command is ["DEL", RegionClient.List]);
         Assert.Equal(kilobytes, commands.Count(command => command[0] == "SET"));

@@ -139,7 +139,7 @@ public sealed class KilledTests : IAsyncLifetime
             if (isKept)
             {
                 var inFile = (await File.ReadAllLinesAsync(file))
-                    .Select(l => JsonDocument.Parse(l).RootElement.GetProperty("command").Deserialize<string[]>()!)
+                    .Select(l => JsonElement.Parse(l).GetProperty("command").Deserialize<string[]>()!)
                     .Where(c => c[0] == "RPUSH").Select(c => c[2]).Order(StringComparer.Ordinal);
                 Assert.Equal(divergent, inFile);
             }

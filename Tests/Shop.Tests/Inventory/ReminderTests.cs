@@ -1,4 +1,3 @@
-using System.Net.Http.Json;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Inventory.Reservations;

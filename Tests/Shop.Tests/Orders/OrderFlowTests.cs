@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Http.Json;
 using AspireRedis.Contracts;
 
 namespace AspireRedis.Shop.Tests.Orders;

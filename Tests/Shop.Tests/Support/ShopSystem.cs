@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Net;
-using System.Net.Http.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;

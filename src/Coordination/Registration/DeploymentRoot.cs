@@ -173,7 +173,7 @@ internal sealed class DeploymentRoot
             Groups = new GroupRules(Service, release, GroupWatcher, redis.GroupDirectory, redis.Instances),
             Projections = new ProjectionRules(Service, Projections.All, redis.Instances),
             Servers = new ServerRules(redis.Deployment, RequiresAppendOnlyFile()),
-            DeclaresData = options.Records.Count > 0 || options.Handlers.Count > 0 || JobStore.Jobs.Any() || release.HasOutbox,
+            DeclaresData = options.Records.Count > 0 || options.Handlers.Count > 0 || JobStore.Jobs.Count > 0 || release.HasOutbox,
             TimersOfOutbox = release.HasOutbox ? [.. options.Handlers.Select(handler => Types.Events.Of(handler.Event)).Distinct()] : [],
         };
         var connection = new ConnectionMonitor(redis.Deployment, Logger<ConnectionMonitor>());

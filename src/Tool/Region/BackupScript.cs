@@ -106,7 +106,7 @@ internal sealed class BackupScript : IDisposable
         await using var stopping = cancellationToken.Register(() => Process.Start("sh", ["-c", $"kill {process.Id}"]).Dispose());
         while (await process.StandardError.ReadLineAsync(CancellationToken.None) is { } line)
         {
-            await _messages.WriteLineAsync(line);
+            await _messages.WriteLineAsync(line, CancellationToken.None);
         }
 
         await process.WaitForExitAsync(CancellationToken.None);

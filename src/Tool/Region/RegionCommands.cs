@@ -161,14 +161,14 @@ internal sealed class RegionCommands(TextReader input)
         CancellationToken cancellationToken)
     {
         var error = parse.InvocationConfiguration.Error;
-        await error.WriteLineAsync(RegionText.ExpectedLoss(status.Standby, status.ActiveRegion ?? "the other region"));
+        await error.WriteLineAsync(RegionText.ExpectedLoss(status.Standby, status.ActiveRegion ?? "the other region"), cancellationToken);
         if (parse.GetValue(_yes))
         {
             return;
         }
 
         var region = status.Standby.Name;
-        await error.WriteAsync($"Type {region} to promote it: ");
+        await error.WriteAsync($"Type {region} to promote it: ", cancellationToken);
         await error.FlushAsync(cancellationToken);
         var answer = await input.ReadLineAsync(cancellationToken);
         if (answer?.Trim() != region)

@@ -54,7 +54,7 @@ internal sealed class RegionFaultDrill
     public static async Task<RegionFaultResult> RunAsync(RegionDrillOptions options, string directory, TextWriter progress,
         CancellationToken cancellationToken)
     {
-        await progress.WriteLineAsync("Starting two regions.");
+        await progress.WriteLineAsync("Starting two regions.", cancellationToken);
         await using var shop = await TwoRegionShop.StartAsync(directory, options.Latency, options.Durability, automatic: true,
             cancellationToken, isChecked: !options.WithoutPermissionCheck);
         await using var counters = new RegionCounters(shop);
@@ -79,7 +79,7 @@ internal sealed class RegionFaultDrill
         }
         await closing.CancelAsync();
         await buying.WaitAsync(cancellationToken);
-        await _progress.WriteLineAsync("No more orders. Waiting until the services have finished their work.");
+        await _progress.WriteLineAsync("No more orders. Waiting until the services have finished their work.", cancellationToken);
         _violations.AddRange(await _operations.CheckAsync(active, _history, _assortment, _gone, cancellationToken));
         return new RegionFaultResult(_records, _history.Accepted.Count, _counters.AtReplica.Count + _counters.AtRegion.Count,
             _violations);
@@ -128,7 +128,8 @@ internal sealed class RegionFaultDrill
         CheckCounters(fault, course, active, standby, lag);
         _records.Add(record);
         await _progress.WriteLineAsync(string.Create(CultureInfo.InvariantCulture,
-            $"{_records.Count,3} {record.Kind} ({record.What}): {record.ActiveAfter} is active; no orders for {record.Silence.TotalSeconds:0.00} s; {record.Lost} orders lost, {record.LostBeyondLag} of them already replicated; {record.StaleAccepted} orders accepted by a replaced region"));
+            $"{_records.Count,3} {record.Kind} ({record.What}): {record.ActiveAfter} is active; no orders for {record.Silence.TotalSeconds:0.00} s; {record.Lost} orders lost, {record.LostBeyondLag} of them already replicated; {record.StaleAccepted} orders accepted by a replaced region"),
+            cancellationToken);
         return now;
     }
 

@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Http.Json;
 using System.Security.Claims;
 using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;

@@ -1,4 +1,3 @@
-using System.Net.Http.Json;
 using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;

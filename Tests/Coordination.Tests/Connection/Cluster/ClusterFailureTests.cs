@@ -161,7 +161,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
         {
             // The old primary closes the connection when it is demoted.
             await Record.ExceptionAsync(async () => await slowReplica.WriteAsync(default, ["REPLCONF", "ACK", offset]));
-            await Task.WhenAny(switching, Task.Delay(TimeSpan.FromMilliseconds(100)));
+            await Record.ExceptionAsync(() => switching.WaitAsync(TimeSpan.FromMilliseconds(100)));
         }
 
         await switching;

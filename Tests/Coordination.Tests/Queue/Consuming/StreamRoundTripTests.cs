@@ -26,7 +26,7 @@ public sealed class StreamRoundTripTests
             Node = JsonValue.Create("6"), Anything = JsonSerializer.SerializeToElement("7") } },
         { "a number where anything may be", new Odd { Note = "n", Element = JsonSerializer.SerializeToElement(5),
             Node = JsonValue.Create(6), Anything = JsonSerializer.SerializeToElement(7) } },
-        { "an object where anything may be", new Odd { Note = "n", Element = JsonDocument.Parse("""{"a":[1,null]}""").RootElement,
+        { "an object where anything may be", new Odd { Note = "n", Element = JsonElement.Parse("""{"a":[1,null]}"""),
             Node = new JsonObject { ["b"] = null } } },
         { "null where the default is another", new Odd { Note = "n", Currency = null, Count = null, Colour = null } },
         { "null that is required", new Odd { Note = null } },
@@ -92,9 +92,9 @@ public sealed class StreamRoundTripTests
             from hasRest in Gen.Elements(true, false)
             select new Odd
             {
-                Element = JsonDocument.Parse(element).RootElement,
+                Element = JsonElement.Parse(element),
                 Node = JsonNode.Parse(any),
-                Anything = JsonDocument.Parse(anything).RootElement,
+                Anything = JsonElement.Parse(anything),
                 Currency = texts[0],
                 Note = texts[1],
                 First = texts[2] ?? "",
@@ -108,7 +108,7 @@ public sealed class StreamRoundTripTests
                 At = DateTimeOffset.FromUnixTimeMilliseconds(numbers[4]),
                 AsString = numbers[3],
                 Real = numbers[1] < 0 ? double.NaN : numbers[1],
-                Rest = hasRest ? new() { [texts[0] ?? "extra"] = JsonDocument.Parse(rest).RootElement } : null,
+                Rest = hasRest ? new() { [texts[0] ?? "extra"] = JsonElement.Parse(rest) } : null,
             };
     }
 

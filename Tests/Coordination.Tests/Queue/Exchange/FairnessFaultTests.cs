@@ -108,7 +108,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
         var options = ConfigurationOptions.Parse(own.ConnectionString);
         options.User = "fair";
         options.Password = "secret";
-        await using var host = await TestHost.StartAsync(options.ToString(), app => FairCredits.AddTo(app, "fair"));
+        await using var host = await TestHost.StartAsync(options.ToString(includePassword: true), app => FairCredits.AddTo(app, "fair"));
         var groups = host.Get<IConsumerGroups>();
 
         await FairCredits.PublishAsync(host, 12);

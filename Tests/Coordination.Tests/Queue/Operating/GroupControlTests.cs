@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Http.Json;
 using AspireRedis.Coordination.Queue;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;

@@ -113,7 +113,7 @@ internal sealed class RunningShop : IAsyncDisposable
     /// <summary>Returns the unexpected entries in the output of <c>redis-cli --json ACL LOG</c>.</summary>
     public static IEnumerable<string> FindRefusals(string json, bool hasRegions = false)
     {
-        foreach (var entry in JsonDocument.Parse(json).RootElement.EnumerateArray())
+        foreach (var entry in JsonElement.Parse(json).EnumerateArray())
         {
             var user = $"{entry.GetProperty("username")}";
             var reason = $"{entry.GetProperty("reason")}";

@@ -177,7 +177,7 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
                 }
             }
 
-            await Task.WhenAny(changed, Task.Delay(s_pollInterval, Route.Clock)).ConfigureAwait(false);
+            await changed.WaitAsync(s_pollInterval, Route.Clock).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
         return null;

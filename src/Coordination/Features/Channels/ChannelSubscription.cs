@@ -63,9 +63,9 @@ internal sealed class ChannelSubscription<T>(
         }
 
         await _ending.CancelAsync().ConfigureAwait(false);
-        await Task.WhenAny(_following, Task.Delay(s_stopTimeout)).ConfigureAwait(false);
+        await _following.WaitAsync(s_stopTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await LeaveAsync(_queue).ConfigureAwait(false);
-        await Task.WhenAny(_handling, Task.Delay(s_stopTimeout)).ConfigureAwait(false);
+        await _handling.WaitAsync(s_stopTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     private async Task SubscribeAsync(IConnectionMultiplexer connection, bool isResubscription)

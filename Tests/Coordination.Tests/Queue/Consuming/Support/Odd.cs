@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Support;
 /// <summary>An event with properties whose JSON type differs from their .NET type, or whose default is not null.</summary>
 public sealed record Odd
 {
-    public JsonElement Element { get; init; } = JsonDocument.Parse("1").RootElement;
+    public JsonElement Element { get; init; } = JsonElement.Parse("1");
     public JsonNode? Node { get; init; }
     public JsonElement? Anything { get; init; }
     public string? Currency { get; init; } = "EUR";

@@ -73,8 +73,7 @@ internal sealed class ClusterTopology : DeploymentTopology
 
     public override bool Owns(RedisPrimary primary) => primary == _unknownShard || _primaries.Values.Contains(primary);
 
-    public override Task WaitUntilConnectedAsync()
-        => _firstAttempt ??= Task.WhenAny(Cluster.TopologyReady, Task.Delay(RedisPrimary.DefaultRetryTimeout, Cluster.Clock));
+    public override Task WaitUntilConnectedAsync() => _firstAttempt ??= WaitForStartAsync(Cluster.TopologyReady, Cluster.Clock);
 
     public override ValueTask DisposeAsync() => Cluster.DisposeAsync();
 

@@ -30,6 +30,10 @@ internal abstract class DeploymentTopology : IAsyncDisposable
 
     public abstract ValueTask DisposeAsync();
 
+    /// <summary>Waits for a connection attempt, but at most for the retry timeout. Never fails.</summary>
+    protected static async Task WaitForStartAsync(Task attempt, TimeProvider clock)
+        => await attempt.WaitAsync(RedisPrimary.DefaultRetryTimeout, clock).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
     protected static bool LeadsToCluster(IConnectionMultiplexer connection)
         => Array.Exists(connection.GetServers(), server => server.ServerType == ServerType.Cluster);
 }

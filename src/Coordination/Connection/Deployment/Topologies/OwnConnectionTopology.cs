@@ -13,7 +13,7 @@ internal class OwnConnectionTopology : DeploymentTopology
         {
             Source = source,
         };
-        Any.Starting = Task.WhenAny(Connecting, Task.Delay(RedisPrimary.DefaultRetryTimeout, Any.Clock));
+        Any.Starting = WaitForStartAsync(Connecting, Any.Clock);
     }
 
     public sealed override RedisPrimary Any { get; }
