@@ -34,6 +34,9 @@ jobs:
       - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
         with:
           global-json-file: global.json
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
+        with:
+          node-version: 26
       # The tests use the runner's engine and the official images. Only root can read the secrets of a deployment.
       - run: docker pull redis:8.8 && docker pull redis:8.10
       - run: sudo --preserve-env env "PATH=$PATH" eng/release-checks ${{ matrix.part }}

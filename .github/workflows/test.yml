@@ -27,6 +27,9 @@ jobs:
       - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
         with:
           global-json-file: global.json
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
+        with:
+          node-version: 26
       # The container tests use the runner's engine, whose address is in DOCKER_HOST. A download must not count against their time limits.
       - run: docker pull redis:8.8 && docker pull redis:8.10
       - run: .ci/run
@@ -75,7 +78,9 @@ jobs:
       - uses: actions/setup-dotnet@67a3573c9a986a3f9c594539f4ab511d57bb3ce9 # v4.3.1
         with:
           global-json-file: global.json
-      # The runner already has Node.js, for the comparisons with npm packages.
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
+        with:
+          node-version: 26
       - run: eng/setup ${{ contains(fromJSON('["orders", "outbox", "projections", "sagas", "transactions"]'), matrix.suite) && '--postgres' || '' }}
       - if: matrix.suite == 'outbox'
         run: sudo apt-get update && sudo apt-get install -y --no-install-recommends rabbitmq-server

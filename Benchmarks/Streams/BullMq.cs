@@ -8,7 +8,7 @@ namespace AspireRedis.Benchmarks.Streams;
 internal static class BullMq
 {
     private const string Driver = "bullmq.mjs";
-    private static readonly string[] s_packages = ["bullmq@6.7.0", "ioredis@6.0.0"];
+    private static readonly string[] s_packages = ["bullmq@6.9.14", "ioredis@6.2.0"];
     private static readonly TimeSpan s_warmUp = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(5);
 

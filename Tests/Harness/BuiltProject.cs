@@ -1,10 +1,10 @@
+using System.Xml.Linq;
+
 namespace AspireRedis.Harness;
 
 /// <summary>Finds the build output of this repository's projects.</summary>
 public static class BuiltProject
 {
-    public const string Framework = "net11.0";
-
 #if DEBUG
     public const string Configuration = "Debug";
 #else
@@ -20,7 +20,10 @@ public static class BuiltProject
     public static string Path(string project, string? assembly = null, string? checkout = null)
     {
         var name = assembly ?? System.IO.Path.GetFileName(project);
-        var dll = System.IO.Path.Combine(checkout ?? Repository.Root, project, "bin", Configuration, Framework, name + ".dll");
+        var root = checkout ?? Repository.Root;
+        var properties = XDocument.Load(System.IO.Path.Combine(root, "Directory.Build.props"));
+        var framework = properties.Descendants("TargetFramework").Single().Value;
+        var dll = System.IO.Path.Combine(root, project, "bin", Configuration, framework, name + ".dll");
         return File.Exists(dll)
             ? dll
             : throw new InvalidOperationException(

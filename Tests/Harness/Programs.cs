@@ -34,7 +34,7 @@ public static class Programs
             RequiredProgram.Chromium when FindChromium() is null => Missing("Chromium", "--browser"),
             RequiredProgram.PostgreSql when !HasPostgres() => Missing("PostgreSQL", "--postgres"),
             RequiredProgram.Python when Find("python3") is null => Missing("Python", "--python"),
-            RequiredProgram.NodeJs when Find("npm") is null => Missing("Node.js", "--node"),
+            RequiredProgram.NodeJs when Find("npm") is null => "This test needs Node.js 26 and npm.",
             RequiredProgram.Fuzzer when Find("afl-fuzz") is null => Missing("AFL++", "--fuzzer"),
             RequiredProgram.Spin when Find("spin") is null || Find("gcc") is null => Missing("Spin and gcc", "--spin"),
             RequiredProgram.CCompiler when Find("gcc") is null => Missing("gcc", "--spin"),

@@ -34,6 +34,7 @@ public sealed class ExistingEventTests : TestHosts
 
         var lifetime = consumer.Services.GetRequiredService<IHostApplicationLifetime>();
         await Eventually.TrueAsync(() => lifetime.ApplicationStopping.IsCancellationRequested, "the consumer finds its mistake");
+        await Assert.ThrowsAsync<PartitionException>(() => StopAndDisposeAsync(consumer));
     }
 
     [Fact]

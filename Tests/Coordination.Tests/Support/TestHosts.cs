@@ -73,6 +73,16 @@ public abstract class TestHosts : IAsyncLifetime
         return host;
     }
 
+    /// <summary>Stops a host before the test ends.</summary>
+    protected async Task StopAndDisposeAsync(IHost host)
+    {
+        _hosts.Remove(host);
+        using (host)
+        {
+            await host.StopAsync();
+        }
+    }
+
     /// <summary>Starts a host, and returns its store.</summary>
     protected async Task<IRedisStore> StoreAsync(Action<RedisCoordinationBuilder>? configure = null)
         => (await StartAsync(configure)).Services.GetRequiredService<IRedisStore>();

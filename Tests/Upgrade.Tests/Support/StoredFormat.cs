@@ -27,20 +27,21 @@ public sealed record StoredFormat(int Number, string Commit)
         return BuiltProject.Path(Service, checkout: Checkout);
     }
 
-    /// <summary>
-    /// Builds projects of the commit for today's runtime, and without the analyzers and the audit, whose rules may have changed since.
-    /// </summary>
+    /// <summary>Builds projects of the commit, without the analyzers and the audit, whose rules may have changed since.</summary>
+    /// <remarks>Each project includes the .NET runtime of its commit, because the runtime can affect what a release stores.</remarks>
     public async Task BuildAsync(params string[] projects)
     {
         await ExtractAsync();
         foreach (var project in projects)
         {
             await RunAsync(
-                """dotnet build "$1" -c "$2" -p:Format="$3" -p:TargetFramework="$4" -p:AllChecks=false -nodeReuse:false --nologo -v q""",
+                """
+                dotnet build "$1" -c "$2" -p:Format="$3" -p:AllChecks=false -nodeReuse:false --nologo -v q \
+                    --self-contained -p:AppendRuntimeIdentifierToOutputPath=false
+                """,
                 Path.Combine(Checkout, project),
                 BuiltProject.Configuration,
-                $"{Number}",
-                BuiltProject.Framework);
+                $"{Number}");
         }
     }
 

@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 
 namespace AspireRedis.Hosting.Executables;
 
-/// <summary>Sends Unix signals, because .NET has no API for them.</summary>
+/// <summary>Sends Unix signals. Unlike the API of .NET, this also reaches process groups.</summary>
 internal static partial class UnixSignal
 {
     public const int Kill = 9;

@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using System.Diagnostics;
+using System.Runtime.InteropServices;
 using AspireRedis.Regions;
 
 namespace AspireRedis.Tool.Region;
@@ -103,7 +104,7 @@ internal sealed class BackupScript : IDisposable
         using var process = Start(commands, arguments);
 
         // The program timeout passes SIGTERM on to all its descendants. Unlike SIGKILL, this lets them clean up.
-        await using var stopping = cancellationToken.Register(() => Process.Start("sh", ["-c", $"kill {process.Id}"]).Dispose());
+        await using var stopping = cancellationToken.Register(() => process.SafeHandle.Signal(PosixSignal.SIGTERM));
         while (await process.StandardError.ReadLineAsync(CancellationToken.None) is { } line)
         {
             await _messages.WriteLineAsync(line, CancellationToken.None);

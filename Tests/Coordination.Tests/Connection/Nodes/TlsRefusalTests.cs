@@ -112,7 +112,7 @@ public sealed class TlsRefusalTests : IDisposable
     private static async Task RefusedAsync(RedisDeployment client, string expected)
     {
         var refusal = await Assert.ThrowsAsync<RedisUnavailableException>(() => PingAsync(client));
-        Assert.Contains(expected, refusal.Message, StringComparison.Ordinal);
+        Assert.True(refusal.Message.Contains(expected, StringComparison.Ordinal), $"'{expected}' is missing from: {refusal}");
     }
 
     private static Task<TimeSpan> PingAsync(RedisDeployment client)

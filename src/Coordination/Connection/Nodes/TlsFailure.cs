@@ -51,6 +51,7 @@ internal static class TlsFailure
     /// <param name="exception">The exception from a connection that failed before its first use.</param>
     public static string? Explain(Exception? exception)
     {
+        string? message = null;
         for (var e = exception; e is not null; e = e.InnerException)
         {
             // With TLS 1.3, the server rejects the client's certificate only after the handshake. Only an OpenSSL
@@ -68,12 +69,13 @@ internal static class TlsFailure
                 }
             }
 
+            // The handshake wraps the exception of the certificate's check, so the innermost one has the reason.
             if (e is AuthenticationException)
             {
-                return e.Message;
+                message = e.Message;
             }
         }
 
-        return null;
+        return message;
     }
 }
