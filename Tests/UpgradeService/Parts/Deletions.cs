@@ -54,6 +54,7 @@ internal sealed class Deletions : Part
     public override async Task BeginAsync()
     {
         await ServeAsync(Id, "first", count: 1, deletes: false);
+        await EventuallyAsync("the first build has finished", true, IsBuiltAsync);
         await EventuallyAsync("the first event of a guest", "1", () => VersionsOfAsync("first"));
     }
 
@@ -93,6 +94,20 @@ internal sealed class Deletions : Part
         {
             var versions = await VersionsOfAsync(guest);
             Expect($"the events {versions} of {guest} are in order, and none counts twice", true, Complete.StartsWith(versions, StringComparison.Ordinal));
+        }
+    }
+
+    // A read waits only a few seconds for a build, and all other parts begin at the same time.
+    private static async Task<bool> IsBuiltAsync()
+    {
+        try
+        {
+            await Store.GetAsync<GuestRow>("first");
+            return true;
+        }
+        catch (ProjectionNotReadyException)
+        {
+            return false;
         }
     }
 
