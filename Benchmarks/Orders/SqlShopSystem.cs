@@ -14,12 +14,18 @@ internal sealed class SqlShopSystem() : SmallShop("the peer", roleSuffix: "")
     public static async Task<string> BuildAsync()
     {
         var folder = Path.Combine(Repository.Root, Project);
-        await using var build = ServiceProcess.Start("dotnet", ["build", folder, "-c", "Release", "-v", "q", "--disable-build-servers"]);
+        var output = Path.Combine(Repository.Root, "artifacts", "sql-shop");
+
+        // Wolverine does not start with Npgsql 11, which EF Core 11 needs.
+        // So both sides are built for EF Core 10, in a folder of their own.
+        string[] versions = ["-p:ExtensionsVersion=10.0.16", "--artifacts-path", output];
+        await using var build = ServiceProcess.Start(
+            "dotnet", ["build", folder, "-c", "Release", "-v", "q", "--disable-build-servers", .. versions]);
         if (await build.WaitForExitAsync(Bound) != 0)
         {
             throw new InvalidOperationException($"Could not build {Project}:\n{build.Output}");
         }
-        return Path.Combine(folder, "bin/Release/net11.0/SqlShop.dll");
+        return Path.Combine(output, "bin/SqlShop/release/SqlShop.dll");
     }
 
     /// <summary>Starts standbys, and makes each commit wait for all of them.</summary>
