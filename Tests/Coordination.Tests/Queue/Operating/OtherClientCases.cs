@@ -91,7 +91,9 @@ public abstract class OtherClientCases : IAsyncLifetime
         trimmed.SetResult();
         await _service.Events.PublishAsync(new Numbered(200));
 
-        await Eventually.TrueAsync(() => _handled.Contains(200), "the group goes on with a new event");
+        // A loss counts when its run is acknowledged, and the last run also has the new event.
+        await UntilCaughtUpAsync();
+        Assert.Equal([200], _handled.Skip(1));
         Assert.Equal(199, await LostAsync());
         await _service.UntilHealthAsync("consumers", HealthStatus.Degraded, $"The group g of {Name} has lost at least 199 events");
         await Eventually.HoldsAsync(
@@ -393,9 +395,12 @@ public abstract class OtherClientCases : IAsyncLifetime
     private async Task DrainAsync()
     {
         await Groups.ResumeAsync(Name, "g");
-        await Eventually.TrueAsync(async () => await Groups.DescribeAsync(Name, "g") is { Lag: 0, Pending: 0 }, "the group has caught up");
+        await UntilCaughtUpAsync();
         await Groups.PauseAsync(Name, "g");
     }
+
+    private Task UntilCaughtUpAsync()
+        => Eventually.TrueAsync(async () => await Groups.DescribeAsync(Name, "g") is { Lag: 0, Pending: 0 }, "the group has caught up");
 
     private async Task<long> LostAsync() => (await Groups.DescribeAsync(Name, "g"))!.LostEntries;
 
