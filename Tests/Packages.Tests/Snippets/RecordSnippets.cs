@@ -39,7 +39,7 @@ internal static class RecordSnippets
 
         var year = new DateTimeOffset(2027, 1, 1, 0, 0, 0, TimeSpan.Zero);
         var joined = await store.ListAsync<Member>("by-club", "chess", from: year, before: year.AddYears(1));
-        var total = await store.CountAsync<Member>("by-club", "chess", from: year, before: year.AddYears(1));
+        var total = await store.CountAsync<Member>("all", from: year, before: year.AddYears(1));
         #endregion
 
         #region tenants
