@@ -101,6 +101,36 @@ public abstract class SagaLossCases : SagaHosts
         await AssertDeadLettersAsync("early", "last");
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Undone_saga_loses_no_signal_with_an_id_among_many_others(bool hasOnEnd)
+    {
+        Returns("flight", _ => Next.Fail("Sold out."));
+        await DeployAsync("flight wait", more: hasOnEnd ? trip => trip.OnEnd((tx, _) => CreditAsync(tx, Id)) : null);
+        string[] senders = ["first", "middle", "last"];
+        foreach (var sender in senders)
+        {
+            await ApproveAsync(sender, signalId: sender);
+            await WriteAsync(ApproveOften);
+        }
+
+        await WriteAsync(tx => tx.SendStart(Id, new Trip()));
+
+        await UntilAsync(Undone);
+        await AssertDeadLettersAsync(senders);
+        Assert.Equal("flight, undo flight", CallNames);
+        Assert.Equal(hasOnEnd ? 1L : null, await BalanceAsync(Id));
+
+        static void ApproveOften(IRedisTransaction tx)
+        {
+            for (var i = 0; i < 550; i++)
+            {
+                tx.Signal<Trip>(Id, new Approved("without an id"));
+            }
+        }
+    }
+
     [Fact]
     public async Task Changed_object_of_a_record_counts_as_stored_if_it_starts_a_saga()
     {

@@ -16,6 +16,9 @@ internal sealed record DoneStep(string Step, int Visit);
 /// <remarks><see cref="SagaInfo"/> describes the properties that have no comment here.</remarks>
 internal sealed class SagaRecord
 {
+    /// <summary>The number of unconsumed signals that one commit of an undone saga removes.</summary>
+    public const int SignalBatchSize = 100;
+
     // Each commit writes the whole record, so its size is limited.
     private const int MaxTimeline = 50;
     private const int MaxTextLength = 1000;
@@ -119,6 +122,12 @@ internal sealed class SagaRecord
 
     [JsonIgnore]
     public bool IsUndoing => UndoReason is not null;
+
+    [JsonIgnore]
+    public int SignalCount => Signals.Values.Sum(range => range.Count);
+
+    [JsonIgnore]
+    public bool HasMoreSignalsThanBatch => SignalCount > SignalBatchSize;
 
     /// <summary>Gets a value indicating whether the saga is completed, or needs only the commit of <c>OnEnd</c> for that.</summary>
     [JsonIgnore]

@@ -553,6 +553,13 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
     private void End()
     {
         MoveTo(step: null);
+        if (saga is { IsUndoing: true, HasMoreSignalsThanBatch: true })
+        {
+            // The end would delete signals that must become dead letters. Each commit until then removes one batch.
+            RunAfter(TimeSpan.Zero);
+            return;
+        }
+
         saga.Status = saga switch
         {
             { IsUndoing: false } => SagaStatus.Completed,
@@ -563,7 +570,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
         saga.Undos.Clear();
         saga.Done.Clear();
         saga.FinalSteps.Clear();
-        var unconsumed = saga.Signals.Values.Sum(range => range.Count);
+        var unconsumed = saga.SignalCount;
         Note(unconsumed == 0 ? $"{saga.Status}." : $"{saga.Status}. Unconsumed signals are discarded: {unconsumed}.");
         ContinueAfter(definition.RetentionPeriod);
     }

@@ -180,9 +180,9 @@ internal sealed class SagaWriter : IStoreExtension
         void Apply(DateTimeOffset now)
         {
             new SagaRules(Definition, saga, now).Apply(change, turn?.Message.Tag, turn is { WasInterrupted: true });
-            if (saga is { HasEnded: true, IsUndoing: true })
+            if (saga.IsUndoing && (saga.HasEnded || saga.HasMoreSignalsThanBatch))
             {
-                new SignalQueue(Store, tx, id, saga).ResendUnconsumed();
+                new SignalQueue(Store, tx, id, saga).ResendBatch();
             }
         }
     }

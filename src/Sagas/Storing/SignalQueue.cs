@@ -9,9 +9,6 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
 {
     private const int MaxSignals = 100_000;
 
-    // The commit that ends a saga may make only so many changes.
-    private const int MaxResentSignals = 1000;
-
     private static readonly TimeSpan s_deduplicationPeriod = TimeSpan.FromDays(7);
 
     private string Key => store.KeyOf(id, "signals");
@@ -41,14 +38,15 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
     public void Reject(string signalId, string tag)
         => tx.Write(KeyOfId(signalId), Encoding.UTF8.GetBytes($"{saga.Seed} {tag}"), s_deduplicationPeriod);
 
-    /// <summary>Sends the unconsumed signals with an id to the saga again, so that it rejects them like late ones.</summary>
-    public void ResendUnconsumed()
+    /// <summary>Removes a batch of signals. Sends those with an id to the saga again, so that it rejects them like late ones.</summary>
+    public void ResendBatch()
     {
-        var all = saga.Signals.SelectMany(
-            range => Enumerable.Range(range.Value.First, range.Value.Count).Select(number => AddressOf(range.Key, number)));
-        foreach (var address in all.Take(MaxResentSignals))
+        for (var i = 0; i < SagaRecord.SignalBatchSize && saga.Signals.Count > 0; i++)
         {
+            var (type, range) = saga.Signals.First();
+            var address = AddressOf(type, range.First);
             tx.Defer(address, () => ResendAsync(address));
+            ForgetOldest(type, range);
         }
     }
 
@@ -86,12 +84,7 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
         }
 
         tx.Write(address, value: null);
-        saga.Signals.Remove(type);
-        if (range.Count > 1)
-        {
-            saga.Signals[type] = new SignalRange(range.First + 1, range.Count - 1);
-        }
-
+        ForgetOldest(type, range);
         return signal;
     }
 
@@ -104,6 +97,15 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
         }
     }
 
+    private void ForgetOldest(string type, SignalRange range)
+    {
+        saga.Signals.Remove(type);
+        if (range.Count > 1)
+        {
+            saga.Signals[type] = new SignalRange(range.First + 1, range.Count - 1);
+        }
+    }
+
     private async Task ResendAsync(string address)
     {
         if (await tx.ReadAsync(address).ConfigureAwait(false) is not { } json)
@@ -111,6 +113,7 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
             return;
         }
 
+        tx.Write(address, value: null);
         var signal = JsonSerializer.Deserialize(json.Span, SagaJson.Default.KeptSignal)!;
         if (signal.SignalId is null)
         {
