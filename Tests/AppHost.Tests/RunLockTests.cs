@@ -12,9 +12,13 @@ public sealed class RunLockTests
         using var directory = new TemporaryDirectory();
         await File.WriteAllTextAsync(Path.Combine(directory.Path, "state"), $"running {Environment.ProcessId}\n");
         using var held = new FileStream(Path.Combine(directory.Path, "lock"), FileMode.Create, FileAccess.ReadWrite, FileShare.None);
+
+        // This is the README's command, so the test also fails if Aspire hides the output of the AppHost.
+        string[] run = ["run", "--project", "AppHost", "--no-build", "--no-launch-profile", "-c", BuiltProject.Configuration, "--"];
         using var second = Process.Start(new ProcessStartInfo(Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",
-            [BuiltProject.Path("AppHost"), "--no-dashboard", $"--Redis:Mode={RedisMode.ForModel}", $"--Run:Directory={directory.Path}"])
+            [.. run, "--no-dashboard", $"--Redis:Mode={RedisMode.ForModel}", $"--Run:Directory={directory.Path}"])
         {
+            WorkingDirectory = Repository.Root,
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         })!;
