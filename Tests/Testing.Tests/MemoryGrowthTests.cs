@@ -127,7 +127,14 @@ public sealed class MemoryGrowthTests : TestHosts
     [InlineData("shared")]
     public Task Leases_cost_linear_bytes(string kind)
     {
-        return AssertLinearAsync(_ => { }, async size =>
+        // Other threads can add half as much as this small work allocates. The lowest reading lacks their bytes.
+        return AssertRatioAsync(MaxLinearRatio, _ => { }, async size =>
+        {
+            var readings = await MeasureRepeatedlyAsync(() => UseLeasesAsync(size));
+            return readings.Min();
+        });
+
+        async Task UseLeasesAsync(int size)
         {
             var leases = kind == "shared" ? Latest<ISharedLeaseProvider>().Shared : Latest<ILeaseProvider>();
             var options = new LeaseOptions { WaitTimeout = s_hour };
@@ -136,7 +143,7 @@ public sealed class MemoryGrowthTests : TestHosts
             {
                 await (await request)!.DisposeAsync();
             }
-        });
+        }
     }
 
     [Theory]
@@ -198,6 +205,17 @@ public sealed class MemoryGrowthTests : TestHosts
         return GC.GetTotalAllocatedBytes(precise: true) - before;
     }
 
+    private static async Task<List<long>> MeasureRepeatedlyAsync(Func<Task> work)
+    {
+        List<long> readings = [];
+        for (var i = 0; i < 11; i++)
+        {
+            readings.Add(await AllocatedByAsync(work));
+        }
+
+        return readings;
+    }
+
     private T Latest<T>()
         where T : notnull => _services.GetRequiredService<T>();
 
@@ -211,12 +229,7 @@ public sealed class MemoryGrowthTests : TestHosts
             await fill(size);
 
             // The median leaves out the reads during which a background task has allocated.
-            List<long> readings = [];
-            for (var i = 0; i < 11; i++)
-            {
-                readings.Add(await AllocatedByAsync(read));
-            }
-
+            var readings = await MeasureRepeatedlyAsync(read);
             return readings.Order().ElementAt(readings.Count / 2);
         });
     }
