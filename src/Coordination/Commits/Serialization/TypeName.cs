@@ -1,3 +1,4 @@
+using System.Reflection;
 using System.Text.Json;
 
 namespace AspireRedis.Coordination;
@@ -5,8 +6,11 @@ namespace AspireRedis.Coordination;
 /// <summary>Names the types of records, events and channel messages in Redis.</summary>
 internal static class TypeName
 {
+    /// <summary>Returns the name in the <see cref="RedisNameAttribute"/> of a type; null if it has none.</summary>
+    public static string? FromAttribute(Type type) => type.GetCustomAttribute<RedisNameAttribute>()?.Name;
+
     /// <summary>
-    /// Returns the configured name, or else the type's name in kebab case, such as <c>order-placed</c>.
+    /// Returns the configured name, or else that of the attribute, or else the type's name in kebab case.
     /// </summary>
     /// <exception cref="InvalidOperationException">The configured name is invalid, or the type needs one.</exception>
     public static string Of(Type type, string? configured)
@@ -17,7 +21,7 @@ internal static class TypeName
                 $"The type {type} has no usable name. Use a record of your own, or configure its Name.");
         }
 
-        var name = configured ?? JsonNamingPolicy.KebabCaseLower.ConvertName(type.Name);
+        var name = configured ?? FromAttribute(type) ?? JsonNamingPolicy.KebabCaseLower.ConvertName(type.Name);
         if (string.IsNullOrWhiteSpace(name) || name.AsSpan().ContainsAny('{', '}'))
         {
             throw new InvalidOperationException($"The Name '{name}' of {type} must not be empty or contain braces.");
