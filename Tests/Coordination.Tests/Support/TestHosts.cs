@@ -4,6 +4,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Support;
 
+[RedisName("account")]
 public sealed record Account(long Balance);
 
 public sealed record Credited(string AccountId, long Amount = 1);

@@ -12,8 +12,6 @@ namespace AspireRedis.Coordination.Tests.Features.Releases;
 /// <summary>Tests when the release check runs, and what an instance may do before and after its verdict.</summary>
 public sealed class AdmissionTests : ReleaseHosts
 {
-    private readonly Type _seat = OtherAssembly.Declare<SeatProperties>("Cinema", "Cinema.Seat");
-
     [Fact]
     public async Task Refused_instance_lists_each_difference_and_neither_writes_nor_starts_a_service()
     {
@@ -49,7 +47,7 @@ public sealed class AdmissionTests : ReleaseHosts
         var refusal = await Record.ExceptionAsync(() => RunAsync(2));
 
         Assert.Equal(starts ? null : typeof(ReleaseRefusedException), refusal?.GetType());
-        Assert.Equal(starts ? 1 : 0, Warnings.Count(text => text.Contains("redis.Removed(\"seat\")", StringComparison.Ordinal)));
+        Assert.Equal(starts ? 1 : 0, Warnings.Count(text => text.Contains("redis.Removed(\"hall-seat\")", StringComparison.Ordinal)));
     }
 
     [Fact]
@@ -80,7 +78,7 @@ public sealed class AdmissionTests : ReleaseHosts
     {
         await using var servers = await StartWithFirstBuildAsync();
         await servers.Server.StopAsync();
-        var host = await DeployAsync(2, redis => AddWork(redis.Removed("seat"), "billing"));
+        var host = await DeployAsync(2, redis => AddWork(redis.Removed("hall-seat"), "billing"));
 
         await servers.Server.StartAsync();
 
@@ -112,16 +110,16 @@ public sealed class AdmissionTests : ReleaseHosts
     public async Task Redis_user_is_checked_and_a_comparison_without_its_permission_is_skipped()
     {
         await using var servers = await OwnServers.StartAsync();
-        var rules = new RedisAccessRules("cinema").Records("seat", "member");
+        var rules = new RedisAccessRules("cinema").Records("hall-seat", "member");
         ConnectionString = $"{servers.ConnectionString},{await servers.Redis.AddUserAsync(rules)}";
-        await RunAsync(1, Declare, async host =>
+        await RunAsync(1, redis => Declare(AddHalls(redis)), async host =>
         {
-            await HoldSeatAsync(host, _seat, "ann");
+            await HoldHallSeatAsync(host);
             await host.Store().WriteAsync(tx => tx.Set("ann", new Member("ann@example.com")));
         });
 
         await RefuseAsync(2, Declare);
-        await RunAsync(3, redis => Declare(redis.Removed("seat")));
+        await RunAsync(3, redis => Declare(redis.Removed("hall-seat")));
 
         Assert.Empty(Warnings);
         Assert.Contains(Log.Of(CheckCategory), text => text.Contains("Add ListsKeys()", StringComparison.Ordinal));
@@ -163,15 +161,15 @@ public sealed class AdmissionTests : ReleaseHosts
 
         for (var build = 2; build < 24; build++)
         {
-            await RunAsync(build, redis => redis.Removed("seat").Removed("billing"));
+            await RunAsync(build, redis => redis.Removed("hall-seat").Removed("billing"));
         }
 
         string[] expected =
         [
             "build\t1",
             $"group\tbilling\t{typeof(Counting).FullName}, Coordination.Tests\tevents%3Acredited",
-            "properties\tseat\t1 b2a7c10526881346\t",
-            "record\tseat\tCinema.Seat, Cinema\t",
+            "properties\thall-seat\t1 b2a7c10526881346\t",
+            $"record\thall-seat\t{typeof(HallSeat).FullName}, Coordination.Tests\t",
         ];
         Assert.Equal(expected, facts.Select(fact => $"{fact}").Order(StringComparer.Ordinal));
         var builds = (object?[])(await servers.Server.ExecuteAsync(default, "HKEYS", key))!;
@@ -192,7 +190,7 @@ public sealed class AdmissionTests : ReleaseHosts
     {
         var servers = await OwnServers.StartAsync();
         ConnectionString = servers.ConnectionString;
-        await RunAsync(1, redis => AddWork(redis, "billing"), host => HoldSeatAsync(host, _seat, "ann"));
+        await RunAsync(1, redis => AddWork(AddHalls(redis), "billing"), HoldHallSeatAsync);
         return servers;
     }
 

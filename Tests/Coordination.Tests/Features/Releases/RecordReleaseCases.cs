@@ -21,7 +21,6 @@ public sealed class ClusterRecordReleaseTests(ClusterFixture redis) : RecordRele
 public abstract class RecordReleaseCases : ReleaseHosts
 {
     private readonly Type _seat = OtherAssembly.Declare<SeatProperties>("Cinema", "Cinema.Seat");
-    private readonly Type _cinemaSeat = OtherAssembly.Declare<SeatProperties>("Cinema", "Cinema.CinemaSeat");
 
     protected abstract LocalDeployment Servers { get; }
 
@@ -32,25 +31,22 @@ public abstract class RecordReleaseCases : ReleaseHosts
     }
 
     [Fact]
-    public async Task Renamed_record_class_is_refused_until_it_declares_its_name()
+    public async Task Type_whose_class_is_deleted_is_no_difference()
     {
-        await RunAsync(1, workAsync: host => HoldSeatAsync(host, _seat, "ann"));
+        await RunAsync(1, redis => NameRecord(redis, _seat, "deleted-seat"), host => HoldSeatAsync(host, _seat, "ann"));
 
-        var difference = await RefuseAsync(2);
-        var named = await DeployAsync(3, redis => NameRecord(redis, _cinemaSeat, "seat"));
+        await RunAsync(2);
 
-        Assert.Contains("'seat' as [Cinema.Seat, Cinema]", difference, StringComparison.Ordinal);
-        Assert.Contains("record.Name(\"seat\")", difference, StringComparison.Ordinal);
-        Assert.Equal("ann", await HoldSeatAsync(named, _cinemaSeat, "bob"));
+        Assert.Empty(Warnings);
     }
 
     [Fact]
     public async Task Removed_record_type_is_forgotten_so_that_a_later_build_needs_no_declaration()
     {
-        await RunAsync(1, workAsync: host => HoldSeatAsync(host, _seat, "ann"));
-        Assert.Contains("redis.Removed(\"seat\")", await RefuseAsync(2), StringComparison.Ordinal);
+        await RunAsync(1, redis => AddHalls(redis), HoldHallSeatAsync);
+        Assert.Contains("redis.Removed(\"hall-seat\")", await RefuseAsync(2), StringComparison.Ordinal);
 
-        await RunAsync(3, redis => redis.Removed("seat"));
+        await RunAsync(3, redis => redis.Removed("hall-seat"));
 
         await RunAsync(4);
     }
@@ -59,10 +55,10 @@ public abstract class RecordReleaseCases : ReleaseHosts
     public async Task Rollback_and_restart_pass_although_a_later_build_has_added_a_record_type()
     {
         await RunAsync(1);
-        await RunAsync(2, workAsync: host => HoldSeatAsync(host, _seat, "ann"));
+        await RunAsync(2, redis => AddHalls(redis), HoldHallSeatAsync);
 
         await RunAsync(1);
-        await RunAsync(2);
+        await RunAsync(2, redis => AddHalls(redis));
         await RefuseAsync(3);
     }
 
@@ -77,14 +73,12 @@ public abstract class RecordReleaseCases : ReleaseHosts
     }
 
     [Fact]
-    public async Task Written_type_is_refused_with_another_name_or_other_partitions()
+    public async Task Written_type_is_refused_with_other_partitions()
     {
         await RunAsync(1, workAsync: host => CreditAsync(host.Store()));
 
-        var renamed = await RefuseAsync(2, redis => redis.Record<Account>(record => record.Name("wallet")));
         var moved = await RefuseAsync(2, redis => redis.Partition("accounts", 4).Record<Account>());
 
-        Assert.Contains("no class has this name now", renamed, StringComparison.Ordinal);
         Assert.Contains("but this process uses 4 partitions", moved, StringComparison.Ordinal);
     }
 
@@ -232,15 +226,12 @@ public abstract class RecordReleaseCases : ReleaseHosts
         });
 
         var difference = await RefuseAsync(2, redis => AddNoted(redis, version: 1));
-        var moved = await RefuseAsync(2, redis => AddBoxes(redis).Record<Moved.Tally>(row => row
-            .Projects<Box>(new Moved.Tally(0), box => box.On<Sent>(e => e.Event.City, (tally, _) => tally))));
         await RunAsync(3, redis => AddNoted(redis, version: 2));
 
         Assert.Equal(
             "The projection 'tally@v1' differs from its rows: this code adds the property $.note (string). "
             + "Add .Version(2) to Record<NotedTally>, which builds new rows.",
             difference);
-        Assert.Contains("add .Name(\"tally\")", moved, StringComparison.Ordinal);
 
         static void AddNoted(RedisCoordinationBuilder redis, int version) => AddBoxes(redis).Record<NotedTally>(row => row
             .Name("tally")
@@ -315,9 +306,4 @@ public abstract class RecordReleaseCases : ReleaseHosts
     public sealed record OwnedSeat(string Owner);
 
     public sealed record OptionallyNotedTally(int Count, string Note = "");
-
-    private static class Moved
-    {
-        public sealed record Tally(int Count);
-    }
 }

@@ -20,17 +20,17 @@ internal static class Reflected
     {
         var all = types.Select(type => type.Assembly).Distinct().SelectMany(LoadableTypesOf);
         return all.Where(type => type is { IsClass: true, IsAbstract: false, IsGenericTypeDefinition: false });
+    }
 
-        static IEnumerable<Type> LoadableTypesOf(Assembly assembly)
+    public static IEnumerable<Type> LoadableTypesOf(Assembly assembly)
+    {
+        try
         {
-            try
-            {
-                return assembly.GetTypes();
-            }
-            catch (ReflectionTypeLoadException e)
-            {
-                return e.Types.OfType<Type>();
-            }
+            return assembly.GetTypes();
+        }
+        catch (ReflectionTypeLoadException e)
+        {
+            return e.Types.OfType<Type>();
         }
     }
 

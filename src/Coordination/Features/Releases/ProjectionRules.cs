@@ -35,8 +35,7 @@ internal sealed class ProjectionRules(string service, IReadOnlyList<Projection> 
         var rows = projection.Rows;
         if (await RecordRules.FindOtherLayoutAsync(projection.Store, rows, cancellationToken).ConfigureAwait(false) is not null)
         {
-            var name = $"If the class has moved, add .Name(\"{rows.NameWithoutVersion}\") instead.";
-            return [$"The rows of '{rows.Name}' have other partitions, or another class. {ProjectionIdentity.RemedyFor(rows)} {name}"];
+            return [$"The rows of '{rows.Name}' have other partitions. {ProjectionIdentity.RemedyFor(rows)}"];
         }
 
         var build = await projection.Builds.ReadAsync(cancellationToken).ConfigureAwait(false);

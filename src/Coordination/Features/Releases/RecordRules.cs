@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Finds the records that this release would no longer see, and those that it could not write.</summary>
+/// <summary>Finds the records that this service has written, and that this release could not read or write.</summary>
 internal sealed class RecordRules(ReleaseDeclaration release, RedisStore store)
 {
     private readonly ConcurrentDictionary<RecordType, Fact[]> _facts = new();
@@ -17,7 +17,7 @@ internal sealed class RecordRules(ReleaseDeclaration release, RedisStore store)
         .GroupBy(fact => fact.Name, fact => fact.Value)
         .Select(classes => new Comparison($"the records '{classes.Key}'", token => CompareAsync(classes, facts, isNewBuild, token)));
 
-    /// <summary>Returns the error of each call if Redis has other partitions or another class for a type; otherwise, null.</summary>
+    /// <summary>Returns the error of each call if Redis has other partitions for a type; otherwise, null.</summary>
     public static async Task<string?> FindOtherLayoutAsync(RedisStore store, RecordType type, CancellationToken cancellationToken)
     {
         try
@@ -25,7 +25,7 @@ internal sealed class RecordRules(ReleaseDeclaration release, RedisStore store)
             await store.Storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
             return null;
         }
-        catch (Exception e) when (e is PartitionException || e.Message == type.Layout.Refusal)
+        catch (PartitionException e)
         {
             return e.Message;
         }
@@ -36,21 +36,12 @@ internal sealed class RecordRules(ReleaseDeclaration release, RedisStore store)
 
     private static string DescribeRemoval(string name) => $"If this service no longer writes these records, add redis.Removed(\"{name}\").";
 
-    private static string DescribeLoss(IGrouping<string, string> classes)
-    {
-        var names = string.Join(" or ", classes.Order(StringComparer.Ordinal).Select(name => $"[{name}]"));
-        return $"This service has written the records '{classes.Key}' as {names}, but no class has this name now. "
-            + $"If the class was renamed or moved, add redis.Record<NewClass>(record => record.Name(\"{classes.Key}\")). "
-            + DescribeRemoval(classes.Key);
-    }
-
     private async Task<IEnumerable<string>> CompareAsync(
         IGrouping<string, string> classes, List<Fact> facts, bool isNewBuild, CancellationToken cancellationToken)
     {
-        if (Resolve(classes.Key, classes) is not { } type)
+        if (new RecordFinder(store).Find(classes.Key, classes) is not { } type)
         {
-            // An earlier build cannot know the types that later ones have added.
-            return isNewBuild ? [DescribeLoss(classes)] : [];
+            return [];
         }
 
         if (await FindOtherLayoutAsync(store, type, cancellationToken).ConfigureAwait(false) is { } mismatch)
@@ -76,24 +67,4 @@ internal sealed class RecordRules(ReleaseDeclaration release, RedisStore store)
         var difference = await new PropertyRule(type, store).CompareAsync(facts, cancellationToken).ConfigureAwait(false);
         return difference is null ? [] : [difference];
     }
-
-    /// <summary>Returns the type that has a name in this release; null if there is none.</summary>
-    private RecordType? Resolve(string name, IEnumerable<string> formerClasses)
-    {
-        if (store.Records.All.FirstOrDefault(type => type.Name == name) is { } declared)
-        {
-            return declared;
-        }
-
-        // A class without settings becomes known to the store only at its first use.
-        return formerClasses
-            .Select(ClassName.Find)
-            .OfType<Type>()
-            .Where(type => !type.IsGenericType && TypeName.Of(type, configured: null) == name && !IsSourceOfUpcast(type))
-            .Select(store.Records.Of)
-            .FirstOrDefault(type => type.Name == name);
-    }
-
-    private bool IsSourceOfUpcast(Type type)
-        => store.Records.All.SelectMany(record => record.Options.Upcasts.Values).Any(upcast => upcast.Type == type);
 }

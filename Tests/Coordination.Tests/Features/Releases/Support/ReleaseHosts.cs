@@ -12,6 +12,10 @@ public class SeatProperties
     public string Holder { get; init; } = "";
 }
 
+[RedisName("hall-seat")]
+public sealed class HallSeat : SeatProperties;
+
+[RedisName("member")]
 public sealed record Member(string Email, int Joined = 0, int Seen = 0);
 
 public sealed record Box(bool HasArrived);
@@ -78,6 +82,15 @@ public abstract class ReleaseHosts : TestHosts
 
     protected static Task<string> HoldSeatAsync(IHost host, Type seat, string buyer)
         => (Task<string>)OtherAssembly.Call(HoldSeatAsync<SeatProperties>, seat, host, buyer)!;
+
+    /// <summary>Declares partitions for the seats. Once one is written, a build without this call is refused.</summary>
+    protected static RedisCoordinationBuilder AddHalls(RedisCoordinationBuilder redis)
+    {
+        redis.Partition("halls", 2).Record<HallSeat>();
+        return redis;
+    }
+
+    protected static Task HoldHallSeatAsync(IHost host) => HoldSeatAsync<HallSeat>(host, "ann");
 
     protected static void NameRecord(RedisCoordinationBuilder redis, Type type, string name)
         => OtherAssembly.Call(NameRecord<SeatProperties>, type, redis, name);
