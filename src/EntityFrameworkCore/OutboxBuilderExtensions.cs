@@ -42,13 +42,15 @@ public static class OutboxBuilderExtensions
             throw new ArgumentException($"{typeof(TContext).Name} already has an outbox.", nameof(name));
         }
 
-        redis.AddLeaderService<OutboxRelay<TContext>>($"outbox:{name}", lease =>
+        var relay = $"outbox:{name}";
+        redis.AddLeaderService<OutboxRelay<TContext>>(relay, lease =>
         {
             lease.Ttl = options.LeaseTtl;
 
             // Each commit of the relay checks the lease, so the lease itself need not wait for the replicas.
             lease.Durability = Durability.Memory;
         });
+        redis.Configure(coordination => coordination.Release.AddOutbox(name, relay));
         services.AddSingleton(provider => new Outbox<TContext>(name, options, redis.ConnectionName, provider));
         services.AddSingleton<IOutbox>(OutboxOf);
         services.TryAddSingleton<IWorkObserver, ObservedWork.Observer>();

@@ -24,6 +24,8 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
 
     private bool ReportsRelease => name == Connection && !root.Backend.IsInMemory;
 
+    private ReleaseGate Gate => services.GetRequiredKeyedService<ReleaseGate>(root.Id.Name);
+
     private ServerHealthOptions ServerLimits => root.Id.OptionsIn<ServerHealthOptions>(services).Value;
 
     private ConsumerHealthOptions ConsumerLimits => services.GetRequiredService<IOptions<ConsumerHealthOptions>>().Value;
@@ -77,7 +79,7 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
 
         // This is read before the hold, which the release check sets before it admits the instance.
         var awaitsAdmission = ReportsRelease && !Redis.Deployment.Admission.IsGranted;
-        if (ReportsRelease && services.GetRequiredKeyedService<ReleaseGate>(root.Id.Name).Hold is { } hold)
+        if (ReportsRelease && Gate.Hold is { } hold)
         {
             return HealthCheckResult.Unhealthy(hold);
         }
@@ -90,6 +92,11 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
             if (name == Connection && result.Status == HealthStatus.Unhealthy)
             {
                 return new HealthCheckResult(context.Registration.FailureStatus, result.Description);
+            }
+
+            if (ReportsRelease && Gate.LateDifferences is [_, ..] differences)
+            {
+                return ResultOf(differences);
             }
 
             return awaitsAdmission ? new HealthCheckResult(context.Registration.FailureStatus, "The release check has not passed.") : result;

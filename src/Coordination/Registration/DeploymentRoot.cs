@@ -168,13 +168,15 @@ internal sealed class DeploymentRoot
     {
         var options = Types.Options;
         var release = options.Release;
-        var check = new ReleaseCheck(Service, release, Store, redis.Deployment, Logger<ReleaseCheck>())
+        var hasOutbox = release.Outboxes.Count > 0;
+        var check = new ReleaseCheck(Service, release, ReleaseId.Of(Types, JobStore.Jobs), Store, redis.Deployment, Logger<ReleaseCheck>())
         {
             Groups = new GroupRules(Service, release, GroupWatcher, redis.GroupDirectory, redis.Instances),
             Projections = new ProjectionRules(Service, Projections.All, redis.Instances),
             Servers = new ServerRules(redis.Deployment, RequiresAppendOnlyFile()),
-            DeclaresData = options.Records.Count > 0 || options.Handlers.Count > 0 || JobStore.Jobs.Count > 0 || release.HasOutbox,
-            TimersOfOutbox = release.HasOutbox ? [.. options.Handlers.Select(handler => Types.Events.Of(handler.Event)).Distinct()] : [],
+            OfOtherPackages = [.. release.Comparisons.Select(create => create(_application))],
+            DeclaresData = options.Records.Count > 0 || options.Handlers.Count > 0 || JobStore.Jobs.Count > 0 || hasOutbox,
+            TimersOfOutbox = hasOutbox ? [.. options.Handlers.Select(handler => Types.Events.Of(handler.Event)).Distinct()] : [],
         };
         var connection = new ConnectionMonitor(redis.Deployment, Logger<ConnectionMonitor>());
         var isDevelopment = _application.GetService<IHostEnvironment>()?.IsDevelopment() == true;

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 
@@ -6,7 +7,11 @@ namespace AspireRedis.Coordination;
 /// <summary>One comparison of this release with Redis.</summary>
 /// <param name="Subject">The text that names it in the log.</param>
 /// <param name="RunAsync">Returns each difference, with its remedy.</param>
-internal sealed record Comparison(string Subject, Func<CancellationToken, Task<IEnumerable<string>>> RunAsync);
+internal sealed record Comparison(string Subject, Func<CancellationToken, Task<IEnumerable<string>>> RunAsync)
+{
+    /// <summary>Gets the function that recognizes an outage. A comparison that an outage has prevented is repeated.</summary>
+    public Func<Exception, bool> IsOutage { get; init; } = RedisFailure.IsOutage;
+}
 
 /// <summary>The result of the release check.</summary>
 /// <param name="Differences">The reasons why this instance cannot work.</param>
@@ -17,16 +22,23 @@ internal sealed record ReleaseVerdict(List<string> Differences, List<string> Ris
 /// <summary>Compares the declarations of this instance with Redis.</summary>
 /// <remarks>The comparison only reads, so that a refused release leaves nothing that admits it later, or refuses another one.</remarks>
 internal sealed class ReleaseCheck(
-    string service, ReleaseDeclaration release, RedisStore store, RedisDeployment deployment, ILogger<ReleaseCheck> logger)
+    string service, ReleaseDeclaration release, ReleaseId id, RedisStore store, RedisDeployment deployment, ILogger<ReleaseCheck> logger)
 {
-    private readonly ServiceFacts _facts = new(service, release, deployment);
+    private readonly ServiceFacts _facts = new(service, release, id, deployment);
     private readonly RecordRules _records = new(release, store);
+    private readonly ConcurrentQueue<Comparison> _skipped = new();
+
+    // The facts from before this instance has added its own, with which it would only compare itself.
+    private List<Fact>? _earlier;
 
     public required GroupRules Groups { get; init; }
 
     public required ProjectionRules Projections { get; init; }
 
     public required ServerRules Servers { get; init; }
+
+    /// <inheritdoc cref="ReleaseDeclaration.Comparisons"/>
+    public required IReadOnlyList<Comparison> OfOtherPackages { get; init; }
 
     /// <summary>Gets a value indicating whether the service cannot work without commits.</summary>
     public required bool DeclaresData { get; init; }
@@ -37,7 +49,7 @@ internal sealed class ReleaseCheck(
     public string Service => service;
 
     /// <summary>Gets the facts of this instance. They grow when it first writes a record type.</summary>
-    public List<Fact> OwnFacts => [.. _records.Facts, .. Groups.Facts];
+    public List<Fact> OwnFacts => [.. _records.Facts.Select(_facts.WithDeclaration), .. Groups.Facts];
 
     /// <summary>Gets a value indicating whether a node of a cluster has replied. One unavailable shard must not stop a release.</summary>
     public bool KnowsShards => deployment.IsCluster && deployment.Primaries.Count > 0;
@@ -46,19 +58,43 @@ internal sealed class ReleaseCheck(
     public async Task<ReleaseVerdict> RunAsync(CancellationToken cancellationToken)
     {
         await deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
-        var facts = await TryAsync("the earlier releases", _facts.ReadAsync, cancellationToken).ConfigureAwait(false);
-        Groups.AddFormerClasses(facts ?? []);
+        _skipped.Clear();
+        _earlier = null;
+        var facts = await TryAsync("the earlier releases", ReadEarlierAsync, RepeatAllIfOutage, cancellationToken).ConfigureAwait(false);
 
         // A refusal is harmless only while older instances serve. Without the facts, this start may be a restart too.
-        var isNewBuild = facts is not null && !_facts.HasThisBuild(facts);
-        var comparing = RunAllAsync(ListComparisons(facts ?? [], isNewBuild), cancellationToken);
-        var examining = RunAllAsync(isNewBuild ? Servers.ListPrimaries() : [], cancellationToken);
-        var holding = TryAsync("the builds of projections", Projections.FindHoldAsync, cancellationToken);
+        var isNewRelease = facts is not null && !_facts.HasThisRelease(facts);
+        var comparing = RunAllAsync(ListComparisons(facts ?? [], isNewRelease), cancellationToken);
+        var examining = RunAllAsync(isNewRelease ? Servers.ListPrimaries() : [], cancellationToken);
+        var holding = TryAsync("the builds of projections", Projections.FindHoldAsync, onSkip: null, cancellationToken);
         await Task.WhenAll(comparing, examining, holding).ConfigureAwait(false);
 
         var differences = await comparing.ConfigureAwait(false);
         var risks = await examining.ConfigureAwait(false);
         return new ReleaseVerdict(differences, risks, await holding.ConfigureAwait(false));
+    }
+
+    /// <summary>Repeats the comparisons that an outage has prevented, and returns their differences.</summary>
+    public async Task<List<string>> RepeatSkippedAsync(CancellationToken cancellationToken)
+    {
+        List<string> differences = [];
+        for (var left = _skipped.Count; left > 0 && _skipped.TryDequeue(out var comparison); left--)
+        {
+            try
+            {
+                differences.AddRange(await comparison.RunAsync(cancellationToken).ConfigureAwait(false));
+            }
+            catch (Exception e) when (comparison.IsOutage(e) || IsLackOfMemory(e))
+            {
+                _skipped.Enqueue(comparison);
+            }
+            catch (Exception e) when (!cancellationToken.IsCancellationRequested)
+            {
+                LogSkip(comparison.Subject, e);
+            }
+        }
+
+        return differences;
     }
 
     /// <summary>Returns the current <see cref="ReleaseVerdict.Risks"/>. It skips no server.</summary>
@@ -69,18 +105,54 @@ internal sealed class ReleaseCheck(
     }
 
     /// <summary>Stores what later releases must be compared with. Call it only after the instance has been admitted.</summary>
-    /// <remarks>A build whose commits are refused does not count as admitted. Otherwise, a restart would let them pass.</remarks>
-    public Task RememberAsync(List<Fact> own, CancellationToken cancellationToken)
-        => _facts.UpdateAsync(own, addsBuild: deployment.Admission.CommitRefusal is null, cancellationToken);
-
-    private List<Comparison> ListComparisons(List<Fact> facts, bool isNewBuild)
+    /// <remarks>A release whose commits are refused does not count as admitted. Otherwise, a restart would let them pass.</remarks>
+    public async Task RememberAsync(List<Fact> own, CancellationToken cancellationToken)
     {
-        List<Comparison> comparisons = [.. Servers.ListRegion(), .. _records.List(facts, isNewBuild), .. Projections.List()];
+        await ReadEarlierAsync(cancellationToken).ConfigureAwait(false);
+        await _facts.UpdateAsync(own, addsRelease: deployment.Admission.CommitRefusal is null, cancellationToken).ConfigureAwait(false);
+    }
+
+    private static bool IsLackOfMemory(Exception failure) => failure.GetBaseException() is OutOfMemoryException;
+
+    private async Task<List<Fact>> ReadEarlierAsync(CancellationToken cancellationToken)
+    {
+        if (_earlier is null)
+        {
+            var facts = await _facts.ReadAsync(cancellationToken).ConfigureAwait(false);
+            if (Interlocked.CompareExchange(ref _earlier, facts, null) is null)
+            {
+                Groups.AddFormerClasses(facts);
+            }
+        }
+
+        return _earlier;
+    }
+
+    private void RepeatAllIfOutage(Exception failure)
+    {
+        if (RedisFailure.IsOutage(failure))
+        {
+            _skipped.Enqueue(new Comparison("the earlier releases", QueueAllAsync));
+        }
+    }
+
+    private async Task<IEnumerable<string>> QueueAllAsync(CancellationToken cancellationToken)
+    {
+        var facts = await ReadEarlierAsync(cancellationToken).ConfigureAwait(false);
+        ListComparisons(facts, isNewRelease: !_facts.HasThisRelease(facts)).ForEach(_skipped.Enqueue);
+        return [];
+    }
+
+    private List<Comparison> ListComparisons(List<Fact> facts, bool isNewRelease)
+    {
+        var ofRecords = _records.List(_facts.WithoutOtherRoles(facts), isNewRelease);
+        List<Comparison> comparisons = [.. Servers.ListRegion(), .. ofRecords, .. Projections.List()];
         comparisons.AddRange(TimersOfOutbox.Select(PreviewTimers));
-        if (isNewBuild)
+        if (isNewRelease)
         {
             comparisons.AddRange(Groups.List(facts));
             comparisons.AddRange(IndexRule.List(store, deployment));
+            comparisons.AddRange(OfOtherPackages);
         }
 
         return comparisons;
@@ -95,25 +167,48 @@ internal sealed class ReleaseCheck(
 
     private async Task<List<string>> RunAllAsync(IEnumerable<Comparison> comparisons, CancellationToken cancellationToken)
     {
-        var runs = comparisons.Select(comparison => TryAsync(comparison.Subject, comparison.RunAsync, cancellationToken));
+        var runs = comparisons.Select(comparison => TryRunAsync(comparison, cancellationToken));
         var results = await Task.WhenAll(runs).ConfigureAwait(false);
         return [.. results.SelectMany(differences => differences ?? [])];
     }
 
+    private Task<IEnumerable<string>?> TryRunAsync(Comparison comparison, CancellationToken cancellationToken)
+    {
+        return TryAsync(comparison.Subject, comparison.RunAsync, RepeatIfOutage, cancellationToken);
+
+        void RepeatIfOutage(Exception failure)
+        {
+            if (comparison.IsOutage(failure))
+            {
+                _skipped.Enqueue(comparison);
+            }
+        }
+    }
+
     /// <summary>Runs a step; null if it was skipped. A comparison that is impossible is no reason to refuse a release.</summary>
-    private async Task<T?> TryAsync<T>(string subject, Func<CancellationToken, Task<T>> stepAsync, CancellationToken cancellationToken)
+    private async Task<T?> TryAsync<T>(
+        string subject, Func<CancellationToken, Task<T>> stepAsync, Action<Exception>? onSkip, CancellationToken cancellationToken)
     {
         try
         {
             return await stepAsync(cancellationToken).ConfigureAwait(false);
         }
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested && (KnowsShards || !RedisFailure.IsOutage(e)))
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested && MaySkipFor(e))
         {
-            // A shared declaration may name a type that this service may not read.
-            var isExpected = PermissionDenied.Is(e.GetBaseException());
-            var level = isExpected ? LogLevel.Information : LogLevel.Warning;
-            logger.Log(level, "The release check has skipped {Subject}: {Reason}", subject, e.Message);
+            LogSkip(subject, e);
+            onSkip?.Invoke(e);
             return default;
         }
+    }
+
+    // If all of Redis is unavailable, the whole check waits for it.
+    private bool MaySkipFor(Exception failure) => !IsLackOfMemory(failure) && (KnowsShards || !RedisFailure.IsOutage(failure));
+
+    private void LogSkip(string subject, Exception failure)
+    {
+        // A shared declaration may name a type that this service may not read.
+        var isExpected = PermissionDenied.Is(failure.GetBaseException());
+        var level = isExpected ? LogLevel.Information : LogLevel.Warning;
+        logger.Log(level, "The release check has skipped {Subject}: {Reason}", subject, failure.Message);
     }
 }

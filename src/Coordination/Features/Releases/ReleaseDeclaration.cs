@@ -27,18 +27,21 @@ internal sealed class ReleaseDeclaration
     /// <summary>Gets the classes of the application's leader services, by name.</summary>
     public Dictionary<string, Type> Leaders { get; } = new(StringComparer.Ordinal);
 
-    public bool HasOutbox { get; private set; }
+    /// <summary>Gets the names of the service's outboxes.</summary>
+    public HashSet<string> Outboxes { get; } = new(StringComparer.Ordinal);
 
-    public void AddLeader(string name, Type service)
+    /// <summary>Gets the functions that create the comparisons of other packages. Only a new release runs those.</summary>
+    public List<Func<IServiceProvider, Comparison>> Comparisons { get; } = [];
+
+    public void AddLeader(string name, Type service) => Leaders[name] = service;
+
+    /// <summary>Declares an outbox, after its relay has been added as a leader service.</summary>
+    public void AddOutbox(string name, string relay)
     {
-        // Several services may run the relay of one outbox. The relay itself reports two tables with one name.
-        if (name.StartsWith("outbox:", StringComparison.Ordinal))
-        {
-            HasOutbox = true;
-            return;
-        }
+        Outboxes.Add(name);
 
-        Leaders[name] = service;
+        // Several services may run the relay of one outbox. The relay itself reports two tables with one name.
+        Leaders.Remove(relay);
     }
 
     // A library can change while the entry assembly stays the same.

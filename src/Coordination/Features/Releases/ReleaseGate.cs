@@ -20,6 +20,7 @@ internal sealed class ReleaseGate(
 
     private readonly TaskCompletionSource _admitted = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile string? _hold;
+    private volatile string[] _lateDifferences = [];
     private bool _hasBegun;
     private int _rememberedCount = -1;
     private Deadline _nextRemembering = new(TimeProvider.System, TimeSpan.Zero);
@@ -32,6 +33,9 @@ internal sealed class ReleaseGate(
 
     /// <summary>Gets the reason why this instance must not replace others yet; null if it may. It then stays null.</summary>
     public string? Hold => _hold;
+
+    /// <summary>Gets the differences that were found after the admission, because an outage had delayed their comparisons.</summary>
+    public IReadOnlyList<string> LateDifferences => _lateDifferences;
 
     /// <exception cref="ReleaseRefusedException">The release cannot work with Redis.</exception>
     public async Task StartingAsync(CancellationToken cancellationToken)
@@ -99,6 +103,7 @@ internal sealed class ReleaseGate(
         await Task.WhenAll(
             RepeatAsync(UpdateHoldAsync, s_pollInterval),
             RepeatAsync(RememberAsync, s_pollInterval),
+            RepeatAsync(RepeatSkippedAsync, s_pollInterval),
             RepeatAsync(UpdateRisksAsync, s_risksInterval)).ConfigureAwait(false);
 
         Task RepeatAsync(Func<CancellationToken, Task> stepAsync, TimeSpan interval)
@@ -126,7 +131,7 @@ internal sealed class ReleaseGate(
         List<string> problems = [.. verdict.Differences, .. verdict.Risks];
         if (OnlyWarns)
         {
-            problems.ForEach(problem => logger.LogWarning("The release check only warns. {Problem}", problem));
+            problems.ForEach(Warn);
         }
         else if (verdict.Differences.Count > 0 || (verdict.Risks.Count > 0 && check.DeclaresData))
         {
@@ -177,6 +182,25 @@ internal sealed class ReleaseGate(
             RefuseCommitsFor(await check.FindRisksAsync(cancellationToken).ConfigureAwait(false));
         }
     }
+
+    // The instance already serves, and the earlier release may have stopped. So a difference must not stop the host.
+    private async Task RepeatSkippedAsync(CancellationToken cancellationToken)
+    {
+        var differences = await check.RepeatSkippedAsync(cancellationToken).ConfigureAwait(false);
+        foreach (var difference in differences.Except(_lateDifferences))
+        {
+            if (OnlyWarns)
+            {
+                Warn(difference);
+                continue;
+            }
+
+            logger.LogError("The release check would have refused this release, but an outage delayed it. {Problem}", difference);
+            _lateDifferences = [.. _lateDifferences, difference];
+        }
+    }
+
+    private void Warn(string problem) => logger.LogWarning("The release check only warns. {Problem}", problem);
 
     private async Task UpdateHoldAsync(CancellationToken cancellationToken)
     {

@@ -7,13 +7,16 @@ namespace AspireRedis.Coordination;
 /// <param name="Kind">One of the constants.</param>
 /// <param name="Name">The name of the record type or the group, or the <see cref="ReleaseDeclaration.Build"/>.</param>
 /// <param name="Value">The class of the records or of a handler, a checksum of properties, or the time of the build's admission.</param>
-/// <param name="Stream">The stream of a group.</param>
+/// <param name="Stream">The stream of a group, the admitted declarations of a build, or <see cref="Declared"/> for records.</param>
 internal sealed record Fact(string Kind, string Name, string Value, string Stream = "")
 {
     public const string Record = "record";
     public const string Properties = "properties";
     public const string Group = "group";
     public const string Build = "build";
+
+    /// <summary>Marks the records that a release has written with a declaration.</summary>
+    public const string Declared = "{declared}";
 
     public string Text => string.Join('\t', Kind, Uri.EscapeDataString(Name), Value, Uri.EscapeDataString(Stream));
 
@@ -33,15 +36,31 @@ internal sealed record Fact(string Kind, string Name, string Value, string Strea
 }
 
 /// <summary>Keeps the facts of one service in a hash.</summary>
-internal sealed class ServiceFacts(string service, ReleaseDeclaration release, RedisDeployment deployment)
+internal sealed class ServiceFacts(string service, ReleaseDeclaration release, ReleaseId id, RedisDeployment deployment)
 {
     private const int MaxBuilds = 20;
+    private const int MaxReleasesOfBuild = 100;
 
     // The rules of each Redis user already allow this key.
     private string Key => deployment.UserKeys.GroupsOf($"releases:{service}");
 
-    /// <summary>Returns true if this code was admitted before, so that it is restarted or rolled back.</summary>
-    public bool HasThisBuild(List<Fact> facts) => facts.Exists(IsThisBuild);
+    /// <summary>Returns true if this release was admitted before, so that it is restarted or rolled back.</summary>
+    public bool HasThisRelease(List<Fact> facts) => facts.Exists(fact => IsThisBuild(fact) && HasTheseDeclarations(fact));
+
+    /// <summary>Leaves out the records that only another command or role of this program declares and writes.</summary>
+    public List<Fact> WithoutOtherRoles(List<Fact> facts)
+    {
+        if (!facts.Exists(ShowsOtherRole))
+        {
+            return facts;
+        }
+
+        return facts.FindAll(fact => fact is not { Kind: Fact.Record, Stream: Fact.Declared } || id.Records.Contains(fact.Name));
+    }
+
+    /// <summary>Notes in a fact whether this release declares its records.</summary>
+    public Fact WithDeclaration(Fact fact)
+        => fact.Kind == Fact.Record && id.Records.Contains(fact.Name) ? fact with { Stream = Fact.Declared } : fact;
 
     public async Task<List<Fact>> ReadAsync(CancellationToken cancellationToken)
     {
@@ -52,13 +71,13 @@ internal sealed class ServiceFacts(string service, ReleaseDeclaration release, R
         return [.. values.Select(value => Fact.Parse(value.ToString())).OfType<Fact>()];
     }
 
-    /// <summary>Adds the facts and the build of this instance, and deletes the removed names and the oldest builds.</summary>
-    public async Task UpdateAsync(List<Fact> own, bool addsBuild, CancellationToken cancellationToken)
+    /// <summary>Adds the facts and the release of this instance, and deletes the removed names and the oldest builds.</summary>
+    public async Task UpdateAsync(List<Fact> own, bool addsRelease, CancellationToken cancellationToken)
     {
         var stored = await ReadAsync(cancellationToken).ConfigureAwait(false);
         var now = DateTime.UtcNow.ToString("O", CultureInfo.InvariantCulture);
-        var build = stored.Find(IsThisBuild) ?? new Fact(Fact.Build, release.Build, now);
-        var added = addsBuild ? own.Append(build) : own;
+        var build = WithTheseDeclarations(stored.Find(IsThisBuild) ?? new Fact(Fact.Build, id.Build, now));
+        var added = addsRelease ? own.Append(build) : own;
         foreach (var fact in added.Except(stored))
         {
             await ChangeAsync(fact.Field, fact.Text, cancellationToken).ConfigureAwait(false);
@@ -66,7 +85,7 @@ internal sealed class ServiceFacts(string service, ReleaseDeclaration release, R
 
         var removed = stored.Where(IsRemoved).Except(own);
         var oldestBuilds = stored
-            .Where(fact => fact.Kind == Fact.Build && fact != build)
+            .Where(fact => fact.Kind == Fact.Build && !IsThisBuild(fact))
             .OrderByDescending(fact => fact.Value, StringComparer.Ordinal)
             .Skip(MaxBuilds);
         foreach (var fact in removed.Concat(oldestBuilds))
@@ -75,9 +94,26 @@ internal sealed class ServiceFacts(string service, ReleaseDeclaration release, R
         }
     }
 
+    private static string[] DeclarationsOf(Fact build) => build.Stream.Split(',', StringSplitOptions.RemoveEmptyEntries);
+
+    private bool HasTheseDeclarations(Fact build) => DeclarationsOf(build).Contains(id.Declarations);
+
+    private Fact WithTheseDeclarations(Fact build)
+    {
+        var declarations = DeclarationsOf(build).Union([id.Declarations]).TakeLast(MaxReleasesOfBuild);
+        return build with { Stream = string.Join(',', declarations) };
+    }
+
+    // Either this code also runs with other declarations, or earlier code has run with both these and others.
+    private bool ShowsOtherRole(Fact fact)
+    {
+        var hasOthers = fact.Kind == Fact.Build && DeclarationsOf(fact).Any(declarations => declarations != id.Declarations);
+        return hasOthers && (IsThisBuild(fact) || HasTheseDeclarations(fact));
+    }
+
     private bool IsRemoved(Fact fact) => fact.Kind != Fact.Build && release.Removed.Overlaps([fact.Name, fact.Stream]);
 
-    private bool IsThisBuild(Fact fact) => fact.Kind == Fact.Build && fact.Name == release.Build;
+    private bool IsThisBuild(Fact fact) => fact.Kind == Fact.Build && fact.Name == id.Build;
 
     private Task<RedisResult> ChangeAsync(string field, string text, CancellationToken cancellationToken)
         => deployment.EvaluateAsync(RedisGroupDirectory.ChangeScript, [Key], [field, text], cancellationToken);

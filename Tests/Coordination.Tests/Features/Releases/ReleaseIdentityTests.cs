@@ -1,0 +1,142 @@
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Coordination.Tests.Features.Releases.Support;
+using AspireRedis.Harness;
+using AspireRedis.LocalServers;
+using AspireRedis.Topology;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Coordination.Tests.Features.Releases;
+
+/// <summary>Tests which starts count as a new release, and what becomes of a comparison that cannot run.</summary>
+public sealed class ReleaseIdentityTests(RedisFixture servers) : ReleaseHosts, IClassFixture<RedisFixture>
+{
+    public override Task InitializeAsync()
+    {
+        ConnectionString = servers.ConnectionString;
+        return OnEachPrimaryAsync(servers.Redis, "FLUSHALL");
+    }
+
+    [Fact]
+    public async Task Flag_that_renames_a_group_is_a_new_release_and_can_be_switched_back()
+    {
+        await RunAsync(1, Off);
+
+        var difference = await RefuseAsync(1, redis => redis.AddHandler<Credited, Counting>("billing-v2"));
+        await RunAsync(1, On);
+
+        await RunAsync(1, Off);
+        await RunAsync(1, On);
+        Assert.Contains("'billing-v2'", difference, StringComparison.Ordinal);
+        Assert.Empty(Warnings);
+
+        static void Off(RedisCoordinationBuilder redis) => redis.AddHandler<Credited, Counting>("billing");
+
+        static void On(RedisCoordinationBuilder redis) => redis.Removed("billing").AddHandler<Credited, Counting>("billing-v2");
+    }
+
+    [Fact]
+    public async Task Same_build_with_another_number_of_partitions_is_refused()
+    {
+        await RunAsync(1, redis => AddAccounts(redis, 2), host => CreditAsync(host.Store()));
+
+        var difference = await RefuseAsync(1, redis => AddAccounts(redis, 4));
+
+        await RunAsync(1, redis => AddAccounts(redis, 2));
+        Assert.Contains("but this process uses 4 partitions", difference, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Commands_of_one_program_may_declare_different_records_also_after_a_new_build()
+    {
+        foreach (var build in new[] { 1, 1, 2 })
+        {
+            await RunAsync(build, redis => AddBoxes(redis), host => SendAsync(host, $"{Guid.NewGuid()}"));
+            await RunAsync(build, redis => AddAccounts(redis, 2), host => CreditAsync(host.Store()));
+        }
+
+        Assert.Empty(Warnings);
+    }
+
+    [Fact]
+    public async Task New_build_that_forgets_the_partitions_of_its_records_is_refused()
+    {
+        await RunAsync(1);
+        await RunAsync(2, redis => AddAccounts(redis, 2), host => CreditAsync(host.Store()));
+
+        Assert.Contains("2 partitions", await RefuseAsync(3), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Comparison_of_another_package_refuses_only_a_new_release()
+    {
+        await RunAsync(1);
+
+        await RunAsync(1, redis => Compare(redis, () => ["The table is hidden."]));
+
+        Assert.Equal("The table is hidden.", await RefuseAsync(2, redis => Compare(redis, () => ["The table is hidden."])));
+    }
+
+    [Fact]
+    public async Task Lack_of_memory_fails_the_start_and_admits_nothing()
+    {
+        var failure = new InvalidDataException("The record is unreadable.", new InsufficientMemoryException());
+
+        await Assert.ThrowsAsync<InvalidDataException>(() => DeployAsync(1, redis => Compare(redis, () => throw failure)));
+
+        await RefuseAsync(1, redis => Compare(redis, () => ["The index has changed."]));
+    }
+
+    [Fact]
+    public async Task Comparison_is_repeated_until_the_outage_of_its_database_has_ended()
+    {
+        var attempts = 0;
+
+        var host = await DeployAsync(1, redis => Compare(redis, () => ++attempts < 3 ? throw new IOException() : ["The table is hidden."]));
+
+        await UntilDegradedAsync(host, "The table is hidden.");
+        Assert.Equal(3, attempts);
+    }
+
+    [Theory]
+    [InlineData(UserKeys.Reporters)]
+    [InlineData("{accounts:0}")]
+    public async Task Difference_that_an_unavailable_shard_has_hidden_degrades_the_health_and_allows_a_restart(string key)
+    {
+        var options = ClusterFixture.QuickOptions with { ReplicasPerPrimary = 0 };
+        await using var cluster = await LocalCluster.StartAsync(RedisClusterTopology.Create(options));
+        ConnectionString = cluster.ConnectionString;
+        var first = await DeployAsync(1, redis => AddAccounts(redis, 2));
+        await CreditAsync(first.Store());
+        await first.StopAsync();
+        var shard = cluster[await cluster.PrimaryOfAsync(KeySlot.Of(key))];
+        await shard.StopAsync();
+        var next = await DeployAsync(2, redis => AddAccounts(redis, 4));
+
+        await shard.StartAsync();
+
+        await UntilDegradedAsync(next, "but this process uses 4 partitions");
+        await next.StopAsync();
+        await RunAsync(2, redis => AddAccounts(redis, 4));
+    }
+
+    private static void AddAccounts(RedisCoordinationBuilder redis, int partitions)
+        => redis.Partition("accounts", partitions).Record<Account>();
+
+    private static void Compare(RedisCoordinationBuilder redis, Func<IEnumerable<string>> compare)
+    {
+        var comparison = new Comparison("the table", _ => Task.FromResult(compare())) { IsOutage = failure => failure is IOException };
+        redis.Configure(options => options.Release.Comparisons.Add(_ => comparison));
+    }
+
+    private static Task UntilDegradedAsync(IHost host, string text) => Eventually.HoldsAsync(
+        async () =>
+        {
+            var report = await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
+            var entry = report.Entries["redis-coordination"];
+            Assert.Equal(HealthStatus.Degraded, entry.Status);
+            Assert.Contains(text, entry.Description, StringComparison.Ordinal);
+        },
+        "the difference degrades the health");
+}
