@@ -1,0 +1,117 @@
+using System.Collections.Immutable;
+using System.Composition;
+using Microsoft.CodeAnalysis;
+using Microsoft.CodeAnalysis.CodeActions;
+using Microsoft.CodeAnalysis.CodeFixes;
+using Microsoft.CodeAnalysis.FindSymbols;
+
+namespace AspireRedis.Analyzers;
+
+/// <summary>Adds <c>[RedisName]</c> where a class is declared, which may be in another project than its use.</summary>
+[ExportCodeFixProvider(LanguageNames.CSharp)]
+[Shared]
+public sealed class NameFix : CodeFixProvider
+{
+    private const string Title = "Add [RedisName]";
+
+    /// <inheritdoc/>
+    public override ImmutableArray<string> FixableDiagnosticIds => [NameAnalyzer.Id];
+
+    /// <inheritdoc/>
+    public override FixAllProvider GetFixAllProvider() => new FixAll();
+
+    /// <inheritdoc/>
+    public override Task RegisterCodeFixesAsync(CodeFixContext context)
+    {
+        // `dotnet format` asks about its first diagnostic only, and fixes nothing if that one has no action.
+        var project = context.Document.Project;
+        var uses = context.Diagnostics.Select(diagnostic => (project, diagnostic));
+        context.RegisterCodeFix(CodeAction.Create(Title, token => AddNamesAsync(project.Solution, uses, token), Title), context.Diagnostics);
+        return Task.CompletedTask;
+    }
+
+    private static async Task<Solution> AddNamesAsync(Solution solution, IEnumerable<(Project, Diagnostic)> uses, CancellationToken token)
+    {
+        Dictionary<DocumentId, FileEdit> edits = [];
+        foreach (var (project, diagnostic) in uses)
+        {
+            if (await FindDeclarationAsync(project, diagnostic, token).ConfigureAwait(false) is not { } declaration)
+            {
+                continue;
+            }
+
+            // Several projects may compile one file, and so may the frameworks of one project.
+            var copies = solution.GetDocumentIdsWithFilePath(declaration.SyntaxTree.FilePath);
+            if (!edits.TryGetValue(copies[0], out var edit))
+            {
+                edit = new FileEdit(copies);
+                edits.Add(copies[0], edit);
+            }
+
+            edit.AddName(declaration.Span.Start, diagnostic.Properties[NameAnalyzer.NameProperty]!);
+        }
+
+        var changed = solution;
+        foreach (var edit in edits.Values)
+        {
+            if (await edit.CreateTextAsync(solution, token).ConfigureAwait(false) is { } text)
+            {
+                changed = changed.WithDocumentText(edit.Copies, text);
+            }
+        }
+
+        return changed;
+    }
+
+    private static async Task<SyntaxReference?> FindDeclarationAsync(Project project, Diagnostic diagnostic, CancellationToken token)
+    {
+        if (!diagnostic.Properties.TryGetValue(NameAnalyzer.TypeProperty, out var id))
+        {
+            return null;
+        }
+
+        var compilation = await project.GetCompilationAsync(token).ConfigureAwait(false);
+        var used = DocumentationCommentId.GetSymbolsForDeclarationId(id!, compilation!)
+            .FirstOrDefault(symbol => symbol.ContainingAssembly.Name == diagnostic.Properties[NameAnalyzer.AssemblyProperty]);
+        var type = await SymbolFinder.FindSourceDefinitionAsync(used, project.Solution, token).ConfigureAwait(false);
+
+        // The order gives each use of a partial class the same part.
+        return type?.DeclaringSyntaxReferences
+            .Where(part => IsEditable(part.SyntaxTree.FilePath, project.Solution))
+            .OrderBy(part => part.SyntaxTree.FilePath.Length)
+            .ThenBy(part => part.SyntaxTree.FilePath, StringComparer.Ordinal)
+            .FirstOrDefault();
+    }
+
+    // The next build would overwrite a file in obj, such as the classes of Protobuf messages.
+    private static bool IsEditable(string path, Solution solution)
+    {
+        var id = solution.GetDocumentIdsWithFilePath(path).FirstOrDefault();
+        if (solution.GetDocument(id) is not { } document)
+        {
+            return false;
+        }
+
+        var generated = Path.Combine(Path.GetDirectoryName(document.Project.FilePath) ?? "", "obj") + Path.DirectorySeparatorChar;
+        return !path.StartsWith(generated, StringComparison.Ordinal);
+    }
+
+    // The batch fixer would add the attribute once for each use.
+    private sealed class FixAll : FixAllProvider
+    {
+        public override async Task<CodeAction?> GetFixAsync(FixAllContext context)
+        {
+            List<(Project, Diagnostic)> uses = [];
+            var projects = context.Scope == FixAllScope.Solution ? context.Solution.Projects : [context.Project];
+            foreach (var project in projects)
+            {
+                var diagnostics = context is { Scope: FixAllScope.Document, Document: { } document }
+                    ? await context.GetDocumentDiagnosticsAsync(document).ConfigureAwait(false)
+                    : await context.GetAllDiagnosticsAsync(project).ConfigureAwait(false);
+                uses.AddRange(diagnostics.Select(diagnostic => (project, diagnostic)));
+            }
+
+            return CodeAction.Create(Title, token => AddNamesAsync(context.Solution, uses, token));
+        }
+    }
+}
