@@ -66,12 +66,21 @@ internal sealed class HostedService(string project, IAsyncDisposable factory, IS
             factory.StartServer();
             return new HostedService(project, factory, factory.Services, log);
         }
+        catch (ObjectDisposedException) when (FindStartFailure(log) is { } failure)
+        {
+            // A service that fails to start disposes its host. If the factory reads that host afterwards, it misses the cause.
+            await factory.DisposeAsync();
+            throw failure;
+        }
         catch
         {
             await factory.DisposeAsync();
             throw;
         }
     }
+
+    private static Exception? FindStartFailure(LogLines log)
+        => log.Lines.FirstOrDefault(line => line.Text == "Hosting failed to start").Exception;
 }
 
 internal static class HostedInstance
