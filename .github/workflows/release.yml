@@ -1,4 +1,4 @@
-# A tag such as v0.3.0 builds and tests the packages, and attaches them to a GitHub release. eng/release lists the steps before the tag.
+# A tag such as v0.4.0 builds and tests the packages, and attaches them to a GitHub release. eng/release lists the steps before the tag.
 name: release
 
 on:
