@@ -1,6 +1,7 @@
 using System.Net;
 using System.Text.Json;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Testing;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
@@ -63,7 +64,7 @@ internal sealed class Scene(Via via, int size, string connectionString, Meter me
         builder.Configuration["Redis:Health:RequireAppendOnlyFile"] = "false";
         builder.Services.AddRouting().AddSingleton(Tally);
         builder.Services.AddAuthorizationBuilder().AddPolicy("anyone", policy => policy.RequireAssertion(_ => true));
-        var redis = builder.AddRedisCoordination();
+        var redis = builder.AddRedisCoordination().NamedAfterHost();
         declare?.Invoke(redis);
         if (Memory is not null)
         {

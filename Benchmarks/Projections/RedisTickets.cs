@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -74,7 +75,7 @@ internal sealed class RedisTickets(string connectionString, IHost writer, List<s
     {
         var builder = Disk.CreateHostBuilder();
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
-        addProjection(builder.Services.AddRedisCoordinationCore().Record<Ticket>(record => record
+        addProjection(builder.Services.AddRedisCoordinationCore().NamedAfterHost().Record<Ticket>(record => record
             .StartsWith<TicketOpened>(Ticket.Create)
             .Fold<TimeLogged>((ticket, logged) => Ticket.Apply(logged, ticket))));
         var host = builder.Build();

@@ -20,7 +20,7 @@ internal static class WaitingSagas
         await using var admin = await ConnectionMultiplexer.ConnectAsync($"{redis.ConnectionString},allowAdmin=true");
         var builder = Disk.CreateHostBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.Services.AddRedisCoordinationCore().AddSaga<Trip>(trip => trip
+        builder.Services.AddRedisCoordinationCore().NamedAfterHost().AddSaga<Trip>(trip => trip
             .Group(group => group.MaxConcurrency = 64)
             .WaitFor<Approved>("approval", TimeSpan.FromDays(2)));
         using var host = builder.Build();

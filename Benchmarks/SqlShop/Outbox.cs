@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.EntityFrameworkCore;
 using Npgsql;
 using Wolverine;
@@ -65,7 +66,7 @@ internal static class Outbox
         }
 
         AddContext<RedisSalesDb>(services);
-        services.AddRedisCoordinationCore()
+        services.AddRedisCoordinationCore().NamedAfterHost()
             .AddOutboxAndInbox<RedisSalesDb>("sales")
             .ConfigureEvent<Sold>(options => options.OrderingKey = sold => sold.Key)
             .AddHandler<Sold, RedisInvoiceHandler>("invoices", group => group.MaxConcurrency = Handlers);

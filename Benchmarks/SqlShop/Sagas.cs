@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Npgsql;
 using Wolverine;
 using Wolverine.RDBMS;
@@ -29,11 +30,13 @@ internal static class Sagas
         (services, id) => services.GetRequiredService<IMessageBus>().InvokeAsync(new StartTrip(id)),
         async () => (await app.Services.GetRequiredService<NpgsqlDataSource>().QueryAsync(row => row.GetInt64(0), Unhandled))[0] == 0);
 
-    public static void ConfigureRedis(IServiceCollection services) => services.AddRedisCoordinationCore().AddSaga<Trip>(trip => trip
-        .Group(group => group.MaxConcurrency = Workers)
-        .Step<TripStep>("flight")
-        .Step<TripStep>("hotel")
-        .Step<TripStep>("payment"));
+    public static void ConfigureRedis(IServiceCollection services) => services.AddRedisCoordinationCore()
+        .NamedAfterHost()
+        .AddSaga<Trip>(trip => trip
+            .Group(group => group.MaxConcurrency = Workers)
+            .Step<TripStep>("flight")
+            .Step<TripStep>("hotel")
+            .Step<TripStep>("payment"));
 
     public static void MapRedis(WebApplication app) => Map(
         app,

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
@@ -160,6 +161,7 @@ internal sealed class FairnessSuite : ISuite
         {
             var client = await StreamClient.ConnectAsync(connection);
             var redis = new ServiceCollection().AddSingleton(client.Deployment).AddSingleton(handleAsync).AddRedisCoordinationCore()
+                .NamedAfterHost()
                 .ConfigureEvent<BenchmarkEvent>(events => events.FairnessKey = message => message.UserId)
                 .AddHandler<BenchmarkEvent, Handler>("fair", group =>
                 {

@@ -1,5 +1,6 @@
 using System.Globalization;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -36,7 +37,7 @@ internal static class IdleJobs
     {
         var builder = Disk.CreateHostBuilder();
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
-        builder.Services.AddRedisCoordinationCore().AddRecurringJob<Job>(Name, cron: null);
+        builder.Services.AddRedisCoordinationCore().NamedAfterHost().AddRecurringJob<Job>(Name, cron: null);
         var host = builder.Build();
         await host.StartAsync();
         return host;

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 
@@ -40,6 +41,7 @@ internal sealed class StreamClient(RedisDeployment deployment) : IAsyncDisposabl
         => _publishers.GetOrAdd(key, static (key, client) => client.Configure(key).Services.BuildServiceProvider(), this);
 
     private RedisCoordinationBuilder Configure(string key) => new ServiceCollection().AddSingleton(deployment).AddRedisCoordinationCore()
+        .NamedAfterHost()
         .ConfigureEvent<BenchmarkEvent>(events => events.Stream = key);
 
     private sealed class Handler(Action<BenchmarkEvent> handle) : IEventHandler<BenchmarkEvent>

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
@@ -71,7 +72,7 @@ internal sealed class MigrationSuite : ISuite
     {
         var builder = Disk.CreateHostBuilder();
         builder.Configuration["ConnectionStrings:redis"] = topology.ConnectionString;
-        builder.Services.AddRedisCoordinationCore().Record(declare);
+        builder.Services.AddRedisCoordinationCore().NamedAfterHost().Record(declare);
         var host = builder.Build();
         await host.StartAsync();
         return host;

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
@@ -31,7 +32,7 @@ internal sealed class RedisChain(LocalRedis redis, IHost host) : IAsyncDisposabl
         var builder = Disk.CreateHostBuilder();
         builder.Configuration["ConnectionStrings:redis"] = topology.ConnectionString;
         builder.Services.Configure<DurableWriterOptions>(options => options.Replicas = Math.Max(1, replicas));
-        builder.Services.AddRedisCoordinationCore()
+        builder.Services.AddRedisCoordinationCore().NamedAfterHost()
             .Configure(options => options.Durability = replicas == 0 ? Durability.Memory : Durability.Replica)
             .AddBatchHandler<Counted, TotalHandler>(Group);
         var chain = new RedisChain(redis, builder.Build());

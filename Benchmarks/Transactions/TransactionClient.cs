@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
@@ -14,7 +15,7 @@ internal sealed class TransactionClient(string connectionString) : IAsyncDisposa
     private readonly ServiceProvider _services = new ServiceCollection().AddLogging()
         .AddSingleton<IConfiguration>(
             new ConfigurationBuilder().AddInMemoryCollection([new("ConnectionStrings:redis", connectionString)]).Build())
-        .AddRedisCoordinationCore().Services.BuildServiceProvider();
+        .AddRedisCoordinationCore().NamedAfterHost().Services.BuildServiceProvider();
 
     private int _maxRuns;
 

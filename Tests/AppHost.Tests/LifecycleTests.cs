@@ -253,7 +253,7 @@ public sealed class LifecycleTests : IDisposable
     private async Task<int> IncrementAsync(DistributedApplication app, string resource = "redis")
     {
         var service = await OwnModel.CreateServiceAsync(app, resource, _bound.Token);
-        service.Services.AddRedisCoordinationCore(resource);
+        service.Services.AddRedisCoordinationCore(resource).NamedAfterHost();
         using var host = service.Build();
         await host.StartAsync(_bound.Token);
         var result = await host.Services.GetRequiredService<IRedisStore>().TransactAsync(async tx =>

@@ -120,7 +120,7 @@ public sealed class StatusRowTests
     {
         var service = await OwnModel.CreateServiceAsync(app, "redis", cancellationToken);
         service.Services.AddSingleton<Tape>()
-            .AddRedisCoordinationCore()
+            .AddRedisCoordinationCore().NamedAfterHost()
             .AddHandler<Parcel, Packer>("packers_v1.2")
             .AddHandler<Parcel, Counter>("counters")
             .AddSaga<Shipment>(shipment => shipment.Step<Unpack>("unpack", step => step.MaxUndoAttempts = 1));

@@ -7,22 +7,38 @@ namespace AspireRedis.EntityFrameworkCore.Tests;
 /// <summary>Tests the release check of a service with an outbox.</summary>
 public sealed class ReleaseTests() : SqlTestBase(TestDatabase.Sqlite())
 {
-    [Fact]
-    public async Task Outbox_refuses_its_first_timer_if_another_service_owns_the_name()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Row_whose_name_belongs_to_another_service_stays_as_failed_until_it_is_shared(bool isTimer)
     {
         await using var servers = await OwnServers.StartAsync();
         var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "Orders" });
         builder.Configuration["ConnectionStrings:redis"] = servers.ConnectionString;
-        builder.Services.AddRedisCoordinationCore();
+        builder.Services.AddRedisCoordinationCore().NamedAfterHost();
         using var orders = builder.Build();
         await orders.Services.GetRequiredService<IRedisStore>()
             .WriteAsync(tx => tx.Schedule(new OfOrders.Numbered("a"), TimeSpan.FromDays(1), key: "7"));
-        var app = await StartAsync(new App { RedisConnection = servers.ConnectionString, Handle = App.NoteAsync });
+        var app = await StartAsync(new App { RedisConnection = servers.ConnectionString });
 
-        var refusal = await Assert.ThrowsAsync<InvalidOperationException>(
-            () => app.SaveAsync(ledger => ledger.Schedule(new Numbered("a", 1), TimeSpan.FromHours(1), key: "7")));
+        await (isTimer ? app.SaveAsync(ledger => ledger.Schedule(new Numbered("a", 1), TimeSpan.Zero, key: "7")) : app.PublishAsync(1));
 
-        Assert.Contains("The service Orders schedules 'numbered'", refusal.Message, StringComparison.Ordinal);
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                var row = Assert.Single(await app.ReadAsync(ledger => ledger.Outbox));
+                Assert.Contains("The service Orders publishes the event 'numbered'", row.Error, StringComparison.Ordinal);
+            },
+            "the row has failed");
+        await StopAppsAsync();
+        var sharing = await StartAsync(new App
+        {
+            RedisConnection = servers.ConnectionString,
+            Configure = redis => redis.Shares("numbered"),
+            ConfigureOutbox = outbox => outbox.PollInterval = TimeSpan.FromMilliseconds(100),
+            Handle = App.NoteAsync,
+        });
+        await Eventually.HoldsAsync(async () => Assert.Equal([1], await sharing.NotesAsync()), "the event is handled");
         await StopAppsAsync();
     }
 

@@ -13,7 +13,7 @@ public sealed class StepKillTests(PostgresFixture postgres, RedisFixture redis)
         await ledger.Database.EnsureCreatedAsync();
         await using var deployment = await RedisDeployment.ConnectAsync(redis.ConnectionString);
         var services = new ServiceCollection().AddSingleton(deployment);
-        services.AddRedisCoordinationCore().AddSaga<Said>();
+        services.AddRedisCoordinationCore().NamedAfterHost().AddSaga<Said>();
         await using var client = services.BuildServiceProvider();
         await client.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Start("7", new Said("")));
 

@@ -219,7 +219,7 @@ public sealed class SagaPageTests(Chromium chromium) : IClassFixture<Chromium>
     {
         var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "travel" });
         builder.Configuration["ConnectionStrings:redis"] = host.ConnectionString;
-        builder.AddRedisCoordination().AddSaga(declare);
+        builder.AddRedisCoordination().NamedAfterHost().AddSaga(declare);
         var travel = builder.Build();
         await travel.StartAsync();
         await travel.Services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Start("trip-7", new Trip("Oslo", "swordfish")));

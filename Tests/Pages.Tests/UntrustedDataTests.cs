@@ -49,7 +49,7 @@ public sealed class UntrustedDataTests
         await using var host = await StartAsync();
         var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "travel" });
         builder.Configuration["ConnectionStrings:redis"] = host.ConnectionString;
-        builder.AddRedisCoordination()
+        builder.AddRedisCoordination().NamedAfterHost()
             .AddSaga<Trip>(trip => trip.Step<Failing>("hotel", step => step.MaxAttempts = 1))
             .AddRecurringJob<Failing>("audit", "0 0 29 2 *");
         builder.Services.AddHealthChecks().AddCheck("crm", () => throw new IOException(Secret));

@@ -10,7 +10,7 @@ internal static class PuppetHost
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
-        configure(builder.Services.AddRedisCoordinationCore());
+        configure(builder.Services.AddRedisCoordinationCore().Configure(options => options.ApplicationName = "Puppet"));
         await builder.Build().RunAsync();
     }
 }

@@ -319,7 +319,7 @@ public abstract class ProductionLimitCases : TestHosts
     {
         await StartAsync();
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
         Connect(builder);
         using (var host = builder.Build())
         {

@@ -14,6 +14,7 @@ internal static class Startup
 
         #region setup
         var redis = builder.AddRedisCoordination(configureSettings: settings => settings.StaysReadyWithoutRedis = true);
+        redis.Configure(options => options.ApplicationName = "MovedApp");
         #endregion
 
         #region tenants

@@ -12,7 +12,8 @@ internal static class HistorySample
 
         var services = new ServiceCollection();
         services.AddSingleton(redis);
-        services.AddRedisCoordinationCore().Record<Wallet>(record => record
+        var coordination = services.AddRedisCoordinationCore().Configure(options => options.ApplicationName = "Patterns");
+        coordination.Record<Wallet>(record => record
             .StartsWith<WalletOpened>(_ => new Wallet(Balance: 0))
             .Fold<Deposited>((wallet, deposited) => new Wallet(wallet.Balance + deposited.Amount)));
         await using var provider = services.BuildServiceProvider();

@@ -5,6 +5,7 @@ var builder = Host.CreateApplicationBuilder(args);
 
 #region declaration
 builder.AddRedisCoordination()
+    .Configure(options => options.ApplicationName = "Polyglot")
     .ConfigureEvent<OrderPlaced>(options => options.AcceptsPlainEntries = true)
     .AddHandler<OrderPlaced, Billing>("billing");
 #endregion

@@ -8,7 +8,8 @@ builder.Services.AddSingleton<TicketPrinter>();
 
 var holdPeriod = builder.Configuration.GetSetting("HoldPeriod", TimeSpan.FromMinutes(10));
 #region saga
-builder.AddRedisCoordination().AddSaga<Booking>(booking => booking
+var redis = builder.AddRedisCoordination().Configure(options => options.ApplicationName = "Tickets");
+redis.AddSaga<Booking>(booking => booking
     .Step<HoldSeats>("seats")
     .WaitFor<BookingConfirmed>("confirmation", holdPeriod)
     .Step<Charge>("payment")

@@ -42,8 +42,8 @@ public static class RedisClientBuilderExtensions
     /// or has just failed.
     /// </item>
     /// <item>
-    /// <c>records</c> is degraded while <see cref="IRecordMigrations"/> lists a migration, and after a record type was refused
-    /// because its name belongs to another class.
+    /// <c>records</c> is degraded while <see cref="IRecordMigrations"/> lists a migration, and after a write or an event was
+    /// refused because its name belongs to another service.
     /// </item>
     /// </list>
     /// <para>In a standby region (package AspireRedis.Regions), all of them are healthy.</para>

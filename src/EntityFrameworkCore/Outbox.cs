@@ -164,4 +164,5 @@ internal sealed class Outbox<TContext>(string name, OutboxOptions options, strin
 }
 
 /// <summary>The channel message that announces a commit to the relay.</summary>
+[RedisName("outbox-wake")]
 internal sealed record OutboxWake(string Name);

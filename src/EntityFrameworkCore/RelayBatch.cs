@@ -52,7 +52,7 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
             try
             {
                 var content = StoredChange.Parse(row.Content);
-                parsed.Add(new ParsedRow(row, content.ToChange(stream), outbox.LayoutOf(content), content.Cancellation));
+                parsed.Add(new ParsedRow(row, content.ToChange(stream), outbox.LayoutOf(content), content));
             }
             catch (Exception e)
             {
@@ -153,7 +153,8 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
             }
 
             transaction.Add(row.Change, row.Layout);
-            if (row.Cancellation is { } flag)
+            row.Content.Publisher?.UseNameIn(transaction, row.Layout);
+            if (row.Content.Cancellation is { } flag)
             {
                 SagaStore.SetCancellation(transaction, flag.Key, flag.Value);
             }
@@ -165,5 +166,5 @@ internal sealed class RelayBatch(Outbox outbox, ILease lease, string stream, Can
         return noted;
     }
 
-    private sealed record ParsedRow(OutboxEvent Stored, Change Change, PartitionLayout Layout, StoredFlag? Cancellation);
+    private sealed record ParsedRow(OutboxEvent Stored, Change Change, PartitionLayout Layout, StoredChange Content);
 }

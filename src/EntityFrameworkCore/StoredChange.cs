@@ -24,6 +24,9 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
     /// <remarks>The relay writes the flag to Redis in the same commit as the saga's cancel message.</remarks>
     public StoredFlag? Cancellation { get; init; }
 
+    /// <summary>Gets the name of the event, and its publisher; null if the name is shared, or a version before 0.4.0 has saved the row.</summary>
+    public StoredPublisher? Publisher { get; init; }
+
     public static StoredChange From(Commit commit)
     {
         var layout = commit.Layouts[0];
@@ -31,6 +34,11 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
         if (commit.Writes.Values.SingleOrDefault() is { Stored.Value: { } reason } flag)
         {
             stored = stored with { Cancellation = new StoredFlag(flag.Key, reason.ToArray()) };
+        }
+
+        if (commit.Names is [.., var use])
+        {
+            stored = stored with { Publisher = new StoredPublisher(use.Name, use.Owner, IsKeyedTimer: use.Kind == NameKind.KeyedTimer) };
         }
 
         var change = commit.Changes[0];
@@ -80,6 +88,25 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
 /// <param name="Key">The key of the flag in Redis.</param>
 /// <param name="Value">The reason for the cancellation, in UTF-8.</param>
 internal sealed record StoredFlag(string Key, byte[] Value);
+
+/// <summary>The facts with which the relay claims the name of an event; see <see cref="NameOwners"/>.</summary>
+internal sealed record StoredPublisher(string Event, NameOwner Owner, bool IsKeyedTimer = false)
+{
+    public void UseNameIn(Transaction transaction, PartitionLayout layout)
+    {
+        // A later release may share the name, so that a refused row can be sent.
+        if (transaction.Store.Events.IsNameOfOption(Event))
+        {
+            return;
+        }
+
+        transaction.UseName(new NameUse(NameKind.Event, Event, layout, Owner));
+        if (IsKeyedTimer)
+        {
+            transaction.UseName(new NameUse(NameKind.KeyedTimer, Event, layout, Owner));
+        }
+    }
+}
 
 [JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]
 [JsonSerializable(typeof(StoredChange))]

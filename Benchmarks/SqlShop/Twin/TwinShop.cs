@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 
 namespace SqlShop.Twin;
 
@@ -10,7 +11,7 @@ internal static class TwinShop
 
     public static void Configure(string role, IServiceCollection services, IConfiguration settings)
     {
-        var redis = services.AddRedisCoordinationCore()
+        var redis = services.AddRedisCoordinationCore().NamedAfterHost()
             .Configure(options => options.Durability = Durability.Replica)
             .Record<Reservation>(record => record.OrderedIndex("held", items => items.State == "held" ? items.Deadline : null))
             .Record<OrderRow>(record => record.Index("of-customer", row => row.Order.UserId, orderBy: row => row.PlacedAt));

@@ -1,3 +1,4 @@
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;
 using Microsoft.Extensions.Configuration;
@@ -25,8 +26,8 @@ public sealed class ConfigurationTests
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["Consumer:other:mailers:BatchSize"] = "3";
-        builder.AddRedisCoordination().AddHandler<Numbered, Mailer>("mailers", group => group.MaxDeliveries = 1);
-        builder.AddRedisCoordination("other").AddHandler<Numbered, Mailer>("mailers", group => group.MaxDeliveries = 2);
+        builder.AddRedisCoordination().NamedAfterHost().AddHandler<Numbered, Mailer>("mailers", group => group.MaxDeliveries = 1);
+        builder.AddRedisCoordination("other").NamedAfterHost().AddHandler<Numbered, Mailer>("mailers", group => group.MaxDeliveries = 2);
         using var host = builder.Build();
 
         var options = host.Services.GetRequiredService<IOptionsMonitor<ConsumerGroupOptions>>();
@@ -45,7 +46,7 @@ public sealed class ConfigurationTests
 
     [Fact]
     public void Group_without_a_name_is_rejected() => Assert.Throws<ArgumentException>(
-        "group", () => new ServiceCollection().AddRedisCoordinationCore().AddHandler<Numbered, Mailer>(" "));
+        "group", () => new ServiceCollection().AddRedisCoordinationCore().NamedAfterHost().AddHandler<Numbered, Mailer>(" "));
 
     [Fact]
     public void Error_names_a_setting_whose_value_cannot_be_converted()
@@ -105,8 +106,8 @@ public sealed class ConfigurationTests
         builder.Configuration["Redis:archive:DisableHealthChecks"] = "true";
         builder.Configuration["Redis:archive:DurableWriter:AcknowledgeTimeout"] = "00:00:09";
         builder.Configuration["Redis:archive:Health:RequireAppendOnlyFile"] = "false";
-        builder.AddRedisCoordination();
-        builder.AddRedisCoordination("archive");
+        builder.AddRedisCoordination().NamedAfterHost();
+        builder.AddRedisCoordination("archive").NamedAfterHost();
         using var host = builder.Build();
 
         Assert.Equal("2 days, durability , 2 replicas within 3 s, append-only file True", Describe("redis"));
@@ -131,13 +132,13 @@ public sealed class ConfigurationTests
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration[key] = "5";
-        var first = builder.AddRedisCoordination();
+        var first = builder.AddRedisCoordination().NamedAfterHost();
         foreach (var group in furtherGroups.Append("mailers"))
         {
             first.AddHandler<Numbered, Mailer>(group);
         }
 
-        builder.AddRedisCoordination("archive").AddHandler<Numbered, Mailer>("mailers");
+        builder.AddRedisCoordination("archive").NamedAfterHost().AddHandler<Numbered, Mailer>("mailers");
         builder.AddRedisRateLimits();
         builder.Services.UseInMemoryRedis();
         using var host = builder.Build();
@@ -149,7 +150,7 @@ public sealed class ConfigurationTests
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration.AddInMemoryCollection(configuration.Select(c => KeyValuePair.Create(c.Key, c.Value)));
-        builder.AddRedisCoordination().AddHandler<Numbered, Mailer>(
+        builder.AddRedisCoordination().NamedAfterHost().AddHandler<Numbered, Mailer>(
             "mailers", group => (group.BatchSize, group.MaxDeliveries) = (7, 30));
         using var host = builder.Build();
         return host.Services.GetRequiredService<IOptionsMonitor<T>>().Get(name);

@@ -316,7 +316,7 @@ public sealed class OperatorPageTests
     {
         var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "Worker" });
         builder.Configuration["ConnectionStrings:redis"] = page.ConnectionString;
-        builder.Services.AddRedisCoordinationCore()
+        builder.Services.AddRedisCoordinationCore().NamedAfterHost()
             .ConfigureEvent<Export>(export =>
             {
                 export.Stream = Exports;

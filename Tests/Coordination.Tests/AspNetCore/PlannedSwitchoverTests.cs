@@ -24,7 +24,7 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis) : IClassFixtur
         builder.Logging.AddProvider(log);
         builder.Services.AddSingleton<Listener>();
         builder.Configuration["Redis:DurableWriter:AcknowledgeTimeout"] = "00:00:30";
-        builder.AddRedisCoordination().AddHandler<Numbered, Listener>("listeners");
+        builder.AddRedisCoordination().NamedAfterHost().AddHandler<Numbered, Listener>("listeners");
         using var host = builder.Build();
         await host.StartAsync();
         var (events, listener) = (host.Services.GetRequiredService<IEventPublisher>(), host.Services.GetRequiredService<Listener>());

@@ -1,4 +1,5 @@
 using System.Text;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;
 using Microsoft.Extensions.Configuration;
@@ -183,7 +184,7 @@ public sealed class SettingFormTests
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration.AddJsonStream(new MemoryStream(Encoding.UTF8.GetBytes(file)));
         builder.Configuration.AddInMemoryCollection(variables.ToDictionary(pair => pair.Key, string? (pair) => pair.Text));
-        builder.AddRedisCoordination().AddHandler<Numbered, Mailer>(Group).AddHandler<Numbered, Mailer>(otherGroup);
+        builder.AddRedisCoordination().NamedAfterHost().AddHandler<Numbered, Mailer>(Group).AddHandler<Numbered, Mailer>(otherGroup);
         builder.Services.UseInMemoryRedis();
         var host = builder.Build();
         try

@@ -17,8 +17,8 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
         builder.Configuration["ConnectionStrings:my_reports"] = own.ConnectionString;
-        builder.AddRedisCoordination();
-        builder.AddRedisCoordination("my-reports");
+        builder.AddRedisCoordination().NamedAfterHost();
+        builder.AddRedisCoordination("my-reports").NamedAfterHost();
         builder.AddRedisCoordination("my-reports").AddHandler<Numbered, Recorder>("g").AddRecurringJob<Recorder>("several", "* * * * * *")
             .Services.AddSingleton<Recorder>();
         using var host = builder.Build();
@@ -62,7 +62,7 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
         builder.Services.AddSingleton<IConnectionMultiplexer>(_ => throw new InvalidOperationException("This connection belongs to a cache."));
         builder.Services.Configure<ConfigurationOptions>(options => options.EndPoints.Add("cache.invalid", 1));
         using var host = builder.Build();

@@ -101,7 +101,7 @@ public sealed class StopTests
     {
         builder.Logging.ClearProviders().AddProvider(log);
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
-        builder.AddRedisCoordination()
+        builder.AddRedisCoordination().NamedAfterHost()
             .AddHandler<Numbered, Idle>("group", group => group.StartAt = StartPosition.End)
             .AddChannelHandler<Numbered, Idle>()
             .AddRecurringJob<Idle>("job", "* * * * * *")

@@ -320,7 +320,7 @@ public sealed class AclTests
         var builder = WebApplication.CreateBuilder();
         builder.Configuration["ConnectionStrings:redis"] = $"{own.ConnectionString},user=requests,password=secret";
         builder.Configuration["urls"] = "http://127.0.0.1:0";
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
         await using var app = builder.Build();
         app.MapPost("/", (IIdempotentRequest request) => request.CommitAsync(
             async tx => $"{await tx.CreditAsync("a")} {request.Id}")).RequireIdempotencyKey(key => key.ApplicationName = "bank");

@@ -41,8 +41,8 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.Services.AddRedisCoordinationCore();
-        builder.Services.AddRedisCoordinationCore("other");
+        builder.Services.AddRedisCoordinationCore().NamedAfterHost();
+        builder.Services.AddRedisCoordinationCore("other").NamedAfterHost();
         builder.Services.RemoveAllKeyed<RedisDeployment>("other");
         await using var services = builder.Services.BuildServiceProvider();
 
@@ -55,7 +55,7 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.Services.AddRedisCoordinationCore();
+        builder.Services.AddRedisCoordinationCore().NamedAfterHost();
         await using var services = builder.Services.BuildServiceProvider();
 
         Assert.Null(await services.GetRequiredService<IRedisStore>().GetAsync<Numbered>("missing"));
@@ -78,7 +78,7 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
     {
         var builder = Host.CreateApplicationBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        add(builder.Services.AddSingleton<Recorder>().AddRedisCoordinationCore());
+        add(builder.Services.AddSingleton<Recorder>().AddRedisCoordinationCore().NamedAfterHost());
         return builder.Build();
     }
 

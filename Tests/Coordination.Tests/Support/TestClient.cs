@@ -121,7 +121,11 @@ internal sealed class TestClient : IAsyncDisposable
         return new RedisStore(
             _storage, Leases, new RecordTypes(new Dictionary<Type, RecordDeclaration> { [typeof(Progress)] = progress }, json),
             topic.Types, new ChannelTypes(new Dictionary<Type, RedisChannelOptions>(), json),
-            () => throw new NotSupportedException("This store has no projections."), Clock, NullLogger.Instance);
+            () => throw new NotSupportedException("This store has no projections."), Clock, NullLogger.Instance)
+        {
+            Service = new ServiceName("tests", IsMissing: false),
+            SharedNames = new HashSet<string>(),
+        };
     }
 
     public IEventPublisher EventsOf<T>(TestTopic<T> topic)

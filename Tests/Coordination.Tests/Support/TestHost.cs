@@ -31,7 +31,7 @@ internal sealed class TestHost(IHost host, LogLines log) : IAsyncDisposable
         // On a busy machine, commands and replicas can take longer than the default timeouts.
         builder.Configuration.AddInMemoryCollection([new("ConnectionStrings:redis", $"asyncTimeout=15000,{connectionString}")]);
         builder.ConfigureContainer(new DefaultServiceProviderFactory(new() { ValidateScopes = true }));
-        var redis = builder.AddRedisCoordination();
+        var redis = builder.AddRedisCoordination().NamedAfterHost();
         builder.Services.Configure<DurableWriterOptions>(options => options.AcknowledgeTimeout = Eventually.DefaultBound);
         configure?.Invoke(redis);
         var host = builder.Build();

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -55,7 +56,7 @@ public abstract class TestHosts : IAsyncLifetime
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddSingleton(this);
-        var redis = builder.AddRedisCoordination();
+        var redis = builder.AddRedisCoordination().NamedAfterHost();
         configure?.Invoke(redis);
         Connect(builder);
         var host = builder.Build();

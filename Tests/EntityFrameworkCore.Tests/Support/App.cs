@@ -58,7 +58,7 @@ public sealed class App : IAsyncDisposable
         builder.ConfigureContainer(new DefaultServiceProviderFactory(new() { ValidateScopes = true, ValidateOnBuild = true }));
         builder.Configuration["ConnectionStrings:redis"] = RedisConnection;
         builder.Logging.AddProvider(Log).AddFilter("AspireRedis.EntityFrameworkCore", LogLevel.Debug);
-        var redis = builder.Services.AddRedisCoordinationCore()
+        var redis = builder.Services.AddRedisCoordinationCore().NamedAfterHost()
             .ConfigureEvent<Numbered>(options => options.OrderingKey = numbered => numbered.Key)
             .AddOutboxAndInbox<Ledger>(OutboxName, options =>
             {

@@ -9,7 +9,7 @@ internal static class TenantService
     public static RedisCoordinationBuilder AddPublisher(IServiceCollection services, string connection)
     {
         services.AddDbContext<StageDb>(options => options.UseNpgsql(connection));
-        return services.AddRedisCoordinationCore()
+        return services.AddRedisCoordinationCore().NamedAfterHost()
             .AddOutboxAndInbox<StageDb>("stages", options => options.LeaseTtl = TimeSpan.FromSeconds(2))
             .AddHeaderSource<CallerHeaders>();
     }

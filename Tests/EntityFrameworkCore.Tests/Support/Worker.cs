@@ -29,7 +29,7 @@ internal sealed class Worker(IDbContextFactory<Ledger> ledgers, IConfiguration s
         builder.Services.AddPooledDbContextFactory<Ledger>(options => options.UseNpgsql(
             builder.Configuration.GetConnectionString("ledger"),
             npgsql => npgsql.EnableRetryOnFailure(3, TimeSpan.FromSeconds(1), null)));
-        var redis = builder.Services.AddRedisCoordinationCore()
+        var redis = builder.Services.AddRedisCoordinationCore().NamedAfterHost()
             .AddOutboxAndInbox<Ledger>("ledger", options => options.LeaseTtl = TimeSpan.FromSeconds(2))
             .AddHandler<Numbered, Handler>(Handled, Hurry)
             .AddHandler<Noted, Handler>(Followed, Hurry);

@@ -12,7 +12,7 @@ using Billing = Domain.Invoicing;
 #endif
 
 var builder = WebApplication.CreateBuilder(args);
-var redis = builder.AddRedisCoordination();
+var redis = builder.AddRedisCoordination().Configure(options => options.ApplicationName = "Cinema");
 redis.Record<Parcel>(record => record.StartsWith<ParcelSent>(sent => new Parcel(sent.Grams)));
 redis.Record<CityTotal>(record => record.Projects<Parcel>(new CityTotal(new CityId(""), 0), parcel => parcel
     .On<ParcelSent>(e => e.Event.City, (total, e) => Add(total, e.Event))));

@@ -61,7 +61,7 @@ internal static class GetStartedSnippets
 
         var services = new ServiceCollection();
         services.AddSingleton(redis);
-        services.AddRedisCoordinationCore();
+        services.AddRedisCoordinationCore().Configure(options => options.ApplicationName = "importer");
 
         await using var provider = services.BuildServiceProvider();
         var store = provider.GetRequiredService<IRedisStore>();

@@ -20,7 +20,7 @@ internal static class PlainRedisSnippets
     public static void Register(IHostApplicationBuilder builder, RedisCoordinationBuilder redis)
     {
         #region connect
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().Configure(options => options.ApplicationName = "tutorial");
         #endregion
 
         #region group

@@ -8,6 +8,7 @@ using AspireRedis.Coordination;
 
 var builder = WebApplication.CreateBuilder(args);
 builder.AddRedisCoordination()   // Reads ConnectionStrings:redis.
+    .Configure(options => options.ApplicationName = "cinema")
     .AddHandler<HoldExpired, FreeSeat>("expiry");
 var app = builder.Build();
 

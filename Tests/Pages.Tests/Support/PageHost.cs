@@ -100,7 +100,7 @@ internal sealed class PageHost : IAsyncDisposable
         builder.Services.AddAuthentication("name").AddScheme<AuthenticationSchemeOptions, NameAsToken>("name", null);
         builder.Services.AddAuthorizationBuilder().AddPolicy("operators", policy => policy.RequireUserName("ann"))
             .AddPolicy("viewers", policy => policy.RequireClaim(ClaimTypes.Name, "ann", "vic"));
-        declare(builder.AddRedisCoordination(), builder.Services);
+        declare(builder.AddRedisCoordination().NamedAfterHost(), builder.Services);
         var host = new PageHost(builder.Build(), servers);
         host.Get<IHostEnvironment>().ApplicationName = "Orders.Api";
         try
@@ -119,7 +119,7 @@ internal sealed class PageHost : IAsyncDisposable
     /// <summary>Starts the service with the order id of each email as its fairness key.</summary>
     public static Task<PageHost> StartWithTenantsAsync(string? connectionString = null) => StartAsync(
         connectionString,
-        configure: services => services.AddRedisCoordinationCore()
+        configure: services => services.AddRedisCoordinationCore().NamedAfterHost()
             .ConfigureEvent<MailRequested>(mail => mail.FairnessKey = message => message.OrderId));
 
     /// <summary>Publishes emails of a tenant that cannot start them, and waits until the group has sorted them.</summary>
@@ -144,7 +144,7 @@ internal sealed class PageHost : IAsyncDisposable
     {
         var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = name });
         builder.Configuration["ConnectionStrings:redis"] = ConnectionString;
-        declare(builder.AddRedisCoordination());
+        declare(builder.AddRedisCoordination().NamedAfterHost());
         var service = builder.Build();
         await service.StartAsync();
         await service.Services.GetRequiredService<InstanceReporter>().ReportAsync(default);

@@ -24,7 +24,8 @@ public sealed class Bank(IHost host, HistoryLog log) : IAsyncDisposable
     {
         var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
-        builder.Services.AddRedisCoordinationCore().AddHandler<Booked, StatementHandler>("statements", group =>
+        var redis = builder.Services.AddRedisCoordinationCore().Configure(options => options.ApplicationName = "Puppet");
+        redis.AddHandler<Booked, StatementHandler>("statements", group =>
         {
             // Other instances take over the events of a suspended one, which then handles them a second time.
             group.MinIdle = TimeSpan.FromSeconds(1);

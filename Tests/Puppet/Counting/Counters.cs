@@ -17,6 +17,7 @@ public sealed class Counters(IHost host) : IAsyncDisposable
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
         builder.Services.AddRedisCoordinationCore()
+            .Configure(options => options.ApplicationName = "Puppet")
             .Configure(options => options.Durability = durability)
             .Partition(PartitionsOf(partitions))
             .Record<Counter>();

@@ -64,7 +64,7 @@ internal static class StarveCommand
             builder.Logging.AddProvider(logger);
         }
 
-        AddWork(builder.Services.AddRedisCoordinationCore());
+        AddWork(builder.Services.AddRedisCoordinationCore().Configure(options => options.ApplicationName = "Puppet"));
         var host = builder.Build();
         host.Start();
         var events = host.Services.GetRequiredService<IEventPublisher>();

@@ -18,6 +18,7 @@ internal static class LargestInputsCommand
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = $"asyncTimeout=15000,{connectionString}";
         builder.Services.AddRedisCoordinationCore()
+            .Configure(options => options.ApplicationName = "Puppet")
             .Record<Document>(record => record.Index("by-link", document => document.Link))
             .Record<Draft>(record => record.StartsWith<Written>(written => new Draft(written.Text.Length)))
             .AddHandler<Sent, Receiver>("receivers")

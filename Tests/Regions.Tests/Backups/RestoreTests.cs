@@ -106,7 +106,7 @@ public sealed class RestoreTests : OwnRegionsTests
         builder.Configuration.AddJsonFile(Regions.ConfigurationFor(A));
         builder.Configuration["ConnectionStrings:redis"] = Regions[A].ConnectionString;
         builder.AddRedisRegion();
-        builder.Services.AddSingleton(done).AddSingleton(handlersMayEnd).AddRedisCoordinationCore()
+        builder.Services.AddSingleton(done).AddSingleton(handlersMayEnd).AddRedisCoordinationCore().NamedAfterHost()
             .AddHandler<Sale, Worker>("mail")
             .AddHandler<Sale, Worker>("stock")
             .AddRecurringJob<Worker>("payout", "0 0 29 2 *");

@@ -53,7 +53,7 @@ public sealed class ClockTests : OwnRegionsTests
     private static async Task<long> TokenAsync(RegionClient client, string name)
     {
         await using var services = new ServiceCollection().AddLogging().AddSingleton(client.Redis)
-            .AddRedisCoordinationCore().Services.BuildServiceProvider();
+            .AddRedisCoordinationCore().NamedAfterHost().Services.BuildServiceProvider();
         await using var lease = await services.GetRequiredService<ILeaseProvider>().AcquireAsync(name);
         return lease.FencingToken;
     }

@@ -57,7 +57,7 @@ public sealed class ProjectionRegionTests : OwnRegionsTests
         builder.Configuration["ConnectionStrings:redis"] = Regions[region].ConnectionString;
         builder.Logging.AddProvider(_log);
         builder.AddRedisRegion();
-        builder.Services.AddRedisCoordinationCore().AddHistories().AddFigures();
+        builder.Services.AddRedisCoordinationCore().NamedAfterHost().AddHistories().AddFigures();
         var host = builder.Build();
         await host.StartAsync();
         return host;

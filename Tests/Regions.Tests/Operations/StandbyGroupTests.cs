@@ -89,7 +89,7 @@ public sealed class StandbyGroupTests
         builder.Configuration.AddJsonFile(regions.ConfigurationFor(region));
         builder.Configuration["ConnectionStrings:redis"] = regions[region].ConnectionString;
         builder.AddRedisRegion();
-        configure(builder.Services.AddRedisCoordinationCore());
+        configure(builder.Services.AddRedisCoordinationCore().NamedAfterHost());
         var host = builder.Build();
         await host.StartAsync();
         return host;

@@ -22,7 +22,7 @@ public sealed class StandbyJobTests
         var clock = new FailingClock { Failure = new RegionNotActiveException(TwoRegions.A, TwoRegions.B, epoch: 1) };
         using var service = CreateService(regions, services =>
         {
-            services.AddRedisCoordinationCore().AddRecurringJob<Job>("payout", "0 0 29 2 *");
+            services.AddRedisCoordinationCore().NamedAfterHost().AddRecurringJob<Job>("payout", "0 0 29 2 *");
             services.Decorate<IJobClock>(_ => clock);
         });
         await service.StartAsync();
@@ -46,7 +46,7 @@ public sealed class StandbyJobTests
         await regions.ActivateAsync();
         using var service = CreateService(regions, services =>
         {
-            services.AddRedisCoordinationCore().AddRecurringJob<Job>("payout", "0 0 29 2 *");
+            services.AddRedisCoordinationCore().NamedAfterHost().AddRecurringJob<Job>("payout", "0 0 29 2 *");
             services.Decorate<IJobClock>(_ => new FailingClock { Failure = new IOException() });
         });
         await service.StartAsync();
@@ -92,7 +92,7 @@ public sealed class StandbyJobTests
         {
             services.AddSingleton(steps);
             services.AddSingleton<ILoggerProvider>(log);
-            services.AddRedisCoordinationCore().AddLeaderService<Leader>("import");
+            services.AddRedisCoordinationCore().NamedAfterHost().AddLeaderService<Leader>("import");
         }
     }
 

@@ -20,7 +20,7 @@ internal sealed class ConsumingService : IEventHandler<ConsumingService.Happened
         _client = client;
         _services = new ServiceCollection().AddSingleton(client.Redis).AddSingleton(this)
             .AddSingleton(log.CreateLogger<Coordination.Queue.Consumer>())
-            .AddRedisCoordinationCore().Configure(options => options.Durability = Durability.Memory)
+            .AddRedisCoordinationCore().NamedAfterHost().Configure(options => options.Durability = Durability.Memory)
             .AddHandler<Happened, ConsumingService>("all", group => group.MinIdle = TimeSpan.FromSeconds(1))
             .Services.BuildServiceProvider();
         _started = _services.GetRequiredService<DeploymentRoot>().Consumers.StartAsync(default);

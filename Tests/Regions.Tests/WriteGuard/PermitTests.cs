@@ -65,7 +65,8 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
         await Assert.ThrowsAsync<RegionNotActiveException>(() => AddAsync(Redis));
         await Assert.ThrowsAsync<RegionNotActiveException>(
             () => writer.EvaluateAsync(s_add, ["list"], ["x"], Durability.Replica, CancellationToken.None));
-        await using var services = new ServiceCollection().AddSingleton(Redis).AddRedisCoordinationCore().Services.BuildServiceProvider();
+        await using var services = new ServiceCollection().AddSingleton(Redis).AddRedisCoordinationCore().NamedAfterHost()
+            .Services.BuildServiceProvider();
         await Assert.ThrowsAsync<RegionNotActiveException>(() => services.GetRequiredService<IEventPublisher>().PublishAsync(new Note("one")));
         await Assert.ThrowsAsync<RegionNotActiveException>(
             () => services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Set("a", new Note("one"))));

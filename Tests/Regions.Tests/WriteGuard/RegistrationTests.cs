@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -11,7 +12,8 @@ public sealed class RegistrationTests
     public async Task Manually_registered_region_monitor_is_used_to_check_writes()
     {
         await using var monitor = new RegionMonitor(RegionOptionsTests.Valid());
-        await using var provider = Services().AddSingleton(monitor).AddRedisCoordinationCore().Services.BuildServiceProvider();
+        await using var provider = Services().AddSingleton(monitor).AddRedisCoordinationCore().NamedAfterHost()
+            .Services.BuildServiceProvider();
 
         Assert.Same(monitor.Guard, provider.GetRequiredService<RedisDeployment>().PrimaryOf("key").Guard);
     }
@@ -20,7 +22,7 @@ public sealed class RegistrationTests
     public async Task Region_monitor_registered_only_as_a_hosted_service_is_rejected()
     {
         await using var provider = Services().AddSingleton(RegionOptionsTests.Valid())
-            .AddHostedService<RegionMonitor>().AddRedisCoordinationCore().Services.BuildServiceProvider();
+            .AddHostedService<RegionMonitor>().AddRedisCoordinationCore().NamedAfterHost().Services.BuildServiceProvider();
 
         var e = Assert.Throws<InvalidOperationException>(provider.GetRequiredService<RedisDeployment>);
         Assert.Contains("Register it as a singleton of its own type too.", e.Message, StringComparison.Ordinal);

@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -46,7 +47,7 @@ public sealed class ReleaseRegionTests : OwnRegionsTests
         builder.Configuration["ConnectionStrings:redis"] = Regions[region].ConnectionString;
         builder.Configuration["Regions:Name"] = name;
         builder.AddRedisRegion();
-        builder.Services.AddRedisCoordinationCore()
+        builder.Services.AddRedisCoordinationCore().NamedAfterHost()
             .Configure(options => options.Release.Build = build)
             .AddHandler<InvoiceDue, Idle>($"billing-{build}");
         var host = builder.Build();

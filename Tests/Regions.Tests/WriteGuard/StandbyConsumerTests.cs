@@ -60,7 +60,7 @@ public sealed class StandbyConsumerTests(RedisFixture redis) : IClassFixture<Red
             var builder = Host.CreateEmptyApplicationBuilder(null);
 
             // The release check would refuse the host that ignores regions.
-            builder.Services.AddSingleton(deployment).AddSingleton(handler).AddRedisCoordinationCore()
+            builder.Services.AddSingleton(deployment).AddSingleton(handler).AddRedisCoordinationCore().NamedAfterHost()
                 .Configure(options => options.ReleaseCheckOnlyWarns = deployment.Guard is null)
                 .AddHandler<Arrival, Recorder>(group);
             var host = builder.Build();

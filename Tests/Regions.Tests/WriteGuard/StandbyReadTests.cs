@@ -34,7 +34,7 @@ public sealed class StandbyReadTests(RedisFixture fixture) : IClassFixture<Redis
     private static ServiceProvider Build<T>(RedisDeployment redis, Func<Deposited, T> start, Func<T, T> deposit)
         where T : Wallet
     {
-        var builder = new ServiceCollection().AddSingleton(redis).AddRedisCoordinationCore().Record<T>(record => record
+        var builder = new ServiceCollection().AddSingleton(redis).AddRedisCoordinationCore().NamedAfterHost().Record<T>(record => record
             .Name("wallet")
             .OrderedIndex("by-balance", wallet => wallet.Balance)
             .StartsWith(start)

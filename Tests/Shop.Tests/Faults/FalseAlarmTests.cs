@@ -42,7 +42,7 @@ public sealed class FalseAlarmTests
         Assert.DoesNotContain(warnings, line => line.Category == typeof(GroupWatcher).FullName);
         foreach (var root in instances.Where(instance => !instance.HasExited).Select(instance => instance.Services.Deployment()))
         {
-            Assert.Empty(root.Types.Records.Refusals);
+            Assert.Empty(root.Store.Owners.Refusals);
 
             // This shows that the watcher has run, with the service's own Redis user.
             var service = root.GroupWatcher.OwnGroups[0].Service;

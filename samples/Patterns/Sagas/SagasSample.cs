@@ -14,7 +14,7 @@ internal static class SagasSample
         builder.Logging.SetMinimumLevel(LogLevel.Warning);
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
         builder.Services.AddSingleton<Bank>();
-        var redis = builder.AddRedisCoordination();
+        var redis = builder.AddRedisCoordination().Configure(options => options.ApplicationName = "Patterns");
         Approval.AddTo(redis);
         Billing.AddTo(redis);
         FanOut.AddTo(redis);

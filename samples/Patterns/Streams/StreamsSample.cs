@@ -14,7 +14,7 @@ internal static class StreamsSample
         builder.Logging.SetMinimumLevel(LogLevel.Error);
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
 
-        var redis = builder.AddRedisCoordination();
+        var redis = builder.AddRedisCoordination().Configure(options => options.ApplicationName = "Patterns");
         redis.AddHandler<Parcel, ParcelHandler>("carriers", group =>
         {
             group.RetryDelay = TimeSpan.FromMilliseconds(100);

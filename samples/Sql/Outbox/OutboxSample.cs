@@ -21,6 +21,7 @@ internal static class OutboxSample
         #region outbox-setup
         var redis = builder.AddRedisCoordination().AddOutboxAndInbox<Shop>("shop");
         #endregion
+        redis.Configure(options => options.ApplicationName = "Sql");
         redis.AddHandler<ItemSold, InvoiceWriter>("invoices");
         redis.AddHandler<ItemSold, SalesCounter>("totals");
     }

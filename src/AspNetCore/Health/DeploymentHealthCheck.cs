@@ -126,7 +126,7 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
         "jobs" => HealthFindings.ResultOf(root.JobService.Findings),
         "records" => HealthFindings.ResultOf(
         [
-            .. root.Types.Records.Refusals.Select(ServiceFindings.OfWork),
+            .. root.Store.Owners.Refusals.Select(ServiceFindings.OfWork),
             .. root.MigrationsAndBuilds.Unfinished.Select(ProjectionFindings.Of),
         ]),
         _ => throw new UnreachableException(),

@@ -72,8 +72,8 @@ public sealed class IdempotencyOptions
     public bool IgnoreHost { get; set; }
 
     /// <summary>
-    /// Gets or sets the name of the application that owns the keys. The default is null, which uses the host's
-    /// application name. Set it before you rename the application, so that repeated requests are still recognized.
+    /// Gets or sets the name of the application that owns the keys. The default is null, which uses the
+    /// <see cref="RedisCoordinationOptions.ApplicationName"/>. Services that set the same name share their keys.
     /// </summary>
     public string? ApplicationName { get; set; }
 

@@ -2,11 +2,11 @@ using System.Security.Cryptography;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Common;
 using Microsoft.AspNetCore.Antiforgery;
+using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Mvc.ApiExplorer;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.AspNetCore.Idempotency;
@@ -17,7 +17,6 @@ namespace AspireRedis.AspNetCore.Idempotency;
 internal sealed class IdempotentRequest(
     DeploymentRoot root,
     RequestIds ids,
-    IHostEnvironment host,
     ILogger<IdempotentRequest> logger)
     : IIdempotentRequest
 {
@@ -48,6 +47,7 @@ internal sealed class IdempotentRequest(
             .AddScoped<IdempotentRequest>()
             .AddScoped<IIdempotentRequest>(services => services.GetRequiredService<IdempotentRequest>())
             .AddSingleton<MatcherPolicy, IdempotencyPolicy>()
+            .AddSingleton<IStartupFilter, ServiceNameCheck>()
             .AddTransient<IApiDescriptionProvider, IdempotencyDescriptions>();
     }
 
@@ -150,7 +150,7 @@ internal sealed class IdempotentRequest(
 
         var partitionKey = await FindPartitionKeyAsync(context, options).ConfigureAwait(false);
         var hash = Fingerprint.Of(caller, partitionKey, key);
-        var application = options.ApplicationName ?? host.ApplicationName;
+        var application = options.ApplicationName ?? root.Store.Service.Value;
         var partition = options.PartitionOf(partitionKey ?? hash);
         var hostName = context.Request.Host.Host.ToUpperInvariant();
         var identity = Fingerprint.Of(hash, fingerprint, options.IgnoreHost ? null : hostName);
@@ -188,7 +188,7 @@ internal sealed class IdempotentRequest(
         // A transaction that reads any key waits until the earlier writes of its partition have the level.
         Task WaitForLevelAsync()
         {
-            var key = StoredRequest.PrefixOf(options.ApplicationName ?? host.ApplicationName, partition);
+            var key = StoredRequest.PrefixOf(options.ApplicationName ?? root.Store.Service.Value, partition);
             return root.Store.RunSystemAsync(tx => StoredRequest.ReadAsync(tx, key), new() { Durability = _durability }, default);
         }
     }

@@ -6,6 +6,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.RateLimiting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Coordination;
 
@@ -55,8 +56,7 @@ public static class RateLimitPolicyExtensions
             // ASP.NET Core skips OnRejected for a policy without a name.
             options.RejectionStatusCode = StatusCodes.Status429TooManyRequests;
         });
-        var service = builder.Environment.ApplicationName;
-        builder.Services.AddSingleton(services => ActivatorUtilities.CreateInstance<ConfiguredLimits>(services, service));
+        builder.Services.AddSingleton(services => ActivatorUtilities.CreateInstance<ConfiguredLimits>(services, NameOf(services)));
         builder.Services.AddSingleton(services => ActivatorUtilities.CreateInstance<ConfiguredPolicies>(services, hashAddress));
         builder.Services.AddOptions<RateLimiterOptions>()
             .Configure<ConfiguredPolicies>((options, policies) => policies.AddSections(options));
@@ -69,6 +69,13 @@ public static class RateLimitPolicyExtensions
         });
         builder.Services.AddTransient<IStartupFilter, PolicyCheck>();
         return builder;
+
+        string NameOf(IServiceProvider services)
+        {
+            var deployment = builder.Services.DeploymentNames() is [var first, ..] ? first : null;
+            var options = services.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(deployment);
+            return options.ApplicationName ?? builder.Environment.ApplicationName;
+        }
     }
 
     private static ValueTask WriteRejectionAsync(OnRejectedContext context, CancellationToken cancellationToken)

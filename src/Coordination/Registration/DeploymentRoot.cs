@@ -57,6 +57,8 @@ internal sealed class DeploymentRoot
             Clock,
             Logger<RedisStore>())
         {
+            Service = CreateServiceName(),
+            SharedNames = types.Options.Release.Shared,
             Headers = new OutgoingHeaders(() => [.. application.GetKeyedServices<IHeaderSource>(id.Name)]),
         };
         Store.Extensions = [.. application.GetKeyedServices<StoreExtensionFactory>(id.Name).Select(create => create(Store))];
@@ -72,12 +74,10 @@ internal sealed class DeploymentRoot
         Jobs = new RecurringJobs(JobService, JobStore);
         Migrations = new RecordMigrations(
             Store,
-            application.GetService<IHostEnvironment>(),
             backend.Region,
             backend.ListWritersAsync,
             Jobs,
             Logger<RecordMigrations>());
-        Store.TimerOwners = new TimerOwners(Store, Service);
         Projections = new ProjectionService(Store, backend.ConsumerGroups, backend.Region, Logger<ProjectionService>());
         MigrationsAndBuilds = new MigrationsAndBuilds(Migrations, Projections);
         GroupWatcher = new GroupWatcher(
@@ -122,13 +122,13 @@ internal sealed class DeploymentRoot
     /// <summary>Gets the service that trims the streams; null in memory, and before the host has started.</summary>
     public StreamMaintenance? Maintenance { get; private set; }
 
-    private string Service => Migrations.DescribeInstance().Service;
+    private string Service => Store.Service.Value;
 
     /// <summary>Creates the background work that monitors and maintains the servers.</summary>
     public IHostedService[] CreateServerServices(RedisBackend redis)
     {
         var deployment = redis.Deployment;
-        var retention = new StoredRetention(deployment, _application.GetService<IHostEnvironment>()?.ApplicationName ?? "");
+        var retention = new StoredRetention(deployment, Service);
         var letters = redis.CreateDeadLetters(Types.Events);
         Maintenance = new StreamMaintenance(
             deployment,
@@ -176,8 +176,12 @@ internal sealed class DeploymentRoot
             Servers = new ServerRules(redis.Deployment, RequiresAppendOnlyFile()),
             OfOtherPackages = [.. release.Comparisons.Select(create => create(_application))],
             DeclaresData = options.Records.Count > 0 || options.Handlers.Count > 0 || JobStore.Jobs.Count > 0 || hasOutbox,
-            TimersOfOutbox = hasOutbox ? [.. options.Handlers.Select(handler => Types.Events.Of(handler.Event)).Distinct()] : [],
         };
+        if (check.DeclaresData)
+        {
+            Store.Service.ThrowIfMissing();
+        }
+
         var connection = new ConnectionMonitor(redis.Deployment, Logger<ConnectionMonitor>());
         var isDevelopment = _application.GetService<IHostEnvironment>()?.IsDevelopment() == true;
         var host = _application.GetService<IHostApplicationLifetime>();
@@ -202,6 +206,17 @@ internal sealed class DeploymentRoot
         _application.GetService<IHostApplicationLifetime>(),
         _application.GetService<IHostEnvironment>(),
         _application.GetService<HealthProbe>());
+
+    private ServiceName CreateServiceName()
+    {
+        if (Types.Options.ApplicationName is { } name)
+        {
+            return new ServiceName(name, IsMissing: false);
+        }
+
+        var ofHost = _application.GetService<IHostEnvironment>()?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
+        return new ServiceName(ofHost, IsMissing: !Backend.IsInMemory);
+    }
 
     private ProjectionService GetProjections() => Projections;
 

@@ -245,7 +245,7 @@ public sealed class RedisAccessRules
     }
 
     /// <summary>Allows <c>RequireIdempotencyKey</c>.</summary>
-    /// <param name="application">The host's application name, or the value of <c>IdempotencyOptions.ApplicationName</c>.</param>
+    /// <param name="application">The <see cref="RedisCoordinationOptions.ApplicationName"/>, or that of the <c>IdempotencyOptions</c>.</param>
     public RedisAccessRules IdempotencyKeys(string application)
     {
         AccessNames.Check(application);

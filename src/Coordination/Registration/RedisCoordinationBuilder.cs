@@ -248,9 +248,12 @@ public sealed class RedisCoordinationBuilder
         return Configure(options => options.Release.Removed.Add(name));
     }
 
-    /// <summary>Lets this service run a group or a leader service of another service, for example to take over that work.</summary>
-    /// <remarks>Only one of the services does each piece of work. See docs/guides/releases.md.</remarks>
-    /// <param name="name">The name of the consumer group or the leader service.</param>
+    /// <summary>
+    /// Lets this service use a name that another service uses with other classes: to write its records, to publish its event, or to run
+    /// its group or leader service.
+    /// </summary>
+    /// <remarks>Only one of the services does each piece of work. See docs/guides/names.md.</remarks>
+    /// <param name="name">The name of the record type, the event, the consumer group or the leader service.</param>
     /// <exception cref="ArgumentException">The name is empty.</exception>
     public RedisCoordinationBuilder Shares(string name)
     {

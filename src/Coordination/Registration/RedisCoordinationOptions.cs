@@ -11,6 +11,16 @@ namespace AspireRedis.Coordination;
 public sealed class RedisCoordinationOptions
 {
     /// <summary>
+    /// Gets or sets the name under which Redis keeps the idempotency keys, the configured rate limits, the reports and the releases of this
+    /// service. Keep it when you rename the project. The default is null.
+    /// </summary>
+    /// <remarks>
+    /// Without it, a service that declares data or an idempotent endpoint does not start, and the commits of any other throw an
+    /// <see cref="InvalidOperationException"/>. Locks, rate limits, channels and tests in memory then use the host's name.
+    /// </remarks>
+    public string? ApplicationName { get; set; }
+
+    /// <summary>
     /// Gets or sets the default durability of transactions, scripts and handlers. The default is null, which means
     /// <see cref="Coordination.Durability.Replica"/> if there are Sentinels, or this instance knows of a replica, and
     /// otherwise <see cref="Coordination.Durability.Memory"/>.
@@ -56,6 +66,13 @@ public sealed class RedisCoordinationOptions
     /// <summary>Checks the options, and completes the JSON options.</summary>
     internal void Complete()
     {
+        ApplicationName = string.IsNullOrWhiteSpace(ApplicationName) ? null : ApplicationName.Trim();
+        InputLimits.CheckName(ApplicationName, "The ApplicationName");
+        if (ApplicationName?.Any(char.IsControl) == true)
+        {
+            throw new InvalidOperationException("The ApplicationName must not contain a tab, a line break or another control character.");
+        }
+
         OptionRange.CheckDefined(Durability);
         OptionRange.Check(StreamRetentionPeriod, TimeSpan.Zero, TimeSpan.MaxValue);
         if (SerializerOptions.IsReadOnly)

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using StackExchange.Redis;
@@ -58,8 +59,18 @@ public static class RedisCoordinationServiceCollectionExtensions
 
         services.AddLogging();
         services.TryAddSingleton(TimeProvider.System);
-        services.PostConfigure<RedisCoordinationOptions>(connectionName, options => options.Complete());
+        services.AddOptions<RedisCoordinationOptions>(connectionName).PostConfigure<IServiceProvider>(Complete);
         new DeploymentRegistration(services, new DeploymentId(connectionName, IsFirst: names.Count == 0)).Register();
         return builder;
+
+        void Complete(RedisCoordinationOptions options, IServiceProvider provider)
+        {
+            // This method binds no other option, but the error for a missing name leads to this setting.
+            const string Key = nameof(options.ApplicationName);
+            var configuration = provider.GetService<IConfiguration>();
+            var setting = configuration?[$"Redis:{connectionName}:{Key}"] ?? configuration?[$"Redis:{Key}"];
+            options.ApplicationName = setting ?? options.ApplicationName;
+            options.Complete();
+        }
     }
 }

@@ -82,8 +82,10 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
             .AddRedisCoordinationCore()
             .Record<Counter>(record => record.Name($"{_name}-counter"))
             .ConfigureEvent<TrialEvent>(events => events.Stream = _name)
+            .ConfigureEvent<TrialEvent>(events => events.Name = "trial-event")
             .ConfigureChannel<TrialMessage>(channel => channel.Name = _name)
             .AddHandler<TrialEvent, FeatureTrial>(_name)
+            .Configure(options => options.ApplicationName = "doctor")
             .Configure(LeaveNoKeys);
         return builder.Build();
 

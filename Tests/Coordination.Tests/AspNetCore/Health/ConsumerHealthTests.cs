@@ -109,7 +109,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
         {
             builder.Configuration[key] = value;
         }
-        builder.AddRedisCoordination().ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g");
+        builder.AddRedisCoordination().NamedAfterHost().ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g");
         var app = builder.Build();
         // A check waits only two seconds, which can be too short for the first connection.
         await Eventually.TrueAsync(async () => (await CheckAsync(app)).Status == HealthStatus.Healthy, "the service has connected");

@@ -68,7 +68,7 @@ public sealed partial class ManyGroupsTests : IAsyncLifetime
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = $"asyncTimeout=15000,{_servers.ConnectionString}";
         builder.Configuration["Consumer:Health:MaxLag"] = "1";
-        AddGroups(builder.AddRedisCoordination(), groups);
+        AddGroups(builder.AddRedisCoordination().NamedAfterHost(), groups);
         var host = builder.Build();
         await using var disposal = (IAsyncDisposable)host;
         await CreateGroupsAsync(groups);
@@ -95,7 +95,7 @@ public sealed partial class ManyGroupsTests : IAsyncLifetime
         await CreateGroupsAsync(Groups);
         await using var page = await PageHost.StartAsync(
             _servers.ConnectionString,
-            configure: services => services.AddRedisCoordinationCore().ConfigureEvent<Numbered>(_topic.Configure));
+            configure: services => services.AddRedisCoordinationCore().NamedAfterHost().ConfigureEvent<Numbered>(_topic.Configure));
         await page.Publisher.PublishAsync(new Numbered(1));
 
         // The page's own groups and the work in the background need some scripts too.

@@ -101,7 +101,7 @@ public sealed class ServerHealthTests
         await own.Server.ExecuteAsync(default, "ACL", "SETUSER", "service", "on", ">secret", "~*", "&*", "+@all", "-config");
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = $"{own.ConnectionString},user=service,password=secret";
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
         using var host = builder.Build();
         var redis = host.Services.GetRequiredService<RedisBackend>();
         var monitor = host.Services.Deployment().CreateServerServices(redis).OfType<ServerMonitor>().Single();
@@ -144,7 +144,7 @@ public sealed class ServerHealthTests
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
         var host = builder.Build();
         await host.StartAsync();
         return host;

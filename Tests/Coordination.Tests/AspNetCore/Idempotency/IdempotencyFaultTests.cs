@@ -19,7 +19,7 @@ public sealed class IdempotencyFaultTests
         builder.Configuration["ConnectionStrings:redis"] = own.ConnectionString;
         builder.Configuration["Redis:Durability"] = "Memory";
         builder.Configuration["Redis:DurableWriter:AcknowledgeTimeout"] = "00:00:00.2";
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
         await using var app = builder.Build();
         var replica = own.Redis[own.Redis.Topology.Replicas[0]];
         app.MapPost("/", (IIdempotentRequest request) => request.CommitAsync(async tx =>

@@ -581,7 +581,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         builder.Logging.ClearProviders();
         builder.WebHost.UseUrls("http://127.0.0.1:0");
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.AddRedisCoordination().Named(_name);
+        builder.AddRedisCoordination().NamedAfterHost().Named(_name);
         builder.Services.AddEndpointsApiExplorer().AddAntiforgery().AddDataProtection().UseEphemeralDataProtectionProvider();
         builder.Services.AddControllers().AddApplicationPart(typeof(AccountsController).Assembly);
         configure?.Invoke(builder.Services);

@@ -28,7 +28,7 @@ public sealed class RequestedDurabilityTests : IAsyncLifetime
         builder.Configuration["urls"] = "http://127.0.0.1:0";
         builder.Configuration["ConnectionStrings:redis"] = _servers.ConnectionString;
         builder.Configuration["Redis:Durability"] = "Memory";
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
         builder.Services.AddProblemDetails().AddExceptionHandler<RedisExceptionHandler>();
         _app = builder.Build();
         _app.UseExceptionHandler();

@@ -24,7 +24,7 @@ internal sealed class TestApp(WebApplication app) : IAsyncDisposable
         builder.Logging.ClearProviders();
         builder.Configuration["urls"] = "http://127.0.0.1:0";
         builder.Configuration["ConnectionStrings:redis"] = $"asyncTimeout=15000,{connectionString}";
-        configure(builder.AddRedisCoordination());
+        configure(builder.AddRedisCoordination().NamedAfterHost());
         var app = builder.Build();
         app.UseExceptionHandler(new ExceptionHandlerOptions
         {

@@ -2,17 +2,18 @@ using AspireRedis.Harness;
 
 namespace AspireRedis.Coordination.Tests.Commits.Partitioning;
 
-/// <summary>Tests the stored partitions and owners against fixed texts, which released versions have written.</summary>
+/// <summary>Tests the stored partitions against fixed texts, which released versions have written.</summary>
 [Trait("Speed", "Fast")]
 public sealed class StoredLayoutTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     private static readonly Partitions s_tenants = new("o'hara by night", 8);
 
-    [Fact]
-    public async Task Owner_without_an_assembly_belongs_to_its_class_and_stays()
+    [Theory]
+    [InlineData("the default partition\tBilling.Lamp")]
+    [InlineData("the default partition\tBilling.Lamp in the assembly Billing")]
+    public async Task Class_that_an_earlier_format_has_stored_is_skipped_and_stays(string stored)
     {
         await using var host = await TestHost.StartAsync(redis.ConnectionString);
-        var stored = $"the default partition\t{typeof(Sofa).FullName}";
         await host.Database.StringSetAsync("sofa:partitions", stored);
 
         await host.Store.WriteAsync(tx => tx.Set("red", new Sofa(3)));
@@ -22,26 +23,13 @@ public sealed class StoredLayoutTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Owner_without_an_assembly_refuses_another_class()
-    {
-        await using var host = await TestHost.StartAsync(redis.ConnectionString);
-        await host.Database.StringSetAsync("lamp:partitions", "the default partition\tBilling.Lamp");
-
-        var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => host.Store.WriteAsync(tx => tx.Set("red", new Lamp(3))));
-
-        Assert.StartsWith("'lamp' belongs to the class Billing.Lamp, but", refusal.Message, StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public async Task First_write_stores_the_partitions_the_class_and_its_assembly()
+    public async Task First_write_stores_the_partitions_without_a_class()
     {
         await using var host = await TestHost.StartAsync(redis.ConnectionString, builder => builder.Partition(s_tenants).Record<Desk>());
 
         await host.Store.WriteAsync(tx => tx.Set("oak", new Desk(1)));
 
-        Assert.Equal(
-            $"8 partitions 'o'hara by night'\t{typeof(Desk).FullName} in the assembly Coordination.Tests",
-            await host.Database.StringGetAsync("desk:partitions"));
+        Assert.Equal("8 partitions 'o'hara by night'", await host.Database.StringGetAsync("desk:partitions"));
     }
 
     [Theory]
@@ -80,7 +68,8 @@ public sealed class StoredLayoutTests(RedisFixture redis) : IClassFixture<RedisF
         Assert.Equal("the default partition", inDefault.CommitPartitions[typeof(Credited)].StoredPlacement);
         Assert.Equal("8 partitions 'o'hara by night' by the argument", byArgument.CommitPartition?.StoredPlacement);
         Assert.Equal("{o'hara by night:2}", byKey.CommitPartition?.StoredPlacement);
-        Assert.Equal("the option UseNameAsKey", PartitionLayout.OfStream("orders", partitions: null, usesNameAsKey: true).Text);
+        var withNameAsKey = PartitionLayout.OfStream("orders", partitions: null, usesNameAsKey: true);
+        Assert.Equal("the option UseNameAsKey\tlists its publishers", withNameAsKey.Text);
     }
 
     [Theory]
@@ -97,8 +86,6 @@ public sealed class StoredLayoutTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     private sealed record Sofa(int Count);
-
-    private sealed record Lamp(int Count);
 
     private sealed record Desk(int Count);
 

@@ -30,7 +30,7 @@ public sealed class RedisRangeTests(RedisFixture redis, ITestOutputHelper output
         // No host runs, so no background work sends commands.
         await Servers.OnEachPrimaryAsync("FLUSHALL");
         await using var deployment = await RedisDeployment.ConnectAsync(RedisConnectionString.Parse(redis.ConnectionString));
-        await using var services = new ServiceCollection().AddSingleton(deployment).AddRedisCoordinationCore()
+        await using var services = new ServiceCollection().AddSingleton(deployment).AddRedisCoordinationCore().NamedAfterHost()
             .Record<Sale>(record => record.OrderedIndex("by-day", sale => sale.Day))
             .Services.BuildServiceProvider();
         var store = services.GetRequiredService<IRedisStore>();

@@ -80,7 +80,7 @@ public sealed class PasswordChangeTests
         await SetPasswordAsync([server, node], "old");
         var builder = Host.CreateEmptyApplicationBuilder(null);
         Configure("old");
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
         builder.Services.AddRedlock(configure: options => options.MinUptime = TimeSpan.Zero);
         using var host = builder.Build();
         await host.StartAsync();

@@ -17,7 +17,7 @@ public sealed class SlowConnectionTests(RedisFixture redis) : IClassFixture<Redi
         var commands = proxy.RecordCommands();
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = proxy.ConnectionString;
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
 
         // A started host would already have waited for the connection.
         using var host = builder.Build();

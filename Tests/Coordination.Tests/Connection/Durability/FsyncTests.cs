@@ -80,7 +80,7 @@ public sealed class FsyncTests
     {
         var builder = Microsoft.Extensions.Hosting.Host.CreateApplicationBuilder();
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
-        builder.Services.AddRedisCoordinationCore().Configure(options => options.Durability = durability);
+        builder.Services.AddRedisCoordinationCore().NamedAfterHost().Configure(options => options.Durability = durability);
         return builder.Build();
     }
 }

@@ -194,7 +194,7 @@ public sealed class UnusualFailoverTests
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = servers.ConnectionString;
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
         var host = builder.Build();
         await host.StartAsync();
         return host;

@@ -101,7 +101,7 @@ public sealed class OneAddressTests(ITestOutputHelper output)
                 builder.AddRedisClient("redis", settings => settings.DisableHealthChecks = true);
                 builder.Services.Configure<ConfigurationOptions>(options => options.Defaults = tokens);
             }
-            builder.AddRedisCoordination(configureOptions: throughAspire ? null : options => options.Defaults = tokens);
+            builder.AddRedisCoordination(configureOptions: throughAspire ? null : options => options.Defaults = tokens).NamedAfterHost();
         });
         var channels = app.Services.GetRequiredService<IChannels>();
         await using var subscription = await channels.SubscribeAsync(_listener);
@@ -178,7 +178,7 @@ public sealed class OneAddressTests(ITestOutputHelper output)
         builder.Configuration["urls"] = "http://127.0.0.1:0";
         configure?.Invoke(builder);
         builder.Services.AddSingleton(_listener);
-        builder.AddRedisCoordination().AddHandler<Numbered, Listener>("g");
+        builder.AddRedisCoordination().NamedAfterHost().AddHandler<Numbered, Listener>("g");
         return builder.Build();
     }
 

@@ -130,7 +130,7 @@ public sealed class MigrationOutageTests : IAsyncLifetime
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = _servers.ConnectionString + credentials;
-        var app = builder.AddRedisCoordination();
+        var app = builder.AddRedisCoordination().NamedAfterHost();
         if (hasIndex)
         {
             app.Record<Account>(record => record.OrderedIndex("all"));

@@ -71,7 +71,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "slow" });
         builder.Services.Configure<HostOptions>(options => options.ServicesStopConcurrently = isConcurrent);
         builder.Services.AddHostedService(_ => new StartAndStopStep(UntilNextReportAsync));
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
         Connect(builder);
         using var host = builder.Build();
 
@@ -97,7 +97,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         var database = new TaskCompletionSource();
         var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "slow" });
         builder.Services.AddHostedService(_ => new LifecycleSteps(starting: database.Task, started: Task.CompletedTask));
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
         Connect(builder);
         using var host = builder.Build();
         var start = host.StartAsync();
@@ -143,7 +143,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         var database = new TaskCompletionSource();
         var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "slow" });
         builder.Services.AddHostedService(_ => new LifecycleSteps(starting: Task.CompletedTask, started: database.Task));
-        builder.AddRedisCoordination();
+        builder.AddRedisCoordination().NamedAfterHost();
         Connect(builder);
         using var host = builder.Build();
 

@@ -42,7 +42,7 @@ public sealed class ServerReleaseTests : ReleaseHosts
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = ConnectionString;
         builder.Configuration[key] = "false";
-        DeclareRecord(builder.Services.AddRedisCoordinationCore());
+        DeclareRecord(builder.Services.AddRedisCoordinationCore().NamedAfterHost());
         using var host = builder.Build();
 
         await host.StartAsync();

@@ -44,8 +44,8 @@ public abstract class TimerOwnerCases : ReleaseHosts
         for (var call = 0; call < 2; call++)
         {
             var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => ScheduleAsync(billing, new OfBilling.PaymentOverdue("1")));
-            Assert.Contains("The service Orders schedules 'payment-overdue'", refusal.Message, StringComparison.Ordinal);
-            Assert.Contains("ConfigureEvent<PaymentOverdue>", refusal.Message, StringComparison.Ordinal);
+            Assert.Contains("The service Orders publishes the event 'payment-overdue'", refusal.Message, StringComparison.Ordinal);
+            Assert.Contains("redis.Shares(\"payment-overdue\")", refusal.Message, StringComparison.Ordinal);
         }
 
         await StartAsync("Orders", redis => redis.AddHandler<OfOrders.PaymentOverdue, Canceller>("timers"));
@@ -78,18 +78,14 @@ public abstract class TimerOwnerCases : ReleaseHosts
     }
 
     [Fact]
-    public async Task Publishing_and_timers_without_a_key_are_not_checked()
+    public async Task Second_service_can_neither_publish_nor_schedule_without_a_key()
     {
         await ScheduleAsync(await StartAsync("Orders"), new OfOrders.PaymentOverdue("1"));
         var billing = await StartAsync("Billing");
+        var overdue = new OfBilling.PaymentOverdue("1");
 
-        var failure = await Record.ExceptionAsync(() => billing.Store().WriteAsync(tx =>
-        {
-            tx.Publish(new OfBilling.PaymentOverdue("1"));
-            tx.Schedule(new OfBilling.PaymentOverdue("1"), s_day);
-        }));
-
-        Assert.Null(failure);
+        await Assert.ThrowsAsync<InvalidOperationException>(() => billing.Store().WriteAsync(tx => tx.Publish(overdue)));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => billing.Store().WriteAsync(tx => tx.Schedule(overdue, s_day)));
     }
 
     private static Task ScheduleAsync(IHost host, object timer) => host.Store().WriteAsync(tx => tx.Schedule(timer, s_day, key: "1"));

@@ -121,7 +121,7 @@ public abstract partial class OnceCases : IAsyncLifetime
             var builder = WebApplication.CreateEmptyBuilder(new());
             builder.WebHost.UseTestServer();
             builder.Services.AddRouting().AddSingleton(this);
-            var redis = builder.AddRedisCoordination()
+            var redis = builder.AddRedisCoordination().NamedAfterHost()
                 .Record<Ledger>(ledger => ledger.Options.Partitions = Ledger.Partitions)
                 .ConfigureEvent<Requested>(events => events.Stream = s_stream);
             if (number > 0)

@@ -108,7 +108,7 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
         var topic = Numbered.Topic("operated", 4);
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = Environments.Development });
         (builder.Configuration["ConnectionStrings:redis"], builder.Configuration["urls"]) = (redis.ConnectionString, "http://127.0.0.1:0");
-        builder.AddRedisCoordination().ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g");
+        builder.AddRedisCoordination().NamedAfterHost().ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g");
         await using var app = builder.Build();
         app.MapOperatorPage();
         var groups = app.Services.GetRequiredService<IConsumerGroups>();

@@ -3,7 +3,8 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 var builder = Host.CreateApplicationBuilder(args);
-builder.AddRedisCoordination().Record<Wallet>(record => record
+var redis = builder.AddRedisCoordination().Configure(options => options.ApplicationName = "bank");
+redis.Record<Wallet>(record => record
     .StartsWith<WalletOpened>(_ => new Wallet(Balance: 0))
     .Fold<Deposited>((wallet, deposited) => new Wallet(wallet.Balance + deposited.Amount))
     .Fold<Spent>((wallet, spent) => new Wallet(wallet.Balance - spent.Amount)));

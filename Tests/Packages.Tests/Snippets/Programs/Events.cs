@@ -3,7 +3,8 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 var builder = Host.CreateApplicationBuilder(args);
-builder.AddRedisCoordination().AddHandler<OrderPlaced, Payments>("payments");
+var redis = builder.AddRedisCoordination().Configure(options => options.ApplicationName = "payments");
+redis.AddHandler<OrderPlaced, Payments>("payments");
 using var host = builder.Build();
 await host.StartAsync();
 

@@ -1,7 +1,8 @@
 using AspireRedis.Coordination;
 
 var builder = WebApplication.CreateBuilder(args);
-builder.AddRedisCoordination();   // Reads ConnectionStrings:redis.
+builder.AddRedisCoordination()   // Reads ConnectionStrings:redis.
+    .Configure(options => options.ApplicationName = "vouchers");
 var app = builder.Build();
 
 // This is the default level if Redis has replicas.

@@ -4,6 +4,7 @@ using Microsoft.EntityFrameworkCore;
 var builder = WebApplication.CreateBuilder(args);
 builder.Services.AddDbContext<Shop>(options => options.UseSqlite("Data Source=shop.db"));
 builder.AddRedisCoordination()                          // Reads ConnectionStrings:redis.
+    .Configure(options => options.ApplicationName = "shop")
     .AddOutboxAndInbox<Shop>("shop")                    // Each outbox needs a unique name.
     .AddHandler<ItemSold, InvoiceWriter>("invoices");   // The name of the consumer group.
 var app = builder.Build();

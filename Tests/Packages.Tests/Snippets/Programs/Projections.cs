@@ -3,7 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 var builder = Host.CreateApplicationBuilder(args);
-var redis = builder.AddRedisCoordination();
+var redis = builder.AddRedisCoordination().Configure(options => options.ApplicationName = "parcels");
 redis.Record<Parcel>(record => record
     .StartsWith<ParcelSent>(_ => new Parcel(IsDelivered: false))
     .Fold<ParcelDelivered>((_, _) => new Parcel(IsDelivered: true)));

@@ -4,7 +4,8 @@ using AspireRedis.Regions;
 var builder = WebApplication.CreateBuilder(args);
 builder.Configuration.AddJsonFile("regions.json");
 builder.AddRedisRegion();         // Reads the section Regions. Call it first.
-builder.AddRedisCoordination();   // Reads ConnectionStrings:redis.
+builder.AddRedisCoordination()   // Reads ConnectionStrings:redis.
+    .Configure(options => options.ApplicationName = "vouchers");
 var app = builder.Build();
 
 var inBothRegions = new RedisTransactionOptions { Durability = Durability.Region };

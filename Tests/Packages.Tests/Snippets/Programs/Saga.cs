@@ -1,7 +1,9 @@
 using AspireRedis.Coordination;
 
 var builder = WebApplication.CreateBuilder(args);
-builder.AddRedisCoordination().AddSaga<Purchase>(saga => saga   // Reads ConnectionStrings:redis.
+var redis = builder.AddRedisCoordination();   // Reads ConnectionStrings:redis.
+redis.Configure(options => options.ApplicationName = "shop");
+redis.AddSaga<Purchase>(saga => saga
     .Step<Charge>("charge")
     .Step<Ship>("ship"));
 var app = builder.Build();

@@ -3,7 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 var builder = Host.CreateApplicationBuilder(args);
-builder.AddRedisCoordination();
+builder.AddRedisCoordination().Configure(options => options.ApplicationName = "shop");
 using var host = builder.Build();
 await host.StartAsync();
 

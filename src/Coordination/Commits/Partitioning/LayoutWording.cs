@@ -24,10 +24,4 @@ internal static class LayoutWording
         };
         return $"{partitions.Count} partitions '{partitions.Name}'{selection}";
     }
-
-    public static string OfOwner(string owner)
-    {
-        var (name, assembly) = LayoutFormat.SplitOwner(owner);
-        return assembly is null ? name : $"{name} in the assembly {assembly}";
-    }
 }

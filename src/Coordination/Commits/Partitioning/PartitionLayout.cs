@@ -9,9 +9,7 @@ namespace AspireRedis.Coordination;
 /// </summary>
 /// <param name="name">The name of the stream or record type.</param>
 /// <param name="partitions">The partitions; null for the default partition.</param>
-/// <param name="type">The class whose name and assembly are stored with the partitions; null if there is none.</param>
-/// <param name="isNamed">true if the application has chosen the name, so that other classes may share it.</param>
-internal sealed class PartitionLayout(string name, Partitions? partitions, Type? type = null, bool isNamed = false)
+internal sealed class PartitionLayout(string name, Partitions? partitions)
 {
     // A failover or a restore can lose the stored value, so it is checked again after this time.
     private const long RecheckMilliseconds = 60_000;
@@ -21,7 +19,7 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
 
     private long _nextCheck;
     private volatile bool _isStored;
-    private volatile string? _refusal;
+    private volatile bool _isOfEarlierVersion;
 
     /// <summary>Gets the hash tags of the partitions, ordered by number.</summary>
     public IReadOnlyList<string> Tags { get; }
@@ -36,11 +34,11 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     public string Remedy { get; init; }
         = "Configure the same partitions in every service. To change them, use a new name.";
 
-    /// <summary>Gets the text that Redis stores: the placement, and the class if there is one.</summary>
-    public string Text => LayoutFormat.Join(StoredPlacement, type);
+    /// <summary>Gets the text that this version stores.</summary>
+    public string Text => IsOfStream ? StoredPlacement + LayoutFormat.ListsPublishers : StoredPlacement;
 
-    /// <summary>Gets the error if the last comparison found that the name belongs to another class; otherwise, null.</summary>
-    public string? Refusal => _refusal;
+    /// <summary>Gets a value indicating whether the last comparison has found the text of a version before 0.4.0.</summary>
+    public bool IsOfEarlierVersion => _isOfEarlierVersion;
 
     public Partitions? Partitions => partitions;
 
@@ -50,16 +48,23 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     /// <summary>Gets or sets a value indicating whether no instance can have other partitions, so that no check is needed.</summary>
     public bool IsFixed { get; set; }
 
+    private bool IsOfStream { get; init; }
+
     private string Key => $"{name}:partitions";
 
     public static PartitionLayout OfStream(string name, Partitions? partitions, bool usesNameAsKey)
     {
         if (!usesNameAsKey)
         {
-            return new PartitionLayout(name, partitions);
+            return new PartitionLayout(name, partitions) { IsOfStream = true };
         }
 
-        return new PartitionLayout(name, partitions: null) { UsesNameAsKey = true, StoredPlacement = LayoutFormat.NameAsKey };
+        return new PartitionLayout(name, partitions: null)
+        {
+            IsOfStream = true,
+            UsesNameAsKey = true,
+            StoredPlacement = LayoutFormat.NameAsKey,
+        };
     }
 
     public int NumberOf(string key) => partitions?.NumberOf(key) ?? 0;
@@ -106,22 +111,14 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
 
     /// <summary>Compares a <see cref="Text"/> from Redis with that of this instance.</summary>
     /// <exception cref="PartitionException">The stored text describes other partitions.</exception>
-    /// <exception cref="InvalidOperationException">The stored text names another class.</exception>
     public void ThrowIfOther(string? stored)
     {
         if (stored is null)
         {
-            _refusal = null;
             return;
         }
 
-        var refusal = FindRefusal(LayoutFormat.OwnerIn(stored));
-        _refusal = refusal;
-        if (refusal is not null)
-        {
-            throw new InvalidOperationException(refusal);
-        }
-
+        _isOfEarlierVersion = stored != Text;
         var placement = LayoutFormat.PlacementIn(stored);
         if (placement != StoredPlacement)
         {
@@ -145,19 +142,6 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
             database => database.StringGetAsync(Key, CommandFlags.DemandMaster),
             repeatable: true,
             cancellationToken).ConfigureAwait(false);
-    }
-
-    private string? FindRefusal(string? storedOwner)
-    {
-        if (isNamed || type is null || storedOwner is null || LayoutFormat.IsOwner(type, storedOwner))
-        {
-            return null;
-        }
-
-        return $"'{name}' belongs to the class {LayoutWording.OfOwner(storedOwner)}, "
-            + $"but this process uses it for {LayoutWording.OfOwner(LayoutFormat.OwnerOf(type))}. "
-            + "Configure a Name with Record<T>: another one for separate data, "
-            + $"or '{name}' if the class has moved or shares the data.";
     }
 
     private async Task RecheckAsync(RedisDeployment deployment, bool store)

@@ -22,7 +22,7 @@ internal sealed class EventType
     {
         Type = type;
         Name = TypeName.Of(type, options.Name);
-        HasConfiguredName = options.Name is not null;
+        OwnerClass = options.Name is null ? ClassName.Of(type) : null;
         IsOfLibrary = options.Schema is not null;
         Version = options.Version;
         Stream = stream;
@@ -55,7 +55,8 @@ internal sealed class EventType
 
     public string Name { get; }
 
-    public bool HasConfiguredName { get; }
+    /// <summary>Gets the class with which a publisher claims the name; null if an option has given the name, which shares it.</summary>
+    public string? OwnerClass { get; }
 
     /// <summary>Gets a value indicating whether the library defines the event. It may carry stored data, so it has no limit.</summary>
     public bool IsOfLibrary { get; }

@@ -50,6 +50,9 @@ internal sealed class EventTypes
     /// <summary>Returns the event name of a type. Unlike <see cref="Of"/>, it adds no stream to this instance.</summary>
     public string NameOf(Type type) => TypeName.Of(type, _configured.GetValueOrDefault(type)?.Name);
 
+    /// <summary>Returns true if the option <see cref="EventOptions.Name"/> of an event has this value.</summary>
+    public bool IsNameOfOption(string name) => _configured.Values.Any(options => options.Name == name);
+
     /// <summary>Returns the name of a type that a group skips. A derived type has no name of its own.</summary>
     public string SkippedNameOf(Type type)
     {

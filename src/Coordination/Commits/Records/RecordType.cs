@@ -44,7 +44,8 @@ internal sealed class RecordType
         Changes = TypeChange.AllOf(options);
         IsWriter = Changes.Count > 0;
 
-        Layout = new PartitionLayout(Name, options.Partitions, options.IsOfLibrary ? null : type, isNamed: options.Name is not null);
+        Layout = new PartitionLayout(Name, options.Partitions);
+        OwnerClass = options.Name is null ? ClassName.Of(type) : null;
         Schema = new Schema(type, json);
         _earlier = options.Upcasts.ToDictionary(
             earlier => earlier.Key,
@@ -81,6 +82,9 @@ internal sealed class RecordType
     public bool IsWriter { get; set; }
 
     public PartitionLayout Layout { get; }
+
+    /// <summary>Gets the class with which a writer claims the name; null if an option has given the name, which shares it.</summary>
+    public string? OwnerClass { get; }
 
     public Schema Schema { get; }
 

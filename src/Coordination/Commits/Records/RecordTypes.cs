@@ -41,9 +41,6 @@ internal sealed class RecordTypes
     public IEnumerable<RecordType> Indexed
         => All.Where(type => type.Options.Indexes.Count + type.Options.RemovedIndexes.Count > 0);
 
-    /// <summary>Gets a message for each type that this instance cannot use, because its name belongs to another class.</summary>
-    public IEnumerable<string> Refusals => All.Select(type => type.Layout.Refusal).OfType<string>();
-
     /// <summary>Returns the description of a type or, in a hierarchy, that of its root.</summary>
     /// <exception cref="InvalidOperationException">JSON cannot restore the type, or it has no valid and unique name.</exception>
     public RecordType Of<T>()

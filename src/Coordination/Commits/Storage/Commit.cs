@@ -40,6 +40,9 @@ internal sealed class Commit
     /// <summary>Gets the partitions of the streams that the changes concern.</summary>
     public List<PartitionLayout> Layouts { get; } = [];
 
+    /// <summary>Gets the names that the changes use. The transaction claims them before it commits.</summary>
+    public List<NameUse> Names { get; } = [];
+
     /// <summary>Gets the keys of the application's records that were read or written. Each of them has a lock.</summary>
     public HashSet<string> Records { get; } = [];
 

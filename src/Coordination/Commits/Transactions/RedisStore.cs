@@ -31,11 +31,12 @@ internal sealed partial class RedisStore(
     /// <summary>Gets the projections. They need this store, so its constructor cannot take them directly.</summary>
     public IProjectionRows Projections => getProjections();
 
-    public TimerOwners TimerOwners
-    {
-        get => field ??= new TimerOwners(this, service: "");
-        set;
-    }
+    public required ServiceName Service { get; init; }
+
+    /// <summary>Gets the names of the records and events that this service shares with others on purpose.</summary>
+    public required IReadOnlySet<string> SharedNames { get; init; }
+
+    public NameOwners Owners => field ?? LazyInitializer.EnsureInitialized(ref field, () => new NameOwners(this, SharedNames));
 
     public OutgoingHeaders Headers { get; init; } = new(() => []);
 

@@ -177,6 +177,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         var part = type.PartOf(type.PartitionKeyOf(message));
         var fields = Encode(type, part, message, eventId ?? NewId(), Store.Clock.GetUtcNow(), headers, isTimer: false);
         CountEvent(type, fields, timerKey: null);
+        UseName(NameKind.Event, type.Name, type.Stream.Layout, type.OwnerClass);
         Add(new Change.Append(part.Key, fields), type.Stream.Layout);
         return fields;
     }
@@ -204,12 +205,39 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         var eventId = NewId();
         var fields = Encode(type, part, message, eventId, dueAt, headers, isTimer: true);
         CountEvent(type, fields, key);
+        UseName(NameKind.Event, type.Name, type.Stream.Layout, type.OwnerClass);
+        if (key is not null)
+        {
+            UseName(NameKind.KeyedTimer, type.Name, type.Stream.Layout, type.OwnerClass);
+        }
+
         if (isRetry)
         {
             fields = [.. fields, StreamFields.RawQueuedAsRetry, 1];
         }
 
         Add(new Change.Schedule(part.Key, $"{type.Name}:{key ?? eventId}", fields, dueAt, delay), type.Stream.Layout);
+    }
+
+    /// <summary>Notes that the commit must claim a name. Without a class, the name is shared, and needs no claim.</summary>
+    public void UseName(NameKind kind, string name, PartitionLayout layout, string? ownerClass)
+    {
+        if (ownerClass is not null)
+        {
+            UseName(new NameUse(kind, name, layout, new NameOwner(Store.Service.Value, ownerClass)));
+        }
+    }
+
+    /// <summary>Notes that the commit must claim a name.</summary>
+    public void UseName(NameUse use)
+    {
+        lock (Lock)
+        {
+            if (!Commit.Names.Contains(use))
+            {
+                Commit.Names.Add(use);
+            }
+        }
     }
 
     /// <summary>
@@ -247,6 +275,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             Watched.ThrowIfChanged();
         }
 
+        await ClaimNamesAsync().ConfigureAwait(false);
         await Records.CompleteAsync().ConfigureAwait(false);
         await Indexes.ClaimUniqueValuesAsync().ConfigureAwait(false);
     }
@@ -265,6 +294,7 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
             Commit.Writes.Clear();
             Commit.Changes.Clear();
             Commit.Layouts.Clear();
+            Commit.Names.Clear();
         }
 
         EndSpans(isSent: false);
@@ -318,21 +348,30 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         return Store.Events.Of(message.GetType());
     }
 
-    /// <summary>Returns the type of an application's timer. With a key, the commit first checks that the name is this service's.</summary>
     private EventType TimerTypeOf(object message, string? key)
     {
         var type = EventTypeOf(message);
         if (key is not null)
         {
             Input.CheckKey(key, "The timer key");
-            Store.TimerOwners.BeginClaim(type);
-            lock (Lock)
-            {
-                _deferred.Add(() => Store.TimerOwners.EndClaimAsync(type));
-            }
         }
 
         return type;
+    }
+
+    /// <exception cref="InvalidOperationException">The service has no name, or a name belongs to other services.</exception>
+    private async ValueTask ClaimNamesAsync()
+    {
+        var storesData = Records.Writes.Count + Commit.Writes.Count > 0 || Commit.Changes.Exists(change => change is not Change.Broadcast);
+        if (storesData && Commit.Kind != CommitKind.System)
+        {
+            Store.Service.ThrowIfMissing();
+        }
+
+        foreach (var use in Commit.Names)
+        {
+            await Store.Owners.ClaimAsync(use).ConfigureAwait(false);
+        }
     }
 
     private void CountEvent(EventType type, RedisValue[] fields, string? timerKey)

@@ -112,6 +112,12 @@ internal sealed class TransactionRecords(Transaction tx)
             write.Type.IsWriter = true;
         }
 
+        // A migration only rewrites what the owners have stored, and a service that only reads may run it.
+        if (write.IsInput || write.Type.IsProjection)
+        {
+            tx.UseName(NameKind.Record, write.Type.NameWithoutVersion, write.Type.Layout, write.Type.OwnerClass);
+        }
+
         lock (tx.Lock)
         {
             var before = FindWrite(write.Key);

@@ -6,14 +6,12 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Compares the declared record types with their catalogs, and runs each due <see cref="Migration"/> as a job.</summary>
 /// <param name="store">The store.</param>
-/// <param name="host">The host, which has the name of this service.</param>
 /// <param name="region">The role of this region.</param>
 /// <param name="listWritersAsync">Returns the running instances of all services; null while some may be missing.</param>
 /// <param name="jobs">The jobs, which must include those of <see cref="DefineJobs"/>.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class RecordMigrations(
     RedisStore store,
-    IHostEnvironment? host,
     RegionRole region,
     Func<CancellationToken, Task<List<RecordWriter>?>> listWritersAsync,
     IRecurringJobs jobs,
@@ -29,7 +27,7 @@ internal sealed class RecordMigrations(
     private static readonly TimeSpan s_runPeriod = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan s_checkInterval = TimeSpan.FromSeconds(10);
 
-    private readonly string _service = host?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
+    private readonly string _service = store.Service.Value;
     private volatile IReadOnlyList<MigrationStatus> _unfinished = [];
 
     /// <summary>Gets the result of the last <see cref="CheckAsync"/>.</summary>

@@ -43,9 +43,6 @@ internal sealed class ReleaseCheck(
     /// <summary>Gets a value indicating whether the service cannot work without commits.</summary>
     public required bool DeclaresData { get; init; }
 
-    /// <summary>Gets the events that an outbox may schedule. It cannot ask Redis who owns their timers, so the check does.</summary>
-    public required IReadOnlyList<EventType> TimersOfOutbox { get; init; }
-
     public string Service => service;
 
     /// <summary>Gets the facts of this instance. They grow when it first writes a record type.</summary>
@@ -147,7 +144,6 @@ internal sealed class ReleaseCheck(
     {
         var ofRecords = _records.List(_facts.WithoutOtherRoles(facts), isNewRelease);
         List<Comparison> comparisons = [.. Servers.ListRegion(), .. ofRecords, .. Projections.List()];
-        comparisons.AddRange(TimersOfOutbox.Select(PreviewTimers));
         if (isNewRelease)
         {
             comparisons.AddRange(Groups.List(facts));
@@ -157,13 +153,6 @@ internal sealed class ReleaseCheck(
 
         return comparisons;
     }
-
-    // This refuses no start, because a service may handle an event that it never schedules.
-    private Comparison PreviewTimers(EventType type) => new($"the timers of '{type.Name}'", async token =>
-    {
-        await store.TimerOwners.PreviewAsync(type, token).ConfigureAwait(false);
-        return [];
-    });
 
     private async Task<List<string>> RunAllAsync(IEnumerable<Comparison> comparisons, CancellationToken cancellationToken)
     {

@@ -21,7 +21,7 @@ internal sealed class ReleaseDeclaration
     /// <summary>Gets the names of the record types and groups that the service no longer has.</summary>
     public HashSet<string> Removed { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>Gets the names of the groups and leader services that other services may run too.</summary>
+    /// <summary>Gets the names of the records, events, groups and leader services that other services may use too.</summary>
     public HashSet<string> Shared { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Gets the classes of the application's leader services, by name.</summary>

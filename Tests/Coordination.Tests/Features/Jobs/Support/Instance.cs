@@ -35,7 +35,7 @@ internal sealed class Instance(TestClient client, IHost host, LogLines log) : IA
             .AddSingleton(clock ?? TimeProvider.System);
         var log = new LogLines();
         builder.Logging.AddProvider(log);
-        add(builder.AddRedisCoordination());
+        add(builder.AddRedisCoordination().NamedAfterHost());
         var host = builder.Build();
         await host.StartAsync();
         return new Instance(client, host, log);

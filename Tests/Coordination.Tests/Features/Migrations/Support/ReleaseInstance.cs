@@ -1,3 +1,4 @@
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -30,7 +31,7 @@ internal sealed class ReleaseInstance : IAsyncDisposable
         Code = (IReleaseCode)Activator.CreateInstance(typeof(ReleaseCode<>).MakeGenericType(release.Classes[^1]), release)!;
 
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        Code.Declare(builder.AddRedisCoordination());
+        Code.Declare(builder.AddRedisCoordination().NamedAfterHost());
         builder.Services.InterceptCommits(CommitAsync);
         connect(builder);
         _host = builder.Build();

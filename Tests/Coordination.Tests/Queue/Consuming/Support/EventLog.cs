@@ -1,3 +1,4 @@
+using AspireRedis.Harness;
 using AspireRedis.Puppet.StreamWorkers;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
@@ -14,7 +15,7 @@ internal sealed class EventLog : IAsyncDisposable
     private EventLog(RedisDeployment deployment, string name, Durability durability)
     {
         Stream = $"{{{name}}}";
-        _services = new ServiceCollection().AddSingleton(_ => deployment).AddRedisCoordinationCore()
+        _services = new ServiceCollection().AddSingleton(_ => deployment).AddRedisCoordinationCore().NamedAfterHost()
             .Configure(options => options.Durability = durability).ConfigureEvent<WorkItem>(events => events.Stream = Stream)
             .Services.BuildServiceProvider();
     }

@@ -1,0 +1,53 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>The ways to use a name. Each has its own list of owners.</summary>
+internal enum NameKind
+{
+    Record,
+    Event,
+    KeyedTimer,
+}
+
+/// <summary>A service, and the class that it stores under a name.</summary>
+/// <param name="Service">The <see cref="ServiceName"/>.</param>
+/// <param name="Class">The <see cref="ClassName"/>.</param>
+internal sealed record NameOwner(string Service, string Class)
+{
+    public bool HasServiceOrClassOf(NameOwner other) => Service == other.Service || Class == other.Class;
+}
+
+/// <summary>A commit's use of a name, which <see cref="NameOwners"/> must grant.</summary>
+/// <param name="Kind">The way in which the commit uses the name.</param>
+/// <param name="Name">The name of the record type or the event.</param>
+/// <param name="Layout">The partitions of the records or of the stream.</param>
+/// <param name="Owner">The service that has made the change, and its class.</param>
+internal sealed record NameUse(NameKind Kind, string Name, PartitionLayout Layout, NameOwner Owner)
+{
+    /// <summary>Gets the key of the list of owners. Each Redis user that may write the records or publish the event may write it.</summary>
+    public string ListKey => Kind switch
+    {
+        NameKind.Record => $"{Layout.Name}:catalog:{Layout.Tags[0]}:owners",
+        NameKind.Event => KeyBesideStream("publishers"),
+        _ => KeyBesideStream("timers"),
+    };
+
+    public string DescribeRefusal(NameOwner other)
+    {
+        var action = Kind switch
+        {
+            NameKind.Record => "writes the records",
+            NameKind.Event => "publishes the event",
+            _ => "schedules the keyed timers",
+        };
+        return $"The service {other.Service} {action} '{Name}' with the class [{other.Class}], "
+            + $"but {Owner.Service} uses that name for [{Owner.Class}]. For separate data, give the class another [RedisName]. "
+            + $"If both services mean the same data, add redis.Shares(\"{Name}\").";
+    }
+
+    // No group has this key, because the name of a group is escaped.
+    private string KeyBesideStream(string list)
+    {
+        var stream = new EventStream(Layout.Name, Layout.Partitions, Layout.UsesNameAsKey);
+        return $"{StreamKeys.StateOf(stream.Parts[0].Key, list)}:{StreamKeys.Escape(Name)}";
+    }
+}
