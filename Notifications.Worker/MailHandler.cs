@@ -8,6 +8,7 @@ using MimeKit;
 namespace AspireRedis.Notifications;
 
 /// <summary>Marks a mailbox that has recently received an email about an unpaid order. The id is a hash of the address.</summary>
+[RedisName("notified-mailbox")]
 internal sealed record NotifiedMailbox(string OrderId);
 
 /// <summary>Sends the emails. After a crash, an email may be sent twice, but with the same Message-ID.</summary>

@@ -4,6 +4,7 @@ namespace AspireRedis.Notifications;
 
 /// <summary>An email that someone has requested with <c>XADD</c>; see docs/tutorial/plain-redis.md.</summary>
 /// <remarks>Only Development declares this event. Its address would stay in the stream, and any writer could choose it.</remarks>
+[RedisName("plain-email")]
 internal sealed record PlainEmail(string Recipient, string Subject, string Body = "");
 
 internal sealed class PlainEmailHandler(MimeMessageFactory factory, IMailTransport transport) : IEventHandler<PlainEmail>

@@ -1,10 +1,15 @@
+using AspireRedis.Coordination;
+
 namespace AspireRedis.Benchmarks.Projections;
 
 // Marten generates code for these types, so they are public.
+[RedisName("ticket-opened")]
 public sealed record TicketOpened(string TicketId, string Team);
 
+[RedisName("time-logged")]
 public sealed record TimeLogged(string TicketId, string Team, int Minutes);
 
+[RedisName("ticket")]
 public sealed record Ticket(string Id, string Team, int Minutes)
 {
     public static Ticket Create(TicketOpened opened) => new(opened.TicketId, opened.Team, 0);
@@ -12,8 +17,10 @@ public sealed record Ticket(string Id, string Team, int Minutes)
     public static Ticket Apply(TimeLogged logged, Ticket ticket) => ticket with { Minutes = ticket.Minutes + logged.Minutes };
 }
 
+[RedisName("ticket-row")]
 public sealed record TicketRow(string Id = "", int Minutes = 0);
 
+[RedisName("team-row")]
 public sealed record TeamRow(string Id = "", int Minutes = 0);
 
 /// <summary>An event store that saves a ticket's state with each append.</summary>

@@ -64,7 +64,9 @@ internal static class WaitingSagas
         }
     }
 
+    [RedisName("trip")]
     private sealed record Trip(string City);
 
+    [RedisName("approved")]
     private sealed record Approved;
 }

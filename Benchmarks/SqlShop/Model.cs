@@ -1,5 +1,6 @@
 using System.ComponentModel.DataAnnotations;
 using System.Text.Json;
+using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore.ChangeTracking;
 using Wolverine.EntityFrameworkCore;
@@ -21,15 +22,19 @@ public sealed record WantedLine(
     [property: Range(1, 1000)] int Quantity,
     decimal? ExpectedPrice = null);
 
+[RedisName("product")]
 public sealed record Product(decimal Price, long OnHand, long Reserved = 0, long Sold = 0);
 
 public sealed record OrderLine(string Sku, int Quantity, decimal Price);
 
+[RedisName("order-placed")]
 public sealed record OrderPlaced(Guid OrderId, string UserId, decimal Total, IReadOnlyList<OrderLine> Lines);
 
+[RedisName("order-rejected")]
 public sealed record OrderRejected(Guid OrderId);
 
 /// <summary>One message requests the emails of a whole batch of orders, because each durable message costs several writes.</summary>
+[RedisName("emails-requested")]
 public sealed record EmailsRequested(IReadOnlyList<Email> Emails);
 
 public sealed record Email(Guid OrderId, string Subject, string Body);

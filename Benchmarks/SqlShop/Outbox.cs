@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
-using AspireRedis.Harness;
 using Microsoft.EntityFrameworkCore;
 using Npgsql;
 using Wolverine;
@@ -66,7 +65,8 @@ internal static class Outbox
         }
 
         AddContext<RedisSalesDb>(services);
-        services.AddRedisCoordinationCore().NamedAfterHost()
+        services.AddRedisCoordinationCore()
+            .Configure(options => options.ApplicationName = "SqlShop")
             .AddOutboxAndInbox<RedisSalesDb>("sales")
             .ConfigureEvent<Sold>(options => options.OrderingKey = sold => sold.Key)
             .AddHandler<Sold, RedisInvoiceHandler>("invoices", group => group.MaxConcurrency = Handlers);
@@ -138,6 +138,7 @@ internal sealed class RedisInvoiceHandler(RedisSalesDb db) : IEventHandler<Sold>
 
 public sealed record OutboxRound(int Callers, int Sales, bool IsOrdered);
 
+[RedisName("sold")]
 public sealed record Sold(Guid SaleId, string? Key);
 
 public sealed record OutboxSale(Guid Id);

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
-using AspireRedis.Harness;
 using Npgsql;
 using Wolverine;
 using Wolverine.RDBMS;
@@ -31,7 +30,7 @@ internal static class Sagas
         async () => (await app.Services.GetRequiredService<NpgsqlDataSource>().QueryAsync(row => row.GetInt64(0), Unhandled))[0] == 0);
 
     public static void ConfigureRedis(IServiceCollection services) => services.AddRedisCoordinationCore()
-        .NamedAfterHost()
+        .Configure(options => options.ApplicationName = "SqlShop")
         .AddSaga<Trip>(trip => trip
             .Group(group => group.MaxConcurrency = Workers)
             .Step<TripStep>("flight")
@@ -72,6 +71,7 @@ internal static class Sagas
             return s_lastSteps == trips ? trips / clock.Elapsed.TotalSeconds : throw new InvalidOperationException("A step was repeated.");
         });
 
+    [RedisName("trip")]
     private sealed record Trip(int Done);
 
     private sealed class TripStep : IStep<Trip>

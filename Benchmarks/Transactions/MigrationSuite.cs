@@ -109,5 +109,6 @@ internal sealed class MigrationSuite : ISuite
         }
     }
 
+    [RedisName("member")]
     private sealed record Member(string Email);
 }

@@ -101,6 +101,7 @@ internal sealed class RedisChain(LocalRedis redis, IHost host) : IAsyncDisposabl
         tx.Publish(new Counted(id, value));
     });
 
+    [RedisName("total")]
     private sealed record Total(long Value);
 
     private sealed class TotalHandler : IBatchHandler<Counted>

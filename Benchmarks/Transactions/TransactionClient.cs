@@ -62,6 +62,8 @@ internal sealed class TransactionClient(string connectionString) : IAsyncDisposa
     }
 }
 
+[RedisName("counter")]
 internal sealed record Counter(long Value);
 
+[RedisName("counted")]
 internal sealed record Counted(string Id, long Value);

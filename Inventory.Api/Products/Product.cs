@@ -34,6 +34,7 @@ public sealed record StockRequest(
 /// <param name="SaleCount">The number of times that items were sold, so that each sale changes the product's ETag.</param>
 /// <param name="IsWithdrawn">true if the product is no longer offered. It stays stored, because its open orders can still be paid.</param>
 /// <param name="LastSale">The number of sales in stored format 1. It no longer changes.</param>
+[RedisName("product")]
 internal sealed record Product(
     string Sku,
     string Name,
@@ -70,9 +71,11 @@ public sealed record ProductView(
 internal sealed record ProductPage(IReadOnlyList<ProductView> Products, string? Next);
 
 /// <summary>A delivery or a stock count that has been recorded. The id is <c>SKU/KIND/ID</c>.</summary>
+[RedisName("stock-change")]
 internal sealed record StockChange(int Quantity);
 
 /// <summary>The channel message that announces a change of a product.</summary>
+[RedisName("product-changed")]
 internal sealed record ProductChanged(string Sku);
 
 internal static class ProductExtensions

@@ -15,6 +15,7 @@ internal sealed record Buyer(string OrderId, string Holder, Task<long> Abandoned
 /// The used part of a quota. The record <c>SKU/HOLDER</c> counts the items that are reserved but not paid. The record
 /// <c>HOLDER/abandoned/DATE</c> counts the order lines that have ended unpaid.
 /// </summary>
+[RedisName("used-quota")]
 internal sealed record UsedQuota(long Count);
 
 /// <summary>Limits each holder's unpaid orders. They cost nothing, so an attacker could otherwise block all stock, or fill Redis.</summary>

@@ -10,6 +10,7 @@ namespace AspireRedis.Inventory.Sales;
 /// </summary>
 /// <param name="Month">The first day of the month.</param>
 /// <param name="UnitsSold">The number of sold items.</param>
+[RedisName("monthly-sales")]
 internal sealed record MonthlySales(DateOnly Month, long UnitsSold)
 {
     public const string ByMonth = "by-month";
@@ -31,6 +32,7 @@ internal sealed record MonthlySales(DateOnly Month, long UnitsSold)
 /// The sales figures of a product: a projection, which the library computes from all its months. The id is the SKU.
 /// </summary>
 /// <param name="UnitsByMonth">The number of sold items, by the first day of their month.</param>
+[RedisName("product-sales")]
 internal sealed record ProductSales(ImmutableSortedDictionary<DateOnly, long> UnitsByMonth)
 {
     public static ProductSales None { get; } = new(ImmutableSortedDictionary<DateOnly, long>.Empty);

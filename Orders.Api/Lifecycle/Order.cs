@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 
 namespace AspireRedis.Orders;
 
@@ -63,6 +64,7 @@ internal sealed record OrderChange(Order Order, params object[] Events);
 /// </param>
 /// <param name="Lines">The ordered products.</param>
 /// <param name="Steps">The history of the order. The last step has the current status.</param>
+[RedisName("order")]
 internal sealed record Order(
     string OrderId,
     string? UserId,

@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.Orders.Payments;
 
 /// <summary>A pending payment, and the time at which the simulated provider reports its result.</summary>
+[RedisName("simulated-payment")]
 internal sealed record SimulatedPayment([property: DefaultIfMissing] bool IsAuthorized, DateTimeOffset DueAt)
 {
     /// <inheritdoc cref="PaymentResult.IsAuthorised"/>

@@ -267,5 +267,6 @@ public sealed class LifecycleTests : IDisposable
         return result;
     }
 
+    [RedisName("counter")]
     private sealed record Counter(int Value);
 }

@@ -133,8 +133,10 @@ public sealed class StatusRowTests
         Assert.True(result.Success, result.Message);
     }
 
+    [RedisName("parcel")]
     private sealed record Parcel(string Id);
 
+    [RedisName("shipment")]
     private sealed record Shipment(string City);
 
     private sealed class Unpack(Tape tape) : IStep<Shipment>, IUndo<Shipment>

@@ -58,6 +58,7 @@ public sealed class LimitTests() : SqlTestBase(TestDatabase.Sqlite())
         .AddSaga<Essay>(saga => saga.Step<WriteTooMuch>("write"))
         .Record<Essay>(record => record.Index("title", essay => essay.Title));
 
+    [RedisName("essay")]
     private sealed record Essay(string Title, string Text);
 
     private sealed class WriteTooMuch(Ledger ledger) : IStep<Essay>

@@ -290,8 +290,10 @@ public sealed class RecoveryTests() : SqlTestBase(TestDatabase.Sqlite())
 
     private Task<List<string>> NotesAsync() => _app.ReadAsync(ledger => ledger.Notes.OrderBy(note => note.Id).Select(note => note.Kind));
 
+    [RedisName("trip")]
     private sealed record Trip(string? Booked = null);
 
+    [RedisName("seated-trip")]
     private sealed record SeatedTrip(string? Booked = null, string? Seat = null);
 
     private sealed class Script

@@ -54,6 +54,7 @@ public sealed class ReleaseTests() : SqlTestBase(TestDatabase.Sqlite())
 
     private static class OfOrders
     {
+        [RedisName("numbered")]
         public sealed record Numbered(string Key);
     }
 }

@@ -161,6 +161,7 @@ public abstract class StepCases(TestDatabase database) : SqlTestBase(database)
 
     private async Task<SagaInfo<Booking>> GetAsync() => (await _app.Get<ISagas>().GetAsync<Booking>(Id))!;
 
+    [RedisName("booking")]
     private sealed record Booking(long Number);
 
     private sealed class Script

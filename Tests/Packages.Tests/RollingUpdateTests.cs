@@ -16,7 +16,7 @@ public sealed class RollingUpdateTests(RedisFixture redis) : IClassFixture<Redis
 
     private static readonly (string Symbols, string Remedy)[] s_carelessReleases =
     [
-        ($"{WithProperty} FORGOTTEN_NAME", "record.Name(\"receipt\")"),
+        ($"{WithProperty} FORGOTTEN_NAME", "[RedisName(\"invoice\")]"),
         ($"{WithProperty} RENAMED_GROUP", "pass \"billing\" to AddHandler again"),
         ($"{WithProperty} CHANGED_INDEX", ".RemoveIndex(\"by-city\")"),
         ($"{WithProperty} COUNTED_ROW", "adds the property $.count (integer). Add .Version(2)"),
@@ -36,6 +36,8 @@ public sealed class RollingUpdateTests(RedisFixture redis) : IClassFixture<Redis
     private int _sentGrams;
     private int _requests;
 
+    private ReleaseProject Project => new(_directory.Path, "Parcels");
+
     public Task InitializeAsync() => Task.CompletedTask;
 
     public async Task DisposeAsync()
@@ -53,7 +55,7 @@ public sealed class RollingUpdateTests(RedisFixture redis) : IClassFixture<Redis
     [Fact]
     public async Task Releases_and_rollbacks_fail_no_request_and_refused_ones_leave_the_old_instances_serving()
     {
-        await BuildAllAsync();
+        await Project.BuildAsync("Releases", s_releases.Concat(s_carelessReleases.Select(release => release.Symbols)));
         _serving.Enqueue(await StartReadyAsync(s_releases[0]));
         _serving.Enqueue(await StartReadyAsync(s_releases[0]));
         await SendAsync();
@@ -85,47 +87,14 @@ public sealed class RollingUpdateTests(RedisFixture redis) : IClassFixture<Redis
         }
     }
 
-    private string OutputOf(string symbols) => Path.Combine(_directory.Path, "out", symbols.Replace(' ', '-'));
-
-    private async Task BuildAllAsync()
-    {
-        // This folder has the library and its dependencies.
-        var libraries = Path.GetDirectoryName(BuiltProject.Path("samples/Polyglot"));
-        var project = Directory.CreateDirectory(Path.Combine(_directory.Path, "Parcels")).FullName;
-        File.Copy(Path.Combine(Repository.Root, "Tests", "Packages.Tests", "Releases", "Program.cs"), Path.Combine(project, "Program.cs"));
-        await File.WriteAllTextAsync(Path.Combine(project, "Parcels.csproj"), $"""
-            <Project Sdk="Microsoft.NET.Sdk.Web">
-              <PropertyGroup>
-                <TargetFramework>net11.0</TargetFramework>
-                <ImplicitUsings>enable</ImplicitUsings>
-                <Nullable>enable</Nullable>
-                <DefineConstants>$(Symbols.Replace(' ', ';'))</DefineConstants>
-              </PropertyGroup>
-              <ItemGroup>
-                <Reference Include="{libraries}/*.dll" Exclude="{libraries}/Polyglot.dll" />
-              </ItemGroup>
-            </Project>
-            """);
-        await DotNet.RunAsync(project, "restore");
-        foreach (var symbols in s_releases.Concat(s_carelessReleases.Select(release => release.Symbols)))
-        {
-            await DotNet.RunAsync(project, "build", "--no-restore", $"-p:Symbols={symbols}", "-o", OutputOf(symbols));
-        }
-    }
-
     private Instance Start(string symbols)
     {
         var url = new Uri($"http://127.0.0.1:{PortAllocator.Next()}");
-        string[] arguments =
-        [
-            $"--urls={url}", "--environment=Production", "--Logging:LogLevel:Default=Warning",
-            $"--ConnectionStrings:redis={redis.ConnectionString}",
-        ];
 
         // The first build of a version must contain all earlier parcels.
         var version = symbols.Contains("NEW_VERSION", StringComparison.Ordinal) ? 2 : 1;
         _firstMissing.TryAdd(version, Volatile.Read(ref _requests));
-        var process = ServiceProcess.StartDotNet(Path.Combine(OutputOf(symbols), "Parcels.dll"), arguments: arguments);
+        var process = Project.Start(symbols, url, redis.ConnectionString);
         _processes.Add(process);
         return new Instance(process, url, version);
     }

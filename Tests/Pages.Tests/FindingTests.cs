@@ -156,6 +156,7 @@ public sealed class FindingTests(Chromium chromium) : IClassFixture<Chromium>
         return [.. overview.GetProperty("findings").EnumerateArray(), .. others.GetProperty("items").EnumerateArray()];
     }
 
+    [RedisName("trip")]
     private sealed record Trip(string City);
 
     private sealed class Unbookable : IStep<Trip>, IUndo<Trip>, IEventHandler<Trip>, IRecurringJob

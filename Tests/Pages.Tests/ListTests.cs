@@ -116,8 +116,10 @@ public sealed class ListTests(Chromium chromium) : IClassFixture<Chromium>
         });
     }
 
+    [RedisName("reminder")]
     private sealed record Reminder(string Text);
 
+    [RedisName("spending")]
     private sealed record Spending(int Total);
 
     private sealed class Refusing : IEventHandler<MailRequested>

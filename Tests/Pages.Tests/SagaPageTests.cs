@@ -226,8 +226,10 @@ public sealed class SagaPageTests(Chromium chromium) : IClassFixture<Chromium>
         return travel;
     }
 
+    [RedisName("arrived")]
     private sealed record Arrived;
 
+    [RedisName("trip")]
     private sealed record Trip(string City, string Password);
 
     private sealed class SendTicket : IStep<Trip>

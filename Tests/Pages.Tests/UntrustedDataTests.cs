@@ -138,6 +138,7 @@ public sealed class UntrustedDataTests
         return children.OfType<JsonNode>().SelectMany(child => Descendants(child).Prepend(child));
     }
 
+    [RedisName("trip")]
     private sealed record Trip(string City);
 
     private sealed class Failing : IStep<Trip>, IRecurringJob

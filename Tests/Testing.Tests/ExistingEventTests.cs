@@ -73,6 +73,7 @@ public sealed class ExistingEventTests : TestHosts
         await _redis.WaitUntilIdleAsync();
     }
 
+    [RedisName("message")]
     public record Message
     {
         public Guid Id { get; init; } = Guid.NewGuid();
@@ -80,11 +81,13 @@ public sealed class ExistingEventTests : TestHosts
 
     public static class Shop
     {
+        [RedisName("shipped")]
         public sealed record Shipped(int Order, string City) : Message;
     }
 
     public static class Mail
     {
+        [RedisName("shipped")]
         public sealed record Shipped(int Order);
     }
 

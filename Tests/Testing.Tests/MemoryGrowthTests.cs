@@ -275,6 +275,7 @@ public sealed class MemoryGrowthTests : TestHosts
         Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Lag: 0, Pending: 0, DeadLetters: 0 });
     }
 
+    [RedisName("total")]
     public sealed record Total(int Count);
 
     public sealed class BatchHandler : IBatchHandler<Credited>

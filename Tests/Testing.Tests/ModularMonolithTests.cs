@@ -38,19 +38,19 @@ public sealed class ModularMonolithTests
     private static void AddModules(IServiceCollection services)
     {
         var redis = services.AddRedisCoordinationCore();
-        redis.PrefixEvents("users", typeof(Users).GetNestedTypes());
-        redis.PrefixEvents("files", typeof(Files).GetNestedTypes());
         redis.AddHandlers<StockDb>("files", typeof(Files).GetNestedTypes());
         services.UseInMemoryRedis().AddLogging(logging => logging.ClearProviders());
     }
 
     private static class Users
     {
+        [RedisName("users.deleted")]
         public sealed record Deleted : IntegrationEvent;
     }
 
     private static class Files
     {
+        [RedisName("files.deleted")]
         public sealed record Deleted : IntegrationEvent;
 
         public sealed class Cleanup(ConcurrentQueue<string> calls)

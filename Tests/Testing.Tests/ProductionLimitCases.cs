@@ -505,8 +505,10 @@ public abstract class ProductionLimitCases : TestHosts
         }
     }
 
+    [RedisName("plain-payment")]
     public record PlainPayment(int Amount);
 
+    [RedisName("old-payment")]
     [JsonDerivedType(typeof(Card), "card")]
     public abstract record OldPayment(int Amount);
 

@@ -93,17 +93,23 @@ public sealed class ProjectionGuideTests : TestHosts
         await _redis.WaitUntilIdleAsync();
     }
 
+    [RedisName("customer")]
     public sealed record Customer(string Name, string Address);
 
     public sealed record Line(string Sku, long Cents);
 
+    [RedisName("order")]
     public sealed record Order(string Month);
 
+    [RedisName("order-placed")]
     public sealed record OrderPlaced(string CustomerId, string Month, List<Line> Lines);
 
+    [RedisName("product-revenue")]
     public sealed record ProductRevenue(long Cents);
 
+    [RedisName("month-revenue")]
     public sealed record MonthRevenue(long Cents);
 
+    [RedisName("closed-month")]
     public sealed record ClosedMonth(long Cents);
 }

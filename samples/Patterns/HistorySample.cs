@@ -32,6 +32,9 @@ internal static class HistorySample
     }
 }
 
+[RedisName("wallet")]
 internal sealed record Wallet(int Balance);
+[RedisName("wallet-opened")]
 internal sealed record WalletOpened(string WalletId);
+[RedisName("deposited")]
 internal sealed record Deposited(string WalletId, int Amount);

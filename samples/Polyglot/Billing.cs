@@ -3,9 +3,11 @@ using AspireRedis.Coordination;
 namespace Polyglot;
 
 #region event
+[RedisName("order-placed")]
 internal sealed record OrderPlaced(long OrderId, long UserId, decimal TotalCost);
 #endregion
 
+[RedisName("invoice-issued")]
 internal sealed record InvoiceIssued(long OrderId, decimal Amount);
 
 internal sealed class Billing(ILeaseProvider leases, ILogger<Billing> logger) : IEventHandler<OrderPlaced>

@@ -135,11 +135,15 @@ internal static class HistoryWorkloads
         });
     }
 
+    [RedisName("booked")]
     private sealed record Booked(string Text, int Amount);
 
+    [RedisName("account")]
     private sealed record Account(int Balance);
 
+    [RedisName("statement")]
     private sealed record Statement(ImmutableList<Booked> Lines);
 
+    [RedisName("total")]
     private sealed record Total(int Sum);
 }

@@ -3,6 +3,7 @@ using AspireRedis.Coordination;
 namespace AspireRedis.Benchmarks.Growth.Workloads;
 
 /// <summary>The event and the channel message of the workloads.</summary>
+[RedisName("note")]
 internal sealed record Note(int Number, bool Fails = false)
 {
     public const string Stream = "events:note";

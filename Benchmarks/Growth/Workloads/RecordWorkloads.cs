@@ -151,10 +151,12 @@ internal static class RecordWorkloads
         }
     }
 
+    [RedisName("member")]
     private sealed record Member(string Email, string Club, int Points);
 
     private sealed record Line(string Sku, int Quantity);
 
+    [RedisName("cart")]
     private sealed record Cart(IReadOnlyList<Line> Lines);
 
     private sealed record EarlierBasket(HashSet<Line> Lines);

@@ -49,5 +49,6 @@ internal static class RequestWorkloads
         await scene.Meter.RepeatAsync(() => SendAsync(scene, Guid.NewGuid(), scene.Size));
     }
 
+    [RedisName("order")]
     private sealed record Order(IReadOnlyList<string> Lines);
 }

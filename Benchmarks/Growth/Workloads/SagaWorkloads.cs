@@ -58,8 +58,10 @@ internal static class SagaWorkloads
         });
     }
 
+    [RedisName("trip")]
     private sealed record Trip(int Bookings);
 
+    [RedisName("approved")]
     private sealed record Approved;
 
     private sealed class Book(Tally tally) : IStep<Trip>

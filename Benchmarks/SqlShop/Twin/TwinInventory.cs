@@ -2,6 +2,7 @@ using AspireRedis.Coordination;
 
 namespace SqlShop.Twin;
 
+[RedisName("reservation")]
 internal sealed record Reservation(OrderLine[] Lines, string State, DateTimeOffset Deadline);
 
 /// <summary>Does what <see cref="Inventory"/> and the functions in schema.sql do.</summary>

@@ -4,6 +4,7 @@ using Microsoft.AspNetCore.Mvc;
 namespace SqlShop.Twin;
 
 /// <summary>An order, with the columns that PostgreSQL fills in itself.</summary>
+[RedisName("order-row")]
 internal sealed record OrderRow(Order Order, DateTimeOffset PlacedAt, DateTimeOffset? SettledAt = null);
 
 /// <summary>Does what <see cref="Orders"/> does.</summary>

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Harness;
 
 namespace SqlShop.Twin;
 
@@ -11,7 +10,8 @@ internal static class TwinShop
 
     public static void Configure(string role, IServiceCollection services, IConfiguration settings)
     {
-        var redis = services.AddRedisCoordinationCore().NamedAfterHost()
+        var redis = services.AddRedisCoordinationCore()
+            .Configure(options => options.ApplicationName = "SqlShop")
             .Configure(options => options.Durability = Durability.Replica)
             .Record<Reservation>(record => record.OrderedIndex("held", items => items.State == "held" ? items.Deadline : null))
             .Record<OrderRow>(record => record.Index("of-customer", row => row.Order.UserId, orderBy: row => row.PlacedAt));

@@ -333,6 +333,7 @@ public sealed class OperatorPageTests
         return worker;
     }
 
+    [RedisName("export")]
     private sealed record Export(string File);
 
     private sealed class Worker : IEventHandler<Export>, IRecurringJob

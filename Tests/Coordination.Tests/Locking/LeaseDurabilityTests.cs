@@ -169,6 +169,7 @@ public sealed class LeaseDurabilityTests(ReplicaFixture redis) : IClassFixture<R
             configure?.Invoke(builder);
         });
 
+    [RedisName("sofa")]
     private sealed record Sofa(int Left);
 
     private sealed class Leader(TaskCompletionSource started) : BackgroundService

@@ -127,5 +127,6 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
         Assert.Null((await new LeaseInspector(client.Deployment).DescribeAsync("crashed")).Holder);
     }
 
+    [RedisName("sofa")]
     private sealed record Sofa(int Left);
 }

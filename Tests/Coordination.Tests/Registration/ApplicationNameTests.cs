@@ -3,6 +3,7 @@ using AspireRedis.Testing;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Registration;
 
@@ -114,8 +115,7 @@ public sealed class ApplicationNameTests(RedisFixture redis) : IClassFixture<Red
 
     private WebApplicationBuilder CreateBuilder(string project = "Cinema.Api")
     {
-        var builder = WebApplication.CreateEmptyBuilder(new());
-        builder.Environment.ApplicationName = project;
+        var builder = WebApplication.CreateEmptyBuilder(new() { ApplicationName = project });
         builder.WebHost.UseKestrelCore().UseUrls("http://127.0.0.1:0");
         builder.Services.AddRouting();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;

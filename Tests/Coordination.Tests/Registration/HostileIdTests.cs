@@ -104,12 +104,16 @@ public sealed class HostileIdTests
 
     private sealed record Job(string Name);
 
+    [RedisName("work")]
     private sealed record Work(string Tenant);
 
+    [RedisName("trip")]
     private sealed record Trip(string Name);
 
+    [RedisName("opened")]
     private sealed record Opened(int Door = 1);
 
+    [RedisName("named")]
     private sealed record Named(string Name);
 
     private sealed class Handler(ConcurrentQueue<string> seen) : IEventHandler<Work>, IRecurringJob

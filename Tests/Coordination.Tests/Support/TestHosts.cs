@@ -8,8 +8,10 @@ namespace AspireRedis.Coordination.Tests.Support;
 [RedisName("account")]
 public sealed record Account(long Balance);
 
+[RedisName("credited")]
 public sealed record Credited(string AccountId, long Amount = 1);
 
+[RedisName("audited")]
 public sealed record Audited(string Note);
 
 /// <summary>Starts the hosts of one test, and stops them at its end. Each test decides what their handlers and jobs do.</summary>
@@ -18,6 +20,9 @@ public abstract class TestHosts : IAsyncLifetime
     protected const string Stream = "events:credited";
 
     private readonly List<IHost> _hosts = [];
+
+    // Several tests use one server. With one name, each would count as a new release of the others.
+    private readonly string _application = $"tests-{Guid.NewGuid():N}";
 
     protected IRedisStore Store => Get<IRedisStore>();
 
@@ -54,7 +59,7 @@ public abstract class TestHosts : IAsyncLifetime
 
     protected async Task<IHost> StartAsync(Action<RedisCoordinationBuilder>? configure = null)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = _application });
         builder.Services.AddSingleton(this);
         var redis = builder.AddRedisCoordination().NamedAfterHost();
         configure?.Invoke(redis);

@@ -42,7 +42,9 @@ public class Note
 }
 
 /// <summary>An event with an ordering key.</summary>
+[RedisName("numbered")]
 public sealed record Numbered(string Key, long Number);
 
 /// <summary>An event without any configuration.</summary>
+[RedisName("said")]
 public sealed record Said(string? Text);

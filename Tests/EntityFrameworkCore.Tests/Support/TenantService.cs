@@ -25,10 +25,13 @@ internal static class TenantService
         static void Hurry(ConsumerGroupOptions options) => options.MinIdle = TimeSpan.FromSeconds(2);
     }
 
+    [RedisName("requested")]
     public sealed record Requested(int Number);
 
+    [RedisName("elapsed")]
     private sealed record Elapsed(int Number);
 
+    [RedisName("fulfilment")]
     private sealed record Fulfilment(int Number);
 
     public sealed class StageRow : TenantRow

@@ -88,6 +88,7 @@ internal sealed class Worker(IDbContextFactory<Ledger> ledgers, IConfiguration s
         }
     }
 
+    [RedisName("noted")]
     private sealed record Noted(string Key, long Number);
 
     /// <summary>Kills its process after each commit in SQL.</summary>

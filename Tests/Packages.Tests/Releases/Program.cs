@@ -26,14 +26,6 @@ redis.AddHandler<ParcelSent, Billing>("invoicing");
 #else
 redis.AddHandler<ParcelSent, Billing>("billing");
 #endif
-#if REFACTORED
-redis.Record<Parcel>(record => record.Name("parcel"));
-redis.Record<CityTotal>(record => record.Name("city-total"));
-redis.ConfigureEvent<ParcelSent>(events => events.Name = "parcel-sent");
-#if !FORGOTTEN_NAME
-redis.Record<Receipt>(record => record.Name("receipt"));
-#endif
-#endif
 #if NEW_VERSION
 redis.Record<CityTotal>(record => record.Version(2));
 #endif
@@ -108,12 +100,17 @@ namespace Parcels
 #if REFACTORED
 namespace Domain
 {
+    [RedisName("parcel")]
     public sealed record Shipment(int Grams);
 
+    [RedisName("parcel-sent")]
     public sealed record ShipmentSent(string Id, string City, int Grams);
 
     public sealed class Invoicing : BillingHandler;
 
+#if !FORGOTTEN_NAME
+    [RedisName("receipt")]
+#endif
 #if NEW_PROPERTY
     public sealed record Invoice(string City, int Grams, string Currency = "EUR");
 #else
@@ -121,22 +118,28 @@ namespace Domain
 #endif
 
 #if COUNTED_ROW
+    [RedisName("city-total")]
     public sealed record CityFigures(CityId City, int Grams, int Count = 0);
 #else
+    [RedisName("city-total")]
     public sealed record CityFigures(CityId City, int Grams);
 #endif
 }
 #else
 namespace Parcels
 {
+    [RedisName("parcel")]
     public sealed record Parcel(int Grams);
 
+    [RedisName("parcel-sent")]
     public sealed record ParcelSent(string Id, string City, int Grams);
 
     public sealed class Billing : BillingHandler;
 
+    [RedisName("receipt")]
     public sealed record Receipt(string City, int Grams);
 
+    [RedisName("city-total")]
     public sealed record CityTotal(CityId City, int Grams);
 }
 #endif

@@ -18,6 +18,7 @@ internal static class ChannelSnippets
     }
 
     #region channel
+    [RedisName("price-changed")]
     internal sealed record PriceChanged(string Sku);
 
     internal sealed class PriceBoard(PriceCache cache) : IChannelHandler<PriceChanged>

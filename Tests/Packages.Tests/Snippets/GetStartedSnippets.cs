@@ -77,10 +77,13 @@ internal static class GetStartedSnippets
         #endregion
     }
 
+    [RedisName("stock")]
     private sealed record Stock(int Available);
 
+    [RedisName("order-placed")]
     private sealed record OrderPlaced(string OrderId, string Sku);
 
+    [RedisName("payment-overdue")]
     private sealed record PaymentOverdue(string OrderId);
 
     /// <summary>Stands for the reader's own code.</summary>

@@ -28,8 +28,10 @@ internal static class PlainRedisSnippets
         #endregion
     }
 
+    [RedisName("plain-email")]
     private sealed record PlainEmail(string Recipient, string Subject);
 
+    [RedisName("order-placed")]
     private sealed record OrderPlaced(string OrderId);
 
     private sealed class PrintOrder : IEventHandler<OrderPlaced>

@@ -7,11 +7,13 @@ namespace AspireRedis.Packages.Tests.Snippets;
 internal static class RecordSnippets
 {
     #region member
+    [RedisName("member")]
     public sealed record Member(string Email, string? Club, DateTimeOffset JoinedAt);
     #endregion
 
     #region versions
     public sealed record InvoiceV1(long Cents);
+    [RedisName("invoice")]
     public sealed record Invoice(decimal Total, string Currency);
     #endregion
 
@@ -57,5 +59,6 @@ internal static class RecordSnippets
         #endregion
     }
 
+    [RedisName("club")]
     public sealed record Club(int Members);
 }

@@ -43,7 +43,9 @@ internal static class RequestSnippets
         #endregion
     }
 
+    [RedisName("payment")]
     public sealed record Payment(string Customer, decimal Amount);
 
+    [RedisName("total")]
     public sealed record Total(decimal Amount);
 }

@@ -19,8 +19,11 @@ internal static class SagaSnippets
         #endregion
     }
 
+    [RedisName("trip")]
     public sealed record Trip(string City, string? FlightId = null, string? Approver = null);
+    [RedisName("trip-approved")]
     public sealed record TripApproved(string By);
+    [RedisName("trip-paid")]
     public sealed record TripPaid(string TripId);
 
     public sealed class BookFlight(IAirline airline) : IStep<Trip>, IUndo<Trip>
@@ -99,8 +102,10 @@ internal static class SagaSnippets
 
     public sealed record SignUp(string Email);
 
+    [RedisName("subscription")]
     public sealed record Subscription(int PaidMonths = 0);
 
+    [RedisName("trip-reviewed")]
     public sealed record TripReviewed(bool IsAccepted);
 
     public sealed record Webhook(string EventId, string TripId, string By);

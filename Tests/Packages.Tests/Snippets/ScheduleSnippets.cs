@@ -40,8 +40,10 @@ internal static class ScheduleSnippets
         #endregion
     }
 
+    [RedisName("order")]
     internal sealed record Order(string Id);
 
+    [RedisName("payment-overdue")]
     internal sealed record PaymentOverdue(string OrderId);
 
     internal interface IPriceStore

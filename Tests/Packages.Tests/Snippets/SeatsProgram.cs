@@ -30,8 +30,11 @@ app.MapPost("/seats/{id}/hold", (string id, string buyer, IIdempotentRequest req
 
 app.Run();
 
+[RedisName("seat")]
 internal sealed record Seat(string Holder);
+[RedisName("seat-held")]
 internal sealed record SeatHeld(string Id, string Buyer);
+[RedisName("hold-expired")]
 internal sealed record HoldExpired(string Id);
 
 // The handler is one transaction, which also marks the event as handled. It takes effect once, even after a crash.

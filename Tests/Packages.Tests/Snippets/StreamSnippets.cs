@@ -57,14 +57,18 @@ internal static class StreamSnippets
             => context.CommitAsync(tx => tx.Publish(new OrderPaid(message.OrderId)), cancellationToken);
     }
 
+    [RedisName("order-placed")]
     public sealed record OrderPlaced(string OrderId, string CustomerId, decimal Total);
 
     public sealed record OrderPlacedV1(string OrderId, string CustomerId, long Cents);
 
+    [RedisName("order-paid")]
     public sealed record OrderPaid(string OrderId);
 
+    [RedisName("attempt")]
     public sealed record Attempt(long Number);
 
+    [RedisName("order-shipped")]
     public sealed record OrderShipped(string OrderId);
 
     public interface ICarrier

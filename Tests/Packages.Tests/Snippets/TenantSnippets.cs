@@ -35,6 +35,7 @@ internal static class TenantSnippets
 }
 
 #region handler
+[RedisName("webhook")]
 public sealed record Webhook(string TenantId, Uri Url, string OrderId, string Status);
 
 public sealed class WebhookSender(HttpClient http) : IEventHandler<Webhook>

@@ -23,9 +23,12 @@ internal static class TransactionSnippets
         #endregion
     }
 
+    [RedisName("stock")]
     public sealed record Stock(int Available);
 
+    [RedisName("account")]
     public sealed record Account(decimal Balance);
 
+    [RedisName("money-sent")]
     public sealed record MoneySent(string From, string To, decimal Amount);
 }

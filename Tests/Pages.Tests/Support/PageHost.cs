@@ -15,16 +15,22 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Pages.Tests.Support;
 
+[RedisName("mail-requested")]
 internal sealed record MailRequested(string OrderId, string Subject, string Password = "", Card? Card = null);
 
+[RedisName("card")]
 internal sealed record Card(string Holder, string Number);
 
+[RedisName("purchase")]
 internal sealed record Purchase(string Status, Card Card, string Password = "");
 
+[RedisName("wallet")]
 internal sealed record Wallet(int Balance);
 
+[RedisName("card-charged")]
 internal sealed record CardCharged(int Amount, Card Card);
 
+[RedisName("order-placed")]
 internal sealed record OrderPlaced(string OrderId, decimal Total);
 
 /// <summary>A small service with the page. The token <c>ann</c> belongs to an operator, and <c>vic</c> to a viewer.</summary>

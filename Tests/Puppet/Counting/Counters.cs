@@ -5,6 +5,7 @@ using Microsoft.Extensions.Hosting;
 namespace AspireRedis.Puppet.Counting;
 
 /// <summary>A record that only one process increments.</summary>
+[RedisName("counter")]
 public sealed record Counter(long Value);
 
 /// <summary>An instance of an application that stores counters. Safe for concurrent use.</summary>

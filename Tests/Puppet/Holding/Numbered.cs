@@ -4,6 +4,7 @@ using AspireRedis.Coordination;
 namespace AspireRedis.Puppet.Holding;
 
 /// <summary>An event with a number, for stream tests.</summary>
+[RedisName("numbered")]
 public sealed record Numbered(int Number)
 {
     /// <summary>Divides the events into partitions by the last digit of their number.</summary>

@@ -133,6 +133,7 @@ internal static class StarveCommand
         }
     }
 
+    [RedisName("unordered")]
     private sealed record Unordered;
 
     private sealed class Handler : IEventHandler<Numbered>, IEventHandler<Unordered>

@@ -72,12 +72,16 @@ internal static class LargestInputsCommand
 
     private static void Expect(int expected, int actual) => ArgumentOutOfRangeException.ThrowIfNotEqual(actual, expected);
 
+    [RedisName("document")]
     private sealed record Document(string Text, string Link);
 
+    [RedisName("draft")]
     private sealed record Draft(int Length);
 
+    [RedisName("written")]
     private sealed record Written(string Text);
 
+    [RedisName("sent")]
     private sealed record Sent(string Text);
 
     private sealed class Receiver : IEventHandler<Sent>, IChannelHandler<Sent>

@@ -2,24 +2,32 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.Puppet.Projecting;
 
+[RedisName("ticket")]
 public sealed record Ticket(string Team);
 
+[RedisName("ticket-opened")]
 public sealed record TicketOpened(string TicketId, string Team);
 
+[RedisName("ticket-assigned")]
 public sealed record TicketAssigned(string TicketId, string Agent);
 
+[RedisName("time-logged")]
 public sealed record TimeLogged(string TicketId, string Team, int Minutes);
 
 /// <summary>Replaces the teams that watch a ticket. A team can occur several times.</summary>
+[RedisName("watchers-set")]
 public sealed record WatchersSet(string TicketId, List<string> Teams);
 
+[RedisName("survey")]
 public sealed record Survey(int Stars);
 
+[RedisName("survey-answered")]
 public sealed record SurveyAnswered(string Team, int Stars);
 
 /// <summary>A row with the id of its ticket.</summary>
 /// <param name="Agent">The last agent.</param>
 /// <param name="Trace">A checksum that depends on the version of each event, and on their order.</param>
+[RedisName("ticket-row")]
 public sealed record TicketRow(string? Agent = null, int Trace = 0)
 {
     /// <summary>Gets the list of the last <see cref="WatchersSet"/> itself, to which each later assignment adds its agent.</summary>
@@ -29,6 +37,7 @@ public sealed record TicketRow(string? Agent = null, int Trace = 0)
 }
 
 /// <summary>A row that the tickets and surveys of one team share. Its id is the team's name.</summary>
+[RedisName("team-figures")]
 public sealed record TeamFigures(int Opened = 0, int Minutes = 0, int Stars = 0, int Watches = 0);
 
 /// <summary>The declarations of a help desk, for the tests of projections.</summary>

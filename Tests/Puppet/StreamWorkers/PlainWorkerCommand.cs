@@ -3,6 +3,7 @@ using AspireRedis.Coordination;
 namespace AspireRedis.Puppet.StreamWorkers;
 
 /// <summary>Counts the final commits for one plain entry.</summary>
+[RedisName("plain-effect")]
 public sealed record PlainEffect(int Count);
 
 /// <summary>Handles the plain entries of the key <c>plain:{default}</c> until a test kills it.</summary>
@@ -13,6 +14,7 @@ public static class PlainWorkerCommand
         .ConfigureEvent<Entry>(options => (options.Stream, options.AcceptsPlainEntries) = ("plain", true))
         .AddHandler<Entry, Counter>("g", group => group.MinIdle = TimeSpan.FromSeconds(3)));
 
+    [RedisName("entry")]
     private sealed record Entry(string EffectId);
 
     private sealed class Counter : ITransactionalHandler<Entry>

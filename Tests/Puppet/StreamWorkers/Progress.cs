@@ -6,6 +6,7 @@ namespace AspireRedis.Puppet.StreamWorkers;
 /// <summary>Records how the events whose numbers end with one digit have taken effect. The digit is the id of the record.</summary>
 /// <param name="Count">The number of effects.</param>
 /// <param name="FirstWrong">The first event that took effect twice or out of order; null if there is none.</param>
+[RedisName("progress")]
 public sealed record Progress(int Count = 0, int? FirstWrong = null)
 {
     /// <summary>Returns the name of the records that belong to a stream.</summary>

@@ -3,12 +3,14 @@ using AspireRedis.Coordination;
 namespace AspireRedis.Puppet.StreamWorkers;
 
 /// <summary>An event of a tenant. The events of each account are numbered from 0.</summary>
+[RedisName("booking")]
 public sealed record Booking(string Tenant, string Account, int Number);
 
 /// <summary>Records how the bookings of one account have taken effect.</summary>
 /// <param name="Count">The number of effects.</param>
 /// <param name="FirstWrong">The first booking that took effect twice or out of order; null if there is none.</param>
 /// <param name="TakenOver">The number of bookings whose first delivery had no result.</param>
+[RedisName("booking-ledger")]
 public sealed record BookingLedger(int Count = 0, int? FirstWrong = null, int TakenOver = 0);
 
 /// <summary>Runs a consumer for events with a fairness key until a test kills it.</summary>

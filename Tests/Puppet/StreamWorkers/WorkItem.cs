@@ -1,8 +1,10 @@
 using System.Text.Json.Serialization;
+using AspireRedis.Coordination;
 
 namespace AspireRedis.Puppet.StreamWorkers;
 
 /// <summary>The event that the workers handle.</summary>
+[RedisName("work-item")]
 public sealed record WorkItem(int Number) : IJsonOnDeserialized
 {
     /// <summary>Gets or sets a callback that runs after an event was read and before its handler is called.</summary>
@@ -12,6 +14,7 @@ public sealed record WorkItem(int Number) : IJsonOnDeserialized
 }
 
 /// <summary>Counts how often a <see cref="WorkItem"/> has taken effect.</summary>
+[RedisName("work-count")]
 public sealed record WorkCount(int Value)
 {
     public static string IdOf(string stream, int number) => $"{stream}/{number}";

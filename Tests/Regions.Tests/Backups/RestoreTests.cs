@@ -113,6 +113,7 @@ public sealed class RestoreTests : OwnRegionsTests
         return builder.Build();
     }
 
+    [RedisName("sale")]
     internal sealed record Sale(int Number);
 
     private sealed class Worker(ConcurrentQueue<string> done, TaskCompletionSource handlersMayEnd) : IEventHandler<Sale>, IRecurringJob

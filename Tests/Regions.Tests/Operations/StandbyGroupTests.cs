@@ -95,6 +95,7 @@ public sealed class StandbyGroupTests
         return host;
     }
 
+    [RedisName("invoice-due")]
     private sealed record InvoiceDue(string Id);
 
     private sealed class Idle : IEventHandler<InvoiceDue>

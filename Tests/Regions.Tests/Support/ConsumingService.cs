@@ -62,5 +62,6 @@ internal sealed class ConsumingService : IEventHandler<ConsumingService.Happened
         await _services.DisposeAsync();
     }
 
+    [RedisName("happened")]
     internal sealed record Happened(int Number);
 }

@@ -349,5 +349,6 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
 
     private async Task<string[]> KeysAsync() => (string[])(await Redis.Database.ExecuteAsync("KEYS", "*"))!;
 
+    [RedisName("note")]
     internal sealed record Note(string Text);
 }

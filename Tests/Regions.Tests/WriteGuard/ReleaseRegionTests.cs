@@ -63,6 +63,7 @@ public sealed class ReleaseRegionTests : OwnRegionsTests
         }
     }
 
+    [RedisName("invoice-due")]
     private sealed record InvoiceDue(string Id);
 
     private sealed class Idle : IEventHandler<InvoiceDue>

@@ -69,6 +69,7 @@ public sealed class StandbyConsumerTests(RedisFixture redis) : IClassFixture<Red
         }
     }
 
+    [RedisName("arrival")]
     internal sealed record Arrival(string Text);
 
     private sealed class Recorder : IEventHandler<Arrival>

@@ -50,9 +50,12 @@ public sealed class StandbyReadTests(RedisFixture fixture) : IClassFixture<Redis
             .TransactAsync(tx => Task.WhenAll(events.Select(deposited => tx.AppendAsync<T>(id, deposited))));
     }
 
+    [RedisName("wallet")]
     internal record Wallet(int Balance);
 
+    [RedisName("counting-wallet")]
     internal sealed record CountingWallet(int Balance, int Deposits = 0) : Wallet(Balance);
 
+    [RedisName("deposited")]
     internal sealed record Deposited;
 }

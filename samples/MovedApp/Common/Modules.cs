@@ -1,5 +1,4 @@
 using System.Reflection;
-using System.Text.Json;
 using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 
@@ -31,24 +30,5 @@ internal static class HandlerScan
 
     private static bool IsHandler(Type contract)
         => contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IIntegrationEventHandler<>);
-}
-#endregion
-
-#region prefix
-internal static class EventNames
-{
-    public static void PrefixEvents(this RedisCoordinationBuilder redis, string module, IEnumerable<Type> types)
-    {
-        var setName = typeof(EventNames).GetMethod(nameof(SetName))!;
-        foreach (var type in types.Where(type => type.IsSubclassOf(typeof(IntegrationEvent)) && !type.IsAbstract))
-        {
-            var name = JsonNamingPolicy.KebabCaseLower.ConvertName(type.Name);
-            setName.MakeGenericMethod(type).Invoke(null, [redis, $"{module}.{name}"]);
-        }
-    }
-
-    public static void SetName<TEvent>(RedisCoordinationBuilder redis, string name)
-        where TEvent : class
-        => redis.ConfigureEvent<TEvent>(options => options.Name = name);
 }
 #endregion

@@ -2,8 +2,10 @@ using AspireRedis.Coordination;
 
 namespace MovedApp;
 
+[RedisName("restock-due")]
 internal sealed record RestockDue(Guid Id, int Quantity);
 
+[RedisName("restock")]
 internal sealed record Restock(int Quantity);
 
 internal sealed class Restocking(StockDb db) : IIntegrationEventHandler<StockTaken>, IIntegrationEventHandler<RestockDue>

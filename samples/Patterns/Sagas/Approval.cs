@@ -2,12 +2,16 @@ using AspireRedis.Coordination;
 
 namespace Patterns.Sagas;
 
+[RedisName("expense")]
 internal sealed record Expense(decimal Amount, int Reminders = 0);
 
+[RedisName("expense-reviewed")]
 internal sealed record ExpenseReviewed(bool IsApproved);
 
+[RedisName("review-requested")]
 internal sealed record ReviewRequested(string ExpenseId, int Reminders);
 
+[RedisName("expense-decided")]
 internal sealed record ExpenseDecided(string ExpenseId, bool IsApproved);
 
 /// <summary>Asks a manager, reminds them twice, and announces the decision once.</summary>

@@ -2,8 +2,10 @@ using AspireRedis.Coordination;
 
 namespace Patterns.Sagas;
 
+[RedisName("subscription")]
 internal sealed record Subscription(decimal Price, int PaidMonths = 0);
 
+[RedisName("card-changed")]
 internal sealed record CardChanged;
 
 /// <summary>Bills each month. If the bank keeps refusing, the customer has 14 days to change the card.</summary>

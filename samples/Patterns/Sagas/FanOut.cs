@@ -2,10 +2,13 @@ using AspireRedis.Coordination;
 
 namespace Patterns.Sagas;
 
+[RedisName("book")]
 internal sealed record Book(int Chapters, DateTimeOffset Deadline, int Started = 0, int Finished = 0, int Pages = 0);
 
+[RedisName("chapter")]
 internal sealed record Chapter(string BookId, int Number, int Pages = 0);
 
+[RedisName("chapter-ended")]
 internal sealed record ChapterEnded(bool IsCompleted, int Pages);
 
 /// <summary>Typesets each chapter of a book in a saga of its own, and adds up their pages.</summary>

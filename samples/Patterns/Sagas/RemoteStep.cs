@@ -3,13 +3,17 @@ using AspireRedis.Coordination;
 
 namespace Patterns.Sagas;
 
+[RedisName("shipment")]
 internal sealed record Shipment(string Sku);
 
+[RedisName("reservation")]
 internal sealed record Reservation(string Sku);
 
+[RedisName("stock-reserved")]
 internal sealed record StockReserved;
 
 #region commands
+[RedisName("stock-command")]
 [JsonDerivedType(typeof(ReserveStock), "reserve")]
 [JsonDerivedType(typeof(ReleaseStock), "release")]
 internal abstract record StockCommand(string ShipmentId);

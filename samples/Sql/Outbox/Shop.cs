@@ -27,6 +27,8 @@ internal sealed record Invoice(Guid SaleId)
 
 internal sealed record Total(int Id, int Sales);
 
+[RedisName("item-sold")]
 internal sealed record ItemSold(Guid SaleId);
 
+[RedisName("payment-due")]
 internal sealed record PaymentDue(Guid SaleId);

@@ -120,8 +120,8 @@ public sealed class SagaBuilder<T>
         });
     }
 
-    /// <summary>Names the saga and its record. The default is the name of the state's type in kebab case.</summary>
-    /// <param name="name">The name, without braces. Set the earlier name before you rename or move the class.</param>
+    /// <summary>Names the saga and its record, instead of the <see cref="RedisNameAttribute"/> of the state.</summary>
+    /// <param name="name">The name, without braces.</param>
     public SagaBuilder<T> Name(string name)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);

@@ -245,6 +245,7 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
 
     internal sealed record Counter(int Value);
 
+    [RedisName("trial-event")]
     internal sealed record TrialEvent(string Text);
 
     internal sealed record TrialMessage(string Text);

@@ -85,8 +85,10 @@ public sealed class StoredLayoutTests(RedisFixture redis) : IClassFixture<RedisF
         Assert.StartsWith($"'orders' has {words} in Redis, but this process uses the default", refusal.Message, StringComparison.Ordinal);
     }
 
+    [RedisName("sofa")]
     private sealed record Sofa(int Count);
 
+    [RedisName("desk")]
     private sealed record Desk(int Count);
 
     private sealed class Idle : IRecurringJob

@@ -163,8 +163,10 @@ public sealed class PlainValueTests
         yield return [new("children", $$"""[{"next":{{owner}}}]""")];
     }
 
+    [RedisName("cancelled")]
     private sealed record Cancelled(string EventId);
 
+    [RedisName("sale")]
     private sealed record Sale(
         [property: JsonRequired] long OrderId,
         string? GiftNote = null,
@@ -175,6 +177,7 @@ public sealed class PlainValueTests
         DayOfWeek? Day = null,
         string[]? Skus = null);
 
+    [RedisName("node")]
     private sealed record Node(
         string? Name = null,
         DayOfWeek? Day = null,

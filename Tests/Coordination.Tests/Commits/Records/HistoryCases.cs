@@ -279,19 +279,23 @@ public abstract class HistoryCases : TestHosts
     private Task<long> AppendAsync(long amount, long? expectedVersion = null)
         => Store.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Credited("ann", amount), expectedVersion));
 
+    [RedisName("i-unlisted")]
     public interface IUnlisted
     {
         long Amount { get; }
     }
 
+    [RedisName("unlisted")]
     public abstract record Unlisted(long Amount);
 
+    [RedisName("score")]
     public sealed record Score(long Points)
     {
         [JsonIgnore]
         public long Bonus { get; init; }
     }
 
+    [RedisName("scored")]
     public sealed record Scored(long Points)
     {
         [JsonIgnore]

@@ -350,6 +350,7 @@ public abstract class IndexCases : TestHosts
         return [.. (await Task.WhenAll(lists.Select(EntriesAsync))).SelectMany(entries => entries)];
     }
 
+    [RedisName("hold")]
     public sealed record Hold(string? Owner, string? Code, int? Rank, Phase Phase = Phase.Open);
 
     /// <summary>A planted fault: a storage that loses the removals from some keys, unless the sweep makes them.</summary>

@@ -88,5 +88,6 @@ public abstract class LargeRecordCases : TestHosts
         return ids;
     }
 
+    [RedisName("document")]
     public sealed record Document(string Text);
 }

@@ -183,6 +183,7 @@ public abstract class LostChangeCases : TestHosts
         Assert.Equivalent(new Shelf { Code = "S1", Available = 1 }, await Store.GetAsync<Shelf>("sofa"), strict: true);
     }
 
+    [RedisName("shelf")]
     public sealed record Shelf
     {
         public string? Code { get; set; }

@@ -196,8 +196,10 @@ public abstract class RangeCases : TestHosts
         return ids;
     }
 
+    [RedisName("sale")]
     public sealed record Sale(string Shop, int Day);
 
+    [RedisName("pet")]
     [JsonDerivedType(typeof(Dog), "dog")]
     public record Pet;
 

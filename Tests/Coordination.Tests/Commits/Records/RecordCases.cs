@@ -362,11 +362,11 @@ public abstract class RecordCases : TestHosts
     public async Task Two_classes_may_share_a_stored_type_name_only_if_it_is_declared_explicitly()
     {
         var billing = await StoreAsync();
-        var shipping = await StoreAsync();
+        var shipping = await StoreAsync(redis => redis.Configure(options => options.ApplicationName = "Shipping"));
         await billing.WriteAsync(tx => tx.Set("42", new Account(500)));
 
         await Assert.ThrowsAsync<InvalidOperationException>(() => shipping.WriteAsync(tx => tx.Set("42", new Shipping.Account("Main St"))));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => shipping.GetAsync<Shipping.Account>("42"));
+        await Assert.ThrowsAsync<InvalidDataException>(() => shipping.GetAsync<Shipping.Account>("42"));
         await Assert.ThrowsAsync<InvalidOperationException>(() => billing.GetAsync<Shipping.Account>("42"));
 
         var sharing = await StoreAsync<Freezable>();
@@ -383,6 +383,7 @@ public abstract class RecordCases : TestHosts
         where T : class
         => StoreAsync(redis => redis.Record<T>(record => record.Name("account")).Record<T>(configure ?? (_ => { })));
 
+    [RedisName("freezable")]
     public sealed record Freezable(long Balance, bool IsFrozen = false);
 
     public sealed record Renamed(long Amount = 0);
@@ -391,19 +392,24 @@ public abstract class RecordCases : TestHosts
 
     public sealed class UndoStack : Stack<string>;
 
+    [RedisName("editor")]
     public sealed record Editor(UndoStack Undo);
 
+    [RedisName("recurring-job-note")]
     public sealed record RecurringJobNote(string Text);
 
     public sealed record Box<T>(T Value);
 
+    [RedisName("scores")]
     public sealed record Scores(Dictionary<string, int> ByName);
 
+    [RedisName("stock")]
     public sealed record Stock(int Count)
     {
         public int Count { get; init; } = Count >= 0 ? Count : throw new ArgumentOutOfRangeException(nameof(Count));
     }
 
+    [RedisName("ordinary")]
     public sealed record Ordinary(
         IReadOnlyList<string> Texts,
         IEnumerable<int> Numbers,
@@ -439,33 +445,43 @@ public abstract class RecordCases : TestHosts
         public new string Count { get; set; } = "";
     }
 
+    [RedisName("nested-hiding")]
     public sealed record NestedHiding(Hiding Value);
 
+    [RedisName("sorted")]
     public sealed record Sorted(SortedSet<int> Items);
 
+    [RedisName("untyped")]
     public sealed record Untyped(object Value);
 
+    [RedisName("nested")]
     public sealed record Nested(Dictionary<string, GetOnlyList> Lists);
 
+    [RedisName("get-only-list")]
     public sealed class GetOnlyList
     {
         public List<string> Items { get; } = [];
     }
 
+    [RedisName("private-setter")]
     public sealed class PrivateSetter
     {
         public decimal Total { get; private set; } = 1;
     }
 
+    [RedisName("payment")]
     [JsonDerivedType(typeof(CardPayment), "card")]
     public abstract record Payment(decimal Amount);
 
     public sealed record CardPayment(decimal Amount, bool IsCaptured) : Payment(Amount);
 
+    [RedisName("shape")]
     public abstract record Shape;
 
+    [RedisName("note")]
     public record Note(string Text);
 
+    [RedisName("signed-note")]
     public sealed record SignedNote(string Text, string Author) : Note(Text);
 
     public sealed class Collector<T>(ConcurrentQueue<T> handled) : IEventHandler<T>
@@ -480,6 +496,7 @@ public abstract class RecordCases : TestHosts
 
     public static class Shipping
     {
+        [RedisName("account")]
         public sealed record Account(string Address);
     }
 }

@@ -373,8 +373,10 @@ public abstract class ReplayCases : TestHosts
         await AppendAsync(Store, count, amount);
     }
 
+    [RedisName("diary")]
     public sealed record Diary(string Text);
 
+    [RedisName("journal")]
     public sealed record Journal(IReadOnlyList<Line> Lines);
 
     public sealed record Line
@@ -393,6 +395,7 @@ public abstract class ReplayCases : TestHosts
         public long Amount { get; }
     }
 
+    [RedisName("forgetful")]
     public sealed record Forgetful(int Sum)
     {
         [JsonIgnore]

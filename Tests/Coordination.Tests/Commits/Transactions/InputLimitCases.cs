@@ -313,7 +313,9 @@ public abstract class InputLimitCases : TestHosts
             transaction.Records.Write(new RecordWrite(type, id, type.Serialize(value)));
         }, s_patient);
 
+    [RedisName("link")]
     private sealed record Link(string Url, string Code, int Visits = 0);
 
+    [RedisName("tally")]
     private sealed record Tally(int Length);
 }

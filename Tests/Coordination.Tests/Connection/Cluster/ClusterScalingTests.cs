@@ -181,6 +181,7 @@ public sealed class ClusterScalingTests
         }
     }
 
+    [RedisName("event-tally")]
     private sealed record EventTally(long Count, long OutOfOrder);
 
     private sealed class Counting : ITransactionalHandler<Credited>

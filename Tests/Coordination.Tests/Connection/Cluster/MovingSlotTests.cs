@@ -110,5 +110,6 @@ public sealed class MovingSlotTests(ClusterFixture redis) : IClassFixture<Cluste
         }
     }
 
+    [RedisName("seat")]
     private sealed record Seat(int Number);
 }

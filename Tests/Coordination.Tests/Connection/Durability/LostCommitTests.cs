@@ -149,5 +149,6 @@ public sealed class LostCommitTests
     private Task<TestHost> StartHostAsync(string connectionString)
         => TestHost.StartAsync(connectionString, redis => redis.Services.AddSingleton<TimeProvider>(_clock));
 
+    [RedisName("note")]
     private sealed record Note(Guid Text);
 }

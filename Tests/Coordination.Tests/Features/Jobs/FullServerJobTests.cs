@@ -43,6 +43,7 @@ public sealed class FullServerJobTests
         await scene.UntilHistoryAsync(RecurringJobOutcome.Succeeded);
     }
 
+    [RedisName("progress")]
     private sealed record Progress(int Step);
 
     private sealed class CleanUp(IRedisStore store) : IRecurringJob

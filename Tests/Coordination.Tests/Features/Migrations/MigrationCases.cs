@@ -563,9 +563,12 @@ public abstract class MigrationCases : TestHosts
         await host.StopAsync();
     }
 
+    [RedisName("member")]
     public sealed record Member(string Email);
 
+    [RedisName("contact")]
     public sealed record Contact(string Address = "");
 
+    [RedisName("named-contact")]
     public sealed record NamedContact(string Address, string Name = "");
 }

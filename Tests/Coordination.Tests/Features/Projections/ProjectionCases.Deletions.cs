@@ -312,5 +312,6 @@ public abstract partial class ProjectionCases
         Assert.Equal((0, 0), (status!.Lag, status.Pending));
     });
 
+    [RedisName("journal")]
     public sealed record Journal(string Text);
 }

@@ -185,16 +185,21 @@ public abstract partial class ProjectionCases
         .Record<Journal>(record => record.Version(version).Projects<Account>(new Journal(""), account => account
             .On<Deposited>(_ => "all", (row, e) => new Journal($"{row.Text}{e.Event.Amount} "))));
 
+    [RedisName("deposited")]
     public sealed record Deposited(string AccountId, long Amount);
 
     public sealed record BasketLine(string? Sku, int Units);
 
+    [RedisName("basket-bought")]
     public sealed record BasketBought(List<BasketLine>? Lines);
 
+    [RedisName("paid")]
     public record Paid(int Amount);
 
+    [RedisName("paid-by-card")]
     public sealed record PaidByCard(int Amount) : Paid(Amount);
 
+    [RedisName("moved")]
     [JsonDerivedType(typeof(MovedAbroad), "abroad")]
     public record Moved;
 

@@ -255,7 +255,9 @@ public sealed class ProjectionCostTests : IAsyncLifetime
         => TestHost.StartAsync(_servers.ConnectionString, configure);
 
     /// <summary>The event of the <see cref="HelpDesk"/>, with a text that makes it large.</summary>
+    [RedisName("survey-answered")]
     public sealed record SurveyAnswered(string Team, int Stars, string Comment);
 
+    [RedisName("notes")]
     public sealed record Notes(string Text);
 }

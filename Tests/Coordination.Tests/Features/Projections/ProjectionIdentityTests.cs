@@ -147,19 +147,25 @@ public sealed class ProjectionIdentityTests(RedisFixture redis) : IClassFixture<
         return host;
     }
 
+    [RedisName("box")]
     public sealed record Box;
 
+    [RedisName("box-event")]
     [JsonDerivedType(typeof(Sent), "sent")]
     public abstract record BoxEvent;
 
     public sealed record Sent : BoxEvent;
 
+    [RedisName("row")]
     public sealed record Row(int Grams);
 
+    [RedisName("summary")]
     public sealed record Summary(long Grams);
 
+    [RedisName("city-row")]
     public sealed record CityRow(CityId City);
 
+    [RedisName("wide")]
     public sealed record Wide(
         int Count, decimal? Price, DateTimeOffset At, Size Size, CityId City, List<Row> Lines, Dictionary<string, string> Notes,
         Shape Shape, Wide? Parent);

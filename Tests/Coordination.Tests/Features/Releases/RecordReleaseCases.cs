@@ -20,7 +20,7 @@ public sealed class ClusterRecordReleaseTests(ClusterFixture redis) : RecordRele
 /// <summary>Tests the rules of the release check for records, indexes and projections.</summary>
 public abstract class RecordReleaseCases : ReleaseHosts
 {
-    private readonly Type _seat = OtherAssembly.Declare<SeatProperties>("Cinema", "Cinema.Seat");
+    private readonly Type _seat = OtherAssembly.Declare<SeatProperties>("Cinema", "Cinema.Seat", "seat");
 
     protected abstract LocalDeployment Servers { get; }
 

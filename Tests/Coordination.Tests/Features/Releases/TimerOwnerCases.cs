@@ -102,11 +102,13 @@ public abstract class TimerOwnerCases : ReleaseHosts
 
     private static class OfOrders
     {
+        [RedisName("payment-overdue")]
         public sealed record PaymentOverdue(string OrderId);
     }
 
     private static class OfBilling
     {
+        [RedisName("payment-overdue")]
         public sealed record PaymentOverdue(string OrderId);
     }
 

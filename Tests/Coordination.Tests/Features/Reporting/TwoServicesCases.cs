@@ -22,11 +22,11 @@ public abstract class TwoServicesCases : TestHosts
     {
         var api = await DeployAsync("Api");
         var billing = await DeployAsync("Billing");
-        var rentalOfApi = OtherAssembly.Declare<RentalBase>("Api", "Rental");
+        var rentalOfApi = OtherAssembly.Declare<RentalBase>("Api", "Rental", "rental");
         await SetRentalAsync(api, rentalOfApi, "Riding");
 
         var refusal = await Assert.ThrowsAsync<InvalidOperationException>(
-            () => SetRentalAsync(billing, OtherAssembly.Declare<RentalBase>("Billing", "Rental"), "Unpaid"));
+            () => SetRentalAsync(billing, OtherAssembly.Declare<RentalBase>("Billing", "Rental", "rental"), "Unpaid"));
 
         Assert.Contains("The service Api writes the records 'rental' with the class [Rental, Api]", refusal.Message, StringComparison.Ordinal);
         Assert.Equal("Riding", await (Task<string>)OtherAssembly.Call(ReadStatusAsync<RentalBase>, rentalOfApi, api)!);
@@ -39,9 +39,9 @@ public abstract class TwoServicesCases : TestHosts
     public async Task Record_class_stays_usable_in_a_new_version_of_its_assembly()
     {
         var old = await DeployAsync("Api");
-        await SetRentalAsync(old, OtherAssembly.Declare<RentalBase>("Api, Version=1.0.0.0", "Rental"), "Riding");
+        await SetRentalAsync(old, OtherAssembly.Declare<RentalBase>("Api, Version=1.0.0.0", "Rental", "rental"), "Riding");
         var next = await DeployAsync("Api");
-        var rental = OtherAssembly.Declare<RentalBase>("Api, Version=2.0.0.0", "Rental");
+        var rental = OtherAssembly.Declare<RentalBase>("Api, Version=2.0.0.0", "Rental", "rental");
 
         Assert.Equal("Riding", await (Task<string>)OtherAssembly.Call(ReadStatusAsync<RentalBase>, rental, next)!);
     }
@@ -342,14 +342,19 @@ public abstract class TwoServicesCases : TestHosts
         return rental!.Status;
     }
 
+    [RedisName("invoice-due")]
     public sealed record InvoiceDue(string Id);
 
+    [RedisName("payment-due")]
     public sealed record PaymentDue(string Id);
 
+    [RedisName("invoice")]
     public sealed record Invoice(string Id);
 
+    [RedisName("invoice-row")]
     public sealed record InvoiceRow(bool IsDue);
 
+    [RedisName("trip")]
     public sealed record Trip(string City);
 
     public class RentalBase

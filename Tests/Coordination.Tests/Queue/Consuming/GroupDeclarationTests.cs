@@ -36,6 +36,7 @@ public sealed class GroupDeclarationTests(RedisFixture redis) : IClassFixture<Re
         await using var host = await TestHost.StartAsync(redis.ConnectionString, configure);
     }
 
+    [RedisName("pet")]
     [JsonDerivedType(typeof(Cat), "cat")]
     internal record Pet;
 

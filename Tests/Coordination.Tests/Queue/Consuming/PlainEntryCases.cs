@@ -276,6 +276,7 @@ public abstract class PlainEntryCases : TestHosts
         return Assert.Single((await DeadLetters.ListAsync(Name)).Items);
     }
 
+    [RedisName("order")]
     private sealed record Order(
         long OrderId,
         decimal TotalCost,

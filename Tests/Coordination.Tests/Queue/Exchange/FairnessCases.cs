@@ -485,6 +485,7 @@ public abstract class FairnessCases : TestHosts
         return Task.CompletedTask;
     });
 
+    [RedisName("noted")]
     public sealed record Noted(string AccountId);
 
     private sealed class Noter(ConcurrentQueue<string> notes) : IEventHandler<Noted>

@@ -342,10 +342,12 @@ public sealed class QueueFaultTests(RedisFixture redis) : IClassFixture<RedisFix
         return _client.Database.StreamAddAsync(topic.Keys.Single(), [.. fields.Where(field => !field.Value.IsNull)]);
     }
 
+    [RedisName("webhook")]
     public sealed record Webhook(string Tenant, int Number);
 
     public sealed record OldRefund(Payment Payment, OldPayout Payout);
 
+    [RedisName("new-refund")]
     public sealed record NewRefund(Payment Payment, NewPayout Payout);
 
     [JsonDerivedType(typeof(CardPayment), "card")]

@@ -7,11 +7,13 @@ using Microsoft.Extensions.Hosting;
 namespace AspireRedis.Coordination.Tests.Support.Sagas;
 
 /// <summary>The state of a saga. It lists the steps that have succeeded.</summary>
+[RedisName("trip")]
 public sealed record Trip(string Done = "")
 {
     public Trip After(string step) => new($"{Done} {step}".Trim());
 }
 
+[RedisName("approved")]
 public sealed record Approved(string By);
 
 /// <summary>Runs a saga whose steps note their calls, and do what the test says.</summary>

@@ -24,9 +24,11 @@ internal enum SignalTime
 }
 
 /// <summary>One of the signals that a saga collects.</summary>
+[RedisName("vote")]
 internal sealed record Vote(int Number, int Count);
 
 /// <summary>The idempotency keys of the undos that have committed, in order.</summary>
+[RedisName("undo-journal")]
 internal sealed record UndoJournal(string[] Keys);
 
 /// <summary>Chooses what happens to one saga, and checks its end.</summary>

@@ -33,7 +33,14 @@ await foreach (var entry in store.ReadHistoryAsync<Wallet>(id))
 
 await host.StopAsync();
 
+[RedisName("wallet")]
 internal sealed record Wallet(decimal Balance);
+
+[RedisName("wallet-opened")]
 internal sealed record WalletOpened(string WalletId);
+
+[RedisName("deposited")]
 internal sealed record Deposited(string WalletId, decimal Amount);
+
+[RedisName("spent")]
 internal sealed record Spent(string WalletId, decimal Amount);

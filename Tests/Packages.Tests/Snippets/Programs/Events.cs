@@ -12,7 +12,10 @@ var events = host.Services.GetRequiredService<IEventPublisher>();
 await events.PublishAsync(new OrderPlaced("order-7", 49.90m));
 await host.WaitForShutdownAsync();
 
+[RedisName("order-placed")]
 internal sealed record OrderPlaced(string OrderId, decimal Total);
+
+[RedisName("order-paid")]
 internal sealed record OrderPaid(string OrderId);
 
 internal sealed class Payments : IEventHandler<OrderPlaced>

@@ -13,4 +13,5 @@ app.MapPut("/vouchers/{id}", (string id, int euros, IRedisStore store) =>
 app.MapGet("/vouchers/{id}", (string id, IRedisStore store) => store.GetAsync<Voucher>(id));
 app.Run();
 
+[RedisName("voucher")]
 internal sealed record Voucher(int Euros);

@@ -27,6 +27,8 @@ app.Run();
 
 internal sealed record Sale(Guid Id, string Sku);
 internal sealed record Invoice(Guid Id, Guid SaleId);
+
+[RedisName("item-sold")]
 internal sealed record ItemSold(Guid SaleId);
 
 internal sealed class Shop(DbContextOptions<Shop> options) : DbContext(options)

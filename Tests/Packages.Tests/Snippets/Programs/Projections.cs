@@ -34,8 +34,17 @@ Console.WriteLine(page.Items[0].Value);
 Console.WriteLine(await store.GetAsync<CityTotal>("Oslo"));
 await host.StopAsync();
 
+[RedisName("parcel")]
 internal sealed record Parcel(bool IsDelivered);
+
+[RedisName("parcel-sent")]
 internal sealed record ParcelSent(string City, int Grams);
+
+[RedisName("parcel-delivered")]
 internal sealed record ParcelDelivered;
+
+[RedisName("parcel-row")]
 internal sealed record ParcelRow(string? City, string Status);
+
+[RedisName("city-total")]
 internal sealed record CityTotal(int Grams);

@@ -14,4 +14,5 @@ app.MapPut("/vouchers/{id}", (string id, int euros, IRedisStore store) =>
     store.WriteAsync(tx => tx.Set(id, new Voucher(euros)), inBothRegions));
 app.Run();
 
+[RedisName("voucher")]
 internal sealed record Voucher(int Euros);

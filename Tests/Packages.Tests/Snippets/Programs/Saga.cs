@@ -14,6 +14,7 @@ app.MapGet("/purchases/{id}", (string id, ISagas sagas) => sagas.GetAsync<Purcha
 app.Run();
 
 // The state of the saga, which each step receives and returns.
+[RedisName("purchase")]
 internal sealed record Purchase(string City);
 
 internal sealed class Charge : IStep<Purchase>, IUndo<Purchase>

@@ -26,5 +26,8 @@ Task<string> BuyAsync(string buyer) => store.TransactAsync(async tx =>
     return $"sold to {buyer}";
 });
 
+[RedisName("stock")]
 internal sealed record Stock(int Available);
+
+[RedisName("sofa-sold")]
 internal sealed record SofaSold(string Buyer);

@@ -9,8 +9,8 @@ public class EventOptions
     }
 
     /// <summary>
-    /// Gets or sets the name that is stored with each event. The default is the type's name in kebab case, such as <c>order-placed</c>.
-    /// Set it before you rename or move the class, or if publishers and handlers have classes of their own.
+    /// Gets or sets the name that is stored with each event. The default is null, which uses the <see cref="RedisNameAttribute"/>.
+    /// With a name from this option, this service may publish an event that another service owns.
     /// </summary>
     public string? Name { get; set; }
 

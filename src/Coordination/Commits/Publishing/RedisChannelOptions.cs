@@ -5,7 +5,7 @@ public sealed class RedisChannelOptions
 {
     /// <summary>
     /// Gets or sets the name of the channel, without the <c>channelPrefix</c> of the connection string. The default is
-    /// the type's name in kebab case, such as <c>price-changed</c>.
+    /// null, which uses the <see cref="RedisNameAttribute"/>.
     /// </summary>
     public string? Name { get; set; }
 

@@ -9,11 +9,8 @@ public sealed partial class RecordBuilder<T>
 
     internal RecordDeclaration Options { get; }
 
-    /// <summary>Sets the name with which the Redis keys start. The default is the type's name in kebab case.</summary>
-    /// <remarks>
-    /// A default name belongs to the first class that writes to it. Set the name before you rename that class, or change its
-    /// namespace or assembly. Also set it to share the records with a class of another service.
-    /// </remarks>
+    /// <summary>Sets the name with which the Redis keys start, instead of that of the <see cref="RedisNameAttribute"/>.</summary>
+    /// <remarks>Use it for a class that you cannot change. This service may then write records that another service owns.</remarks>
     /// <param name="name">The name, without braces.</param>
     /// <exception cref="ArgumentException">The name is empty.</exception>
     public RecordBuilder<T> Name(string name)

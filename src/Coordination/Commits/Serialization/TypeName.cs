@@ -1,5 +1,6 @@
 using System.Reflection;
 using System.Text.Json;
+using AspireRedis.Coordination.Common;
 
 namespace AspireRedis.Coordination;
 
@@ -9,22 +10,20 @@ internal static class TypeName
     /// <summary>Returns the name in the <see cref="RedisNameAttribute"/> of a type; null if it has none.</summary>
     public static string? FromAttribute(Type type) => type.GetCustomAttribute<RedisNameAttribute>()?.Name;
 
-    /// <summary>
-    /// Returns the configured name, or else that of the attribute, or else the type's name in kebab case.
-    /// </summary>
-    /// <exception cref="InvalidOperationException">The configured name is invalid, or the type needs one.</exception>
+    /// <summary>Returns the name from an option, or else that of the <see cref="RedisNameAttribute"/>.</summary>
+    /// <exception cref="InvalidOperationException">The type has no name, or an invalid one.</exception>
+    /// <exception cref="ArgumentException">The attribute's name is too long.</exception>
     public static string Of(Type type, string? configured)
     {
-        if (configured is null && (type.IsGenericType || type.IsArray))
+        var name = configured ?? FromAttribute(type) ?? throw Missing(type);
+        if (configured is null)
         {
-            throw new InvalidOperationException(
-                $"The type {type} has no usable name. Use a record of your own, or configure its Name.");
+            InputLimits.CheckName(name, $"The RedisName of {type}");
         }
 
-        var name = configured ?? FromAttribute(type) ?? JsonNamingPolicy.KebabCaseLower.ConvertName(type.Name);
         if (string.IsNullOrWhiteSpace(name) || name.AsSpan().ContainsAny('{', '}'))
         {
-            throw new InvalidOperationException($"The Name '{name}' of {type} must not be empty or contain braces.");
+            throw new InvalidOperationException($"The name '{name}' of {type} must not be empty or contain braces.");
         }
 
         return name;
@@ -44,5 +43,19 @@ internal static class TypeName
 
     /// <summary>Returns the exception for two types that would read each other's data.</summary>
     public static InvalidOperationException Clash(string name, Type one, Type other)
-        => new($"The types {one} and {other} both have the name '{name}'. Configure another Name for one of them.");
+        => new($"The types {one} and {other} both have the name '{name}'. Give one of them another [RedisName].");
+
+    private static InvalidOperationException Missing(Type type)
+    {
+        if (type.IsGenericType || type.IsArray)
+        {
+            return Misuse.Create($"The type {type} has no usable name. Use a record of your own, or configure its Name.");
+        }
+
+        // Version 0.3.0 has derived this name, so the line also finds the data of that version.
+        var derived = JsonNamingPolicy.KebabCaseLower.ConvertName(type.Name);
+        return Misuse.Create(
+            $"The class {type} has no name in Redis. Add this line above its declaration: [RedisName(\"{derived}\")]. "
+            + "'dotnet format analyzers --diagnostics AR0001' adds all such lines. If you cannot change the class, set its option Name.");
+    }
 }

@@ -6,9 +6,7 @@ using Starter.Api;
 using Starter.Contracts;
 
 var builder = WebApplication.CreateBuilder(args);
-builder.AddRedisCoordination()
-    .AddContracts()
-    .AddHandler<HoldExpired, FreeSeat>("expiry");
+builder.AddRedisCoordination().AddHandler<HoldExpired, FreeSeat>("expiry");
 
 // While Redis is unavailable, requests get status 503 with Retry-After.
 builder.Services.AddProblemDetails().AddExceptionHandler<RedisExceptionHandler>();

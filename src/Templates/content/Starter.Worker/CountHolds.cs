@@ -3,7 +3,8 @@ using Starter.Contracts;
 
 namespace Starter.Worker;
 
-// The name 'seat-demand' in Redis belongs to this class. Another service needs a record class with another name.
+// This service owns the name. Another service needs another name for its own records.
+[RedisName("seat-demand")]
 public sealed record SeatDemand(int Holds);
 
 // The handler is one transaction, so it counts each event once, even if the event arrives twice.

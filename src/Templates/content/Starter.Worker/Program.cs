@@ -6,9 +6,7 @@ using Starter.Worker;
 var builder = WebApplication.CreateBuilder(args);
 
 // Each group gets every event. Another service needs another group name, or the two would split the events between them.
-builder.AddRedisCoordination()
-    .AddContracts()
-    .AddHandler<SeatHeld, CountHolds>("statistics");
+builder.AddRedisCoordination().AddHandler<SeatHeld, CountHolds>("statistics");
 
 builder.Services.AddHealthChecks().LogChanges();
 

@@ -15,6 +15,7 @@ internal static class Accounts
 
     /// <summary>Gives the types of these tests names of their own, so that tests can share a server.</summary>
     public static RedisCoordinationBuilder Named(this RedisCoordinationBuilder app, string name, Partitions? partitions = null) => app
+        .Configure(options => options.ApplicationName = name)
         .Record<Account>(record => record.Name(name).Options.Partitions = partitions)
         .ConfigureEvent<Audited>(events => events.Name = $"{name}-audited")
         .ConfigureEvent<Credited>(events =>

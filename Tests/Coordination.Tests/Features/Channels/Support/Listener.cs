@@ -1,5 +1,6 @@
 namespace AspireRedis.Coordination.Tests.Support;
 
+[RedisName("said")]
 internal sealed record Said(string Text, int Number = 0);
 
 /// <summary>A handler that records messages and gaps in order.</summary>

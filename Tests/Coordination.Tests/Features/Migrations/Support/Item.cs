@@ -1,6 +1,7 @@
 namespace AspireRedis.Coordination.Tests.Support.Releases;
 
 /// <summary>The values that every release stores. This type is also the event of a history.</summary>
+[RedisName("item")]
 internal sealed record Item(string Id, string Code, string Group, long Amount)
 {
     /// <summary>The group for which the function of an index throws.</summary>

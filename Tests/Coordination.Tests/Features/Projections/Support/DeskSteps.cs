@@ -101,6 +101,7 @@ internal sealed record Replayed(List<List<HistoryEntry>> Histories)
 }
 
 /// <summary>The figures that one history adds to each team in version 1.</summary>
+[RedisName("tally")]
 internal sealed record Tally(Dictionary<string, TeamFigures> ByTeam)
 {
     public static Tally Of(IEnumerable<object> events)

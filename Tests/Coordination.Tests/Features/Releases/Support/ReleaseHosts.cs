@@ -18,8 +18,10 @@ public sealed class HallSeat : SeatProperties;
 [RedisName("member")]
 public sealed record Member(string Email, int Joined = 0, int Seen = 0);
 
+[RedisName("box")]
 public sealed record Box(bool HasArrived);
 
+[RedisName("sent")]
 public sealed record Sent(string City);
 
 public sealed record Tally(int Count);

@@ -3,6 +3,7 @@ using System.Text.Json.Serialization;
 namespace AspireRedis.Coordination.Tests.Support;
 
 /// <summary>An event with properties of every JSON type.</summary>
+[RedisName("everything")]
 public sealed record Everything
 {
     public required string Text { get; init; }
@@ -49,9 +50,11 @@ public enum NumericColour
 }
 
 /// <summary>An event with a property that has the same name as a metadata field.</summary>
+[RedisName("clashing")]
 public sealed record Clashing(string EventId);
 
 /// <summary>An event for the same stream as <see cref="Everything"/>, but with a required property.</summary>
+[RedisName("demanding")]
 public sealed record Demanding(string Text)
 {
     public required string Added { get; init; }

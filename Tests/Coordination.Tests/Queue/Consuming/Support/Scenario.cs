@@ -2,9 +2,11 @@ using System.Collections.Concurrent;
 
 namespace AspireRedis.Coordination.Tests.Support;
 
+[RedisName("requested")]
 public sealed record Requested(int Seed, string PartitionKey);
 
 /// <summary>The numbers of the calls of one scenario that have taken effect in one partition.</summary>
+[RedisName("ledger")]
 internal sealed record Ledger(int[] Calls)
 {
     public static Partitions Partitions { get; } = new("ledgers", 16);

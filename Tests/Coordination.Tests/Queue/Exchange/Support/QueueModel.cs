@@ -16,6 +16,7 @@ internal enum QueueFeatures
 }
 
 /// <summary>A generated event. Its handler fails a number of times, or always if that number is negative.</summary>
+[RedisName("step")]
 internal sealed record Step(string Tenant, int Key, int Number, int Failures);
 
 /// <summary>The numbers of a tenant's events, in the order of their final commits.</summary>
