@@ -40,7 +40,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         await app.SaveAsync(ledger =>
         {
             ledger.Start("answered", new Numbered("a", 1));
-            ledger.Start("answered", new Numbered("a", 100));
+            ledger.Start("answered", new Numbered("a", 100), isRepeatable: true);
             ledger.Signal<Numbered>("answered", new Numbered("a", 2));
             ledger.Start("cancelled", new Numbered("a", 1));
             ledger.Cancel<Numbered>("cancelled", "No longer needed.");

@@ -86,6 +86,7 @@ public static class OutboxExtensions
         => Add(database, tx => tx.CancelScheduled<T>(key), isRepeatable);
 
     /// <summary>Starts a saga if the SQL transaction commits; see <see cref="SagaExtensions.Start"/>.</summary>
+    /// <remarks>If the id is in use, the start becomes a dead letter of the saga's stream, unless it is repeatable.</remarks>
     /// <inheritdoc cref="Publish" path="/exception"/>
     public static void Start<T>(this DbContext database, string id, T state, bool isRepeatable = false)
         where T : class

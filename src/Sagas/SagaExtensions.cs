@@ -4,11 +4,11 @@ namespace AspireRedis.Coordination;
 /// <remarks>The type argument is the state of the saga. The service must have called <c>AddSaga</c> for it.</remarks>
 public static class SagaExtensions
 {
-    /// <summary>Starts a saga when the transaction commits. If the id is in use, that saga only notes the call.</summary>
+    /// <summary>Starts a saga when the transaction commits. If the id is in use, no saga starts.</summary>
     /// <remarks>
-    /// If that saga has failed or was cancelled, a transaction that also changes a record fails with an
-    /// <see cref="InvalidOperationException"/>, unless it is repeatable. If the state is already stored as a record, the saga replaces its
-    /// value, removes its expiry, and never deletes it.
+    /// A transaction that also changes a record then fails with an <see cref="InvalidOperationException"/>, unless it is repeatable.
+    /// A step's own state does not count as such a record. If the state is already stored as a record, the saga replaces its value,
+    /// removes its expiry, and never deletes it.
     /// </remarks>
     /// <param name="tx">The transaction.</param>
     /// <param name="id">The id of the saga, and of the record with its state.</param>
@@ -47,7 +47,7 @@ public static class SagaExtensions
     /// <param name="signal">The signal.</param>
     /// <param name="signalId">
     /// Signals with the same type and id count once within 7 days. If this is null, each committed call is a new signal.
-    /// If the saga is undone before it has consumed a signal with an id, the signal becomes a dead letter.
+    /// A signal with an id that no wait consumes becomes a dead letter if the saga is undone, or if its wait has timed out.
     /// </param>
     /// <exception cref="ArgumentException">
     /// The saga has no wait for this type of signal. Or the transaction is repeatable, and gives no id.

@@ -17,7 +17,8 @@ public abstract class SagaCases : SagaHosts
     {
         await DeployAsync("flight hotel mail");
 
-        await Task.WhenAll(BeginAsync(), BeginAsync(), WriteAsync(tx => tx.SendStart(Id, new Trip())));
+        var sending = Store.WriteAsync(tx => tx.SendStart(Id, new Trip()), new() { IsRepeatable = true });
+        await Task.WhenAll(BeginAsync(), BeginAsync(), sending);
         Assert.NotNull(await Trips.GetAsync<Trip>(Id));
         await UntilAsync(Completed);
         await BeginAsync();

@@ -31,6 +31,9 @@ internal sealed record SagaMessage(string SagaId, SagaCommand Command, string Ta
     /// <summary>Gets the position at which an operator wants to retry, skip or abort.</summary>
     public SeenPosition Seen { get; init; }
 
+    /// <summary>Gets a value indicating whether a start becomes a dead letter if its id is in use.</summary>
+    public bool MustBeNew { get; init; }
+
     public string? Reason { get; init; }
 
     public SagaPayload? Payload { get; init; }

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
@@ -16,9 +17,6 @@ internal sealed record DoneStep(string Step, int Visit);
 /// <remarks><see cref="SagaInfo"/> describes the properties that have no comment here.</remarks>
 internal sealed class SagaRecord
 {
-    /// <summary>The number of unconsumed signals that one commit of an undone saga removes.</summary>
-    public const int SignalBatchSize = 100;
-
     // Each commit writes the whole record, so its size is limited.
     private const int MaxTimeline = 50;
     private const int MaxTextLength = 1000;
@@ -114,6 +112,9 @@ internal sealed class SagaRecord
     /// <summary>Gets or sets the signals in the <see cref="SignalQueue"/>, by the name of their type.</summary>
     public Dictionary<string, SignalRange> Signals { get; set; } = [];
 
+    /// <summary>Gets or sets the signal type of each step whose last wait has timed out; null if no wait ever has.</summary>
+    public ImmutableDictionary<string, string>? MissedSignals { get; set; }
+
     [JsonConverter(typeof(TimelineConverter))]
     public List<SagaEntry> Timeline { get; set; } = [];
 
@@ -126,8 +127,20 @@ internal sealed class SagaRecord
     [JsonIgnore]
     public int SignalCount => Signals.Values.Sum(range => range.Count);
 
+    /// <summary>Gets a value indicating whether no wait can take a signal any more.</summary>
     [JsonIgnore]
-    public bool HasMoreSignalsThanBatch => SignalCount > SignalBatchSize;
+    public bool IsPastAllWaits => IsUndoing || this is { Step: null, Status: not (null or SagaStatus.Waiting) };
+
+    /// <summary>Gets the kept signals that the end of the saga must not delete unread, because they may become dead letters.</summary>
+    [JsonIgnore]
+    public IEnumerable<KeyValuePair<string, SignalRange>> SignalsToReject => Signals.Where(signals => RejectsUnconsumed(signals.Key));
+
+    /// <summary>Gets the number of <see cref="SignalsToReject"/> that one commit removes.</summary>
+    [JsonIgnore]
+    public int SignalBatchSize => SignalsToReject.Select(signals => signals.Value.BatchSize).DefaultIfEmpty().Min();
+
+    [JsonIgnore]
+    public bool HasMoreSignalsThanBatch => SignalsToReject.Sum(signals => signals.Value.Count) > SignalBatchSize;
 
     /// <summary>Gets a value indicating whether the saga is completed, or needs only the commit of <c>OnEnd</c> for that.</summary>
     [JsonIgnore]
@@ -191,6 +204,22 @@ internal sealed class SagaRecord
             Timeline.RemoveAt(0);
         }
     }
+
+    /// <summary>Notes whether the current wait has got its signal.</summary>
+    public void NoteEndOfWait(string signalType, bool hasTimedOut)
+    {
+        if (!hasTimedOut)
+        {
+            MissedSignals = MissedSignals?.Remove(Step!);
+            return;
+        }
+
+        MissedSignals ??= [];
+        MissedSignals = MissedSignals.SetItem(Step!, signalType);
+    }
+
+    /// <summary>Returns true if a signal of this type that has an id, and that no wait takes, becomes a dead letter.</summary>
+    public bool RejectsUnconsumed(string signalType) => IsUndoing || MissedSignals?.ContainsValue(signalType) == true;
 
     /// <summary>Returns true if the saga is still at the step or undo that an operator has seen.</summary>
     public bool IsAt(int visit) => Visit == visit && Status is not null && !HasEnded;

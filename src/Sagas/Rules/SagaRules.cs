@@ -553,7 +553,7 @@ internal sealed class SagaRules(SagaDefinition definition, SagaRecord saga, Date
     private void End()
     {
         MoveTo(step: null);
-        if (saga is { IsUndoing: true, HasMoreSignalsThanBatch: true })
+        if (saga.HasMoreSignalsThanBatch)
         {
             // The end would delete signals that must become dead letters. Each commit until then removes one batch.
             RunAfter(TimeSpan.Zero);

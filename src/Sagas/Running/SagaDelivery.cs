@@ -13,7 +13,8 @@ namespace AspireRedis.Coordination;
 internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes, ILogger logger)
     where T : class
 {
-    private bool _hasRejectedSignal;
+    // The reason why the message becomes a dead letter after its commit.
+    private string? _rejection;
 
     private SagaWriter Writer => turn.Writer;
 
@@ -38,12 +39,9 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
             await turn.CommitAnywayAsync(ObeyAsync, Token).ConfigureAwait(false);
         }
 
-        if (_hasRejectedSignal)
+        if (_rejection is not null)
         {
-            throw new PermanentFailureException(
-                $"The saga '{turn.Id}' was undone, so it has not consumed the signal '{Message.Payload!.Type}'. "
-                + "Undo what the signal reports, such as a payment, and delete this dead letter. "
-                + "If a late signal needs no action, send it without a signalId.");
+            throw new PermanentFailureException(_rejection);
         }
 
         if (Message.Command == SagaCommand.Signal && turn.Saga.Status == SagaStatus.Completed)
@@ -132,6 +130,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
     /// <summary>Applies the message. Applying it again has no effect, so it needs no mark.</summary>
     private async Task ObeyAsync(Transaction tx, SagaRecord saga)
     {
+        _rejection = null;
         if (Message.Command == SagaCommand.Cancel)
         {
             Writer.Store.DeleteCancellation(tx, turn.Id);
@@ -147,8 +146,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         switch (Message.Command)
         {
             case SagaCommand.Start:
-                var start = Message with { Headers = turn.Delivery.Context.Headers };
-                await Writer.StartAsync(tx, saga, start, change => turn.Change(tx, saga, change), isInput: false).ConfigureAwait(false);
+                await StartAsync(tx, saga).ConfigureAwait(false);
                 break;
             case SagaCommand.Signal:
                 await ReceiveAsync(tx, saga).ConfigureAwait(false);
@@ -171,9 +169,22 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         }
     }
 
+    private Task StartAsync(Transaction tx, SagaRecord saga)
+    {
+        var isIdInUse = saga.Status is not null && saga.Seed != Message.Tag;
+        if (isIdInUse && Message.MustBeNew)
+        {
+            _rejection = $"A saga with the id '{turn.Id}' already exists, so this start from the outbox has started none. "
+                + "Start the saga with a new id, or undo what was committed with the start, and delete this dead letter. "
+                + "If a repeated start needs no action, pass isRepeatable: true.";
+        }
+
+        var start = Message with { Headers = turn.Delivery.Context.Headers };
+        return Writer.StartAsync(tx, saga, start, change => turn.Change(tx, saga, change), isInput: false);
+    }
+
     private async Task ReceiveAsync(Transaction tx, SagaRecord saga)
     {
-        _hasRejectedSignal = false;
         var signal = new KeptSignal(Message.Payload!, ArrivedAt, Message.SignalId);
         var signalId = Message.SignalId ?? Message.Tag;
         var signals = new SignalQueue(Writer.Store, tx, turn.Id, saga);
@@ -183,15 +194,19 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
             return;
         }
 
-        if (saga.IsUndoing && Message.SignalId is not null)
+        var isRejectedType = saga.IsPastAllWaits && saga.RejectsUnconsumed(signal.Payload.Type);
+        if (isRejectedType && Message.SignalId is not null)
         {
-            _hasRejectedSignal = true;
+            var cause = saga.IsUndoing ? "was undone" : "has timed out in a wait";
+            _rejection = $"The saga '{turn.Id}' {cause}, so it has not consumed the signal '{signal.Payload.Type}'. "
+                + "Undo what the signal reports, such as a payment, and delete this dead letter. "
+                + "If a late signal needs no action, send it without a signalId.";
             signals.Reject(signalId, Message.Tag);
             Writer.Note(tx, turn.Id, saga, $"A signal '{signal.Payload.Type}' became a dead letter, because no wait follows.");
             return;
         }
 
-        if (saga.HasEnded || saga.IsUndoing)
+        if (saga.HasEnded || isRejectedType)
         {
             Writer.Note(tx, turn.Id, saga, $"Discarded a signal '{signal.Payload.Type}', because no wait follows.");
             return;
@@ -351,6 +366,7 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
         }
 
         var cancellation = await turn.ReadCancellationAsync(tx).ConfigureAwait(false);
+        saga.NoteEndOfWait(type.Name, hasTimedOut: signal is null);
         turn.Change(tx, saga, rules => rules.EndWait(hasTimedOut: signal is null, next, cancellation));
     }
 

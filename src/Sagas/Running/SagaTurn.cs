@@ -288,6 +288,7 @@ internal sealed class SagaTurn(SagaWriter writer, Delivery delivery, InboxSet in
         {
             Assume(tx, ProgressKey, _progress);
             Assume(tx, StateKey, _state);
+            tx.Input.OwnStateKey = StateKey;
             tx.Use(ProgressKey, "A step commits in the partition of its saga. Give its records the same partitions and key.");
             var stored = await tx.ReadStoredAsync(ProgressKey).ConfigureAwait(false);
             var saga = stored.Version == _progress?.Version ? Saga.Copy() : SagaRecord.Parse(stored.Value);

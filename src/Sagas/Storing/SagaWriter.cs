@@ -59,12 +59,14 @@ internal sealed class SagaWriter : IStoreExtension
         async Task StartOrThrowAsync()
         {
             // A start by itself may be a repeated request. But a record that changes with it would wait for a saga that never runs.
-            if (tx.HasFunctionChangedRecords && tx.Commit.Kind != CommitKind.Repeatable)
+            var mustBeNew = tx.Input.HasChangedRecords() && tx.Commit.Kind != CommitKind.Repeatable;
+            var isNew = await TryStartAsync(tx, start).ConfigureAwait(false);
+            if (mustBeNew && !isNew)
             {
-                await ThrowIfFailedOrCancelledAsync(tx, id).ConfigureAwait(false);
+                throw Misuse.Create(
+                    $"Nothing was written. A saga '{Definition.Name}' with the id '{id}' already exists, so the changed records would "
+                    + "commit without a new saga. Give each saga a new id, or call TryStartAsync and check its result.");
             }
-
-            await TryStartAsync(tx, start).ConfigureAwait(false);
         }
     }
 
@@ -81,7 +83,8 @@ internal sealed class SagaWriter : IStoreExtension
     /// <summary>Starts a saga through an event, without reading from Redis.</summary>
     public void SendStart(Transaction tx, string id, object state)
     {
-        var start = CreateStart(tx, id, state);
+        // The outbox cannot see everything that its SQL transaction changes, so it assumes that something depends on the start.
+        var start = CreateStart(tx, id, state) with { MustBeNew = tx.Commit.Kind != CommitKind.Repeatable };
         CheckLimits(id, start.Payload!, earlier: null);
         Store.Send(tx, start);
     }
@@ -180,7 +183,7 @@ internal sealed class SagaWriter : IStoreExtension
         void Apply(DateTimeOffset now)
         {
             new SagaRules(Definition, saga, now).Apply(change, turn?.Message.Tag, turn is { WasInterrupted: true });
-            if (saga.IsUndoing && (saga.HasEnded || saga.HasMoreSignalsThanBatch))
+            if (saga.IsPastAllWaits && (saga.HasEnded || saga.HasMoreSignalsThanBatch))
             {
                 new SignalQueue(Store, tx, id, saga).ResendBatch();
             }
@@ -206,23 +209,6 @@ internal sealed class SagaWriter : IStoreExtension
         var isNew = saga.Status is null;
         await StartAsync(tx, saga, start, change => Change(tx, start.SagaId, saga, change), isInput: true).ConfigureAwait(false);
         return isNew;
-    }
-
-    private async Task ThrowIfFailedOrCancelledAsync(Transaction tx, string id)
-    {
-        var saga = await Store.ReadAsync(tx, id).ConfigureAwait(false);
-        if (saga.Status is null)
-        {
-            return;
-        }
-
-        saga.CancellationReason ??= await Store.ReadCancellationAsync(tx, id).ConfigureAwait(false);
-        if (saga.IsUndoing || saga.Cancellation == CancellationStatus.Waiting)
-        {
-            throw Misuse.Create(
-                $"Nothing was written. The saga '{id}' has failed or was cancelled, and cannot start again. "
-                + "Give each attempt a new id, or call TryStartAsync and check its result.");
-        }
     }
 
     /// <exception cref="ArgumentException">The id is not valid for a record.</exception>

@@ -41,9 +41,10 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
     /// <summary>Removes a batch of signals. Sends those with an id to the saga again, so that it rejects them like late ones.</summary>
     public void ResendBatch()
     {
-        for (var i = 0; i < SagaRecord.SignalBatchSize && saga.Signals.Count > 0; i++)
+        var batchSize = saga.SignalBatchSize;
+        for (var i = 0; i < batchSize && saga.SignalsToReject.Any(); i++)
         {
-            var (type, range) = saga.Signals.First();
+            var (type, range) = saga.SignalsToReject.First();
             var address = AddressOf(type, range.First);
             tx.Defer(address, () => ResendAsync(address));
             ForgetOldest(type, range);
@@ -63,7 +64,7 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
         var json = JsonSerializer.SerializeToUtf8Bytes(signal, SagaJson.Default.KeptSignal);
         tx.Write(AddressOf(type, range.First + range.Count), json);
         tx.Write(KeyOfId(signalId), Encoding.UTF8.GetBytes(saga.Seed ?? ""), s_deduplicationPeriod);
-        saga.Signals[type] = range with { Count = range.Count + 1 };
+        saga.Signals[type] = range.Add(json.Length);
     }
 
     /// <summary>Removes and returns the oldest signal of a type; null if none has arrived by the deadline.</summary>
@@ -102,7 +103,7 @@ internal sealed class SignalQueue(SagaStore store, Transaction tx, string id, Sa
         saga.Signals.Remove(type);
         if (range.Count > 1)
         {
-            saga.Signals[type] = new SignalRange(range.First + 1, range.Count - 1);
+            saga.Signals[type] = range with { First = range.First + 1, Count = range.Count - 1 };
         }
     }
 

@@ -10,6 +10,10 @@ internal sealed class TransactionInput(Transaction tx)
     private HashSet<string>? _reads;
     private int _changes;
     private long _bytes;
+    private bool? _hasChangedRecords;
+
+    /// <summary>Gets or sets the key of the saga's state if this is the commit of a step or of <c>OnEnd</c>; otherwise, null.</summary>
+    public string? OwnStateKey { get; set; }
 
     private bool MayPassOnStoredData => (tx.Work ?? UnitOfWork.Current) is { HandlesStoredData: true };
 
@@ -22,6 +26,17 @@ internal sealed class TransactionInput(Transaction tx)
         }
 
         return bytes;
+    }
+
+    /// <summary>Returns true if the function has changed a record other than the one at <see cref="OwnStateKey"/>.</summary>
+    /// <remarks>Each deferred change that writes a record must call this first. The answer then stays the same.</remarks>
+    public bool HasChangedRecords()
+    {
+        lock (tx.Lock)
+        {
+            _hasChangedRecords ??= tx.Records.Writes.Keys.Any(key => key != OwnStateKey);
+            return _hasChangedRecords.Value;
+        }
     }
 
     /// <summary>Counts one change. If this throws, it counts nothing.</summary>
