@@ -100,6 +100,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
 
             state.StreamOf(stream).Generations[group] = found.Generation + 1;
             found.StartAt(from);
+            DeleteReplayedLetters(state.StreamOf(stream).DeadLetters, found);
             return found.Generation;
         }
     }
@@ -202,6 +203,18 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
         {
             var found = Find(stream, group);
             return found?.Open.RemoveWaiting(key) ?? 0;
+        }
+    }
+
+    private static void DeleteReplayedLetters(StoredDeadLetters letters, StoredGroup restarted)
+    {
+        var replayed = restarted.Open.All.Select(open => open.Entry).ToHashSet();
+        foreach (var dead in letters.All.ToList())
+        {
+            if (dead.Letter.Group == restarted.Name && replayed.Contains(dead.Entry))
+            {
+                letters.Take(dead.Letter.Id);
+            }
         }
     }
 

@@ -62,6 +62,7 @@ public interface IConsumerGroups
     /// <remarks>
     /// <b>The final commits of the group take effect again</b>, including the events that they publish. So a handler
     /// that adds to a total adds twice. To rebuild data, use a projection instead.
+    /// The group's dead letters of the events that it handles again are deleted, so that a requeue cannot apply them once more.
     /// Unfinished events before <paramref name="from"/> are dropped, and a paused group stays paused. If the call fails
     /// with an error of Redis, only some partitions may have restarted, so repeat it.
     /// </remarks>

@@ -14,6 +14,7 @@ internal sealed class RedisConsumerGroups(
     private const CommandFlags Flags = CommandFlags.DemandMaster;
 
     private static readonly RedisScript s_restart = Load("restart-group");
+    private static readonly RedisScript s_deleteReplayedLetters = Load("delete-replayed-letters");
     private static readonly RedisScript s_listKeys = Load("list-keys").ForAnyRegion();
     private static readonly RedisScript s_measureBacklog = Load("measure-backlog").ForAnyRegion();
     private static readonly RedisScript s_changeKey = Load("change-key");
@@ -92,7 +93,21 @@ internal sealed class RedisConsumerGroups(
         // Check all partitions first, so that one that was trimmed does not leave the others restarted.
         var current = await RunAsync(generation: 0).ConfigureAwait(false);
         await RunAsync(current + 1).ConfigureAwait(false);
+        await InEachPartAsync(stream, group, DeleteReplayedLettersAsync, cancellationToken).ConfigureAwait(false);
         return current + 1;
+
+        async Task<bool> DeleteReplayedLettersAsync(RedisGroup part)
+        {
+            bool hasMore;
+            do
+            {
+                hasMore = (bool)await commands.EvaluateAsync(s_deleteReplayedLetters, part.Keys, [group], options: null, cancellationToken)
+                    .ConfigureAwait(false);
+            }
+            while (hasMore);
+
+            return true;
+        }
 
         async Task<long> RunAsync(long generation)
         {
