@@ -56,6 +56,7 @@ internal static class CommandRunner
             {
                 return await primary.RetryAsync(
                     (target, _) => target.SendAsync(command, cancellationToken),
+                    script: null,
                     key,
                     repeatable,
                     isGuarded: false,
@@ -87,7 +88,7 @@ internal static class CommandRunner
             await ValueLimit.CheckAsync(primary, arguments, cancellationToken).ConfigureAwait(false);
             var isGuarded = !script.IsForAnyRegion;
             var timeout = durable?.RetryTimeout ?? primary.RetryTimeout;
-            return await primary.RetryAsync(AttemptAsync, keys[0], script.Repeatable, isGuarded, timeout, cancellationToken)
+            return await primary.RetryAsync(AttemptAsync, guarded, keys[0], script.Repeatable, isGuarded, timeout, cancellationToken)
                 .ConfigureAwait(false);
         }
         catch (Exception e) when (PermissionDenied.Explain(e, script.Name, guarded.Text, keys[0]) is { } explained)
@@ -95,10 +96,10 @@ internal static class CommandRunner
             throw explained;
         }
 
-        ValueTask<RedisResult> AttemptAsync(RedisPrimary target, bool byText)
+        ValueTask<RedisResult> AttemptAsync(RedisPrimary target, ScriptLoad? load)
         {
-            Func<IDatabase, Task<RedisResult>> sendAsync = byText
-                ? database => guarded.SendTextAsync(database, keys, arguments, flags)
+            Func<IDatabase, Task<RedisResult>> sendAsync = load is not null
+                ? database => load.EndWithAsync(guarded.SendTextAsync(database, keys, arguments, flags))
                 : database => guarded.SendHashAsync(database, keys, arguments, flags);
             return durable is null ? target.SendAsync(sendAsync, cancellationToken) : new(durable.AttemptAsync(target, sendAsync));
         }
@@ -107,9 +108,10 @@ internal static class CommandRunner
     /// <summary>Sends a script or command until a primary accepts it, or until the timeout has expired.</summary>
     /// <param name="primary">The primary.</param>
     /// <param name="attemptAsync">
-    /// Sends exactly one command, so that nothing is sent after a cancellation. The second argument is true if the
-    /// server needs the text of the script.
+    /// Sends exactly one command, so that nothing is sent after a cancellation. The second argument is null unless
+    /// this caller must send the text of the script.
     /// </param>
+    /// <param name="script">The script; null for a command.</param>
     /// <param name="key">The key that determines the shard of each attempt; null to stay on this shard.</param>
     /// <param name="repeatable">true to retry also after a lost reply.</param>
     /// <param name="isGuarded">true if the result counts only while this region is active.</param>
@@ -118,7 +120,8 @@ internal static class CommandRunner
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private static async ValueTask<T> RetryAsync<T>(
         this RedisPrimary primary,
-        Func<RedisPrimary, bool, ValueTask<T>> attemptAsync,
+        Func<RedisPrimary, ScriptLoad?, ValueTask<T>> attemptAsync,
+        RedisScript? script,
         RedisKey? key,
         bool repeatable,
         bool isGuarded,
@@ -127,7 +130,8 @@ internal static class CommandRunner
     {
         var start = primary.Clock.GetTimestamp();
         var guard = primary.Guard;
-        var byText = false;
+        ScriptLoad? load = null;
+        var waitsForLoad = 0;
         var mayBeApplied = false;
         try
         {
@@ -151,9 +155,10 @@ internal static class CommandRunner
 
                 // The key may have moved to another shard, or the deployment may have turned out to be a cluster.
                 var target = primary.OwnerOf(key);
+                var endedLoads = target.ScriptLoads.EndedCount;
                 try
                 {
-                    var result = await attemptAsync(target, byText).ConfigureAwait(false);
+                    var result = await attemptAsync(target, load).ConfigureAwait(false);
                     target.Route?.Observer.OnCommandSucceeded(start);
                     if (guard is not null && isGuarded)
                     {
@@ -166,15 +171,19 @@ internal static class CommandRunner
                 {
                     throw refused;
                 }
-                catch (Exception e) when (!byText && RedisScript.IsUnknown(e))
+                catch (Exception e) when (load is null && script is not null && RedisScript.IsUnknown(e))
                 {
-                    byText = true;
+                    load = await target.ScriptLoads.BeginOrWaitAsync(script, endedLoads, waitsForLoad, primary.Clock, cancellationToken)
+                        .ConfigureAwait(false);
+                    waitsForLoad++;
                 }
                 catch (Exception e) when (e is not CoordinationException && RedisFailure.Of(e) != RedisFailureKind.Final)
                 {
+                    load?.End();
+                    load = null;
+                    waitsForLoad = 0;
                     mayBeApplied |= RedisFailure.Of(e) == RedisFailureKind.Unknown;
                     await target.WaitForRetryAsync(e, repeatable, start, timeout, cancellationToken).ConfigureAwait(false);
-                    byText = false;
                     if (guard is not null && RedisFailure.Of(e) == RedisFailureKind.NotApplied)
                     {
                         // Another region may have become active in the meantime.
@@ -192,6 +201,10 @@ internal static class CommandRunner
             }
 
             throw;
+        }
+        finally
+        {
+            load?.End();
         }
     }
 

@@ -35,6 +35,8 @@ internal sealed class RedisPrimary(
     /// <summary>Gets the admission of the instance, which all primaries of a deployment share.</summary>
     public Admission Admission { get; init; } = new();
 
+    public ScriptLoads ScriptLoads { get; } = new();
+
     /// <summary>Gets or sets the time for which a failed command is retried. Tests shorten it.</summary>
     public TimeSpan RetryTimeout { get; set; } = DefaultRetryTimeout;
 
