@@ -78,6 +78,46 @@ public abstract partial class ProjectionCases
     }
 
     [Fact]
+    public async Task Many_deleted_histories_of_one_id_count_in_their_order_and_wait_behind_one_that_fails()
+    {
+        var isMended = false;
+        await StartWriterAsync();
+        var reader = await StartBuiltAsync(redis => redis.AddSources().Partition("teams", 4).Record<Journal>(record => record
+            .Projects<Ticket>(new Journal(""), ticket => ticket
+                .OnEach<TimeLogged>(_ => HelpDesk.Teams, (row, _, e) => Note(row, e.Event)))));
+        await GroupsOf(reader).PauseAsync("ticket:changes", "journal@v1");
+        await Store.AppendAsync("t0", new TicketOpened("t0", "sales"), new TimeLogged("t0", "sales", 0));
+        await reader.Store().CatchUpAsync<Ticket>("t0");
+        await AppendAndDeleteAsync("t0", new TimeLogged("t0", "sales", 1));
+        for (var minutes = 2; minutes < 30; minutes++)
+        {
+            // Two histories exceed their share of a round's bytes.
+            var team = minutes is 5 or 25 ? new string('x', 100_000) : "sales";
+            await AppendAndDeleteAsync("t0", new TicketOpened("t0", "sales"), new TimeLogged("t0", team, minutes));
+        }
+
+        await Assert.ThrowsAsync<InvalidDataException>(() => reader.Store().CatchUpAsync<Ticket>("t0"));
+        await AssertJournalsAsync(count: 20);
+
+        isMended = true;
+        await reader.Store().CatchUpAsync<Ticket>("t0");
+        await AssertJournalsAsync(count: 30);
+        Assert.Empty(await StatusesOfAsync(reader));
+
+        Journal Note(Journal row, TimeLogged logged)
+            => logged.Minutes == 20 && !isMended ? throw new FormatException() : new Journal($"{row.Text}{logged.Minutes} ");
+
+        async Task AssertJournalsAsync(int count)
+        {
+            var expected = new Journal(string.Concat(Enumerable.Range(0, count).Select(minutes => $"{minutes} ")));
+            foreach (var team in HelpDesk.Teams)
+            {
+                Assert.Equal(expected, await reader.Store().GetAsync<Journal>(team));
+            }
+        }
+    }
+
+    [Fact]
     public async Task New_history_keeps_its_events_when_the_deleted_one_expires()
     {
         await StartWriterAsync();

@@ -1,13 +1,16 @@
 using System.Collections.Concurrent;
+using System.Globalization;
+using System.Text.RegularExpressions;
 using AspireRedis.Coordination.Tests.Features.Projections.Support;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Projecting;
+using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Features.Projections;
 
 /// <summary>Checks the memory, the commands and the keys that a projection needs.</summary>
-public sealed class ProjectionCostTests : IAsyncLifetime
+public sealed class ProjectionCostTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int Megabyte = 1024 * 1024;
 
@@ -180,6 +183,48 @@ public sealed class ProjectionCostTests : IAsyncLifetime
         Assert.Equal(new TeamFigures(Opened: 8, Minutes: 80), await app.Store.GetAsync<TeamFigures>("sales"));
 
         Task CatchUpAsync() => Task.WhenAll(DeskSteps.Ids(20).Select(id => app.Store.CatchUpAsync<Ticket>(id)));
+    }
+
+    [Fact]
+    public async Task Backlog_of_one_id_that_keeps_being_deleted_needs_no_more_round_trips_than_its_writer()
+    {
+        const int Deletions = 300;
+        await using var app = await StartAsync(redis => redis.AddHistories().AddFigures());
+        await UntilBuiltAsync(app);
+        var groups = app.Get<IConsumerGroups>();
+        await groups.PauseAsync("ticket:changes", "team-figures@v1");
+        var before = await FindLastingBookkeepingAsync();
+        var start = await CountRoundTripsAsync();
+        for (var number = 0; number < Deletions; number++)
+        {
+            await app.Store.TransactAsync(async tx =>
+            {
+                await tx.AppendAsync<Ticket>("t0", new TicketOpened("t0", HelpDesk.Teams[number % 5]));
+                tx.Delete<Ticket>("t0");
+            });
+        }
+
+        var written = await CountRoundTripsAsync();
+        await groups.ResumeAsync("ticket:changes", "team-figures@v1");
+        await Eventually.TrueAsync(
+            async () => await groups.DescribeAsync("ticket:changes", "team-figures@v1") is { Lag: 0, Pending: 0 }, "the group is idle");
+        var projected = await CountRoundTripsAsync();
+
+        output.WriteLine($"Round trips for {Deletions} deletions: writer {written - start}, projection {projected - written}");
+        Assert.InRange(projected - written, 1, written - start);
+        foreach (var team in HelpDesk.Teams)
+        {
+            Assert.Equal(new TeamFigures(Opened: Deletions / 5), await app.Store.GetAsync<TeamFigures>(team));
+        }
+
+        Assert.Empty((await FindLastingBookkeepingAsync()).Except(before));
+
+        // Redis counts each read from a socket, so commands that are sent together count once.
+        async Task<long> CountRoundTripsAsync()
+        {
+            var statistics = $"{await _servers.Server.ExecuteAsync(default, "INFO", "stats")}";
+            return long.Parse(Regex.Match(statistics, "total_reads_processed:([0-9]+)").Groups[1].Value, CultureInfo.InvariantCulture);
+        }
     }
 
     [Fact]

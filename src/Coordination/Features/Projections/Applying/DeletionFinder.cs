@@ -17,9 +17,11 @@ internal sealed class DeletionFinder(IStorage storage, ProjectionSource source, 
     {
         var latest = await ReadLatestAsync(start.Record).ConfigureAwait(false);
         var latestAtStart = _latestAtStart.GetOrAdd(start.Record, latest);
-        var found = new Deletions(latest);
+        List<FoundDeletion> newestFirst = [];
+        var awaited = 0;
         var name = latest;
-        while (name != HistoryPosition.NoDeletion && name != start.Position?.LastDeletion)
+        var hasMetPosition = false;
+        while (!hasMetPosition && name != HistoryPosition.NoDeletion && name != start.Position?.LastDeletion)
         {
             var deletion = await ReadAsync(start.Record, name).ConfigureAwait(false);
             if (deletion is null || !deletion.History.Builds.Contains(pass.Build.Id))
@@ -28,17 +30,24 @@ internal sealed class DeletionFinder(IStorage storage, ProjectionSource source, 
             }
 
             var previous = deletion.History.Previous ?? HistoryPosition.NoDeletion;
-            found = new Deletions(latest, deletion, found.IsAwaited || name == latestAtStart || previous == latestAtStart);
-            if (deletion.First.Version == start.Position?.First)
+            if (awaited > 0 || name == latestAtStart || previous == latestAtStart)
             {
-                return found;
+                awaited++;
             }
 
+            newestFirst.Add(deletion);
+            hasMetPosition = deletion.First.Version == start.Position?.First;
             name = previous;
         }
 
         // Version 0.2 of the library may have applied a part of these histories, and no event may count twice.
-        return start.Position is { LastDeletion: null } ? new Deletions(latest) : found;
+        if (!hasMetPosition && start.Position is { LastDeletion: null })
+        {
+            return new Deletions(latest, Pending: [], AwaitedCount: 0);
+        }
+
+        newestFirst.Reverse();
+        return new Deletions(latest, newestFirst, awaited);
     }
 
     private async Task<string> ReadLatestAsync(SourceRecord record)
@@ -74,11 +83,11 @@ internal sealed class DeletionFinder(IStorage storage, ProjectionSource source, 
 
 /// <summary>The deletions of one id.</summary>
 /// <param name="Latest">The name of the latest deleted history, or <see cref="HistoryPosition.NoDeletion"/>.</param>
-/// <param name="Next">The oldest deleted history that the position has not reached; null if there is none.</param>
-/// <param name="IsAwaited">
-/// false if that history began after the call, which must not wait for it. Otherwise, a busy id could keep the call running.
+/// <param name="Pending">The deleted histories that the position has not reached, oldest first.</param>
+/// <param name="AwaitedCount">
+/// The number of those that began before the call. It must not wait for the others, or a busy id could keep it running.
 /// </param>
-internal sealed record Deletions(string Latest, FoundDeletion? Next = null, bool IsAwaited = false);
+internal sealed record Deletions(string Latest, List<FoundDeletion> Pending, int AwaitedCount);
 
 /// <summary>A deleted history with its name, its key and its first event.</summary>
 internal sealed record FoundDeletion(string Name, string Key, DeletedHistory History, StoredValue First);

@@ -139,7 +139,7 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
         }
     }
 
-    /// <summary>Applies one slice of each record, and removes the goals that are reached.</summary>
+    /// <summary>Applies the next slices of each record, and removes the goals that are reached.</summary>
     /// <returns>false if the next event of a record has exceeded its share of the limit.</returns>
     private async Task<bool> TryApplyRoundAsync(List<SourceRecord> records, ReadLimit limit, Dictionary<SourceRecord, long> goals)
     {
@@ -158,7 +158,7 @@ internal sealed class Projector(Projection projection, ProjectionSource source, 
         foreach (var slice in await projection.Writer.WriteAsync(pass, fitting).ConfigureAwait(false))
         {
             WarnOfLostEvents(projection, source, slice.LostEvents);
-            if (slice.End.Count >= goals[slice.Start.Record])
+            if (goals.TryGetValue(slice.Start.Record, out var goal) && slice.End.Count >= goal)
             {
                 goals.Remove(slice.Start.Record);
             }

@@ -166,8 +166,10 @@ internal sealed class RowWriter(Projection projection)
             {
                 changes.AddRange(slice.Changes.Where(change => change.Tag == tag && change.Version > count));
 
-                // If this worker has stalled, another one may have finished the deleted history.
-                tx.Write(key, ProjectionJson.ToBytes(new HistoryPosition(slice.End.Count)), keepsTimeToLive: true);
+                // A position may pass a deleted history without ever resting in it, so nothing else would let its count expire.
+                // Any other count keeps its expiry, because its history may have been deleted and finished while this worker stalled.
+                TimeSpan? timeToLive = slice.End.DeletedLength is null ? null : s_deletedPositionTtl;
+                tx.Write(key, ProjectionJson.ToBytes(new HistoryPosition(slice.End.Count)), timeToLive, timeToLive is null);
                 moved.Add(slice);
             }
         }

@@ -9,17 +9,20 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
     // The length of a slice after which the call must go on, because later histories may follow.
     private const long Unfinished = long.MaxValue;
 
+    private const int MaxHistoriesPerRound = 100;
+
     private readonly DeletionFinder _deletions = new(projection.Store.Storage, source, pass);
 
     private IStorage Storage => projection.Store.Storage;
 
     /// <summary>Returns the next events of each record, within its share of a limit. Omits a history that was replaced meanwhile.</summary>
+    /// <remarks>A record can have a slice for each of several deleted histories. Each begins where the previous one ends.</remarks>
     /// <exception cref="InvalidDataException">An event is missing or unreadable, or a function has failed.</exception>
     public async Task<List<HistorySlice>> ReadAsync(List<SourceRecord> records, ReadLimit limit)
     {
         var share = limit.DivideBy(records.Count);
         var slices = await Task.WhenAll(records.Select(record => ReadAsync(record, share))).ConfigureAwait(false);
-        var partitions = slices.GroupBy(slice => slice.Start.Record.Name.TagIn(source.Type));
+        var partitions = slices.SelectMany(ofRecord => ofRecord).GroupBy(slice => slice.Start.Record.Name.TagIn(source.Type));
         var confirmed = await Task.WhenAll(partitions.Select(ConfirmAsync)).ConfigureAwait(false);
         return [.. confirmed.SelectMany(ofPartition => ofPartition)];
     }
@@ -40,28 +43,88 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
         return stored.Value is { } id ? Encoding.UTF8.GetString(id.Span) : null;
     }
 
-    private async Task<HistorySlice> ReadAsync(SourceRecord record, ReadLimit limit)
+    private async Task<List<HistorySlice>> ReadAsync(SourceRecord record, ReadLimit limit)
     {
         var start = await ReadStartAsync(record).ConfigureAwait(false);
         if (await ContinueDeletedAsync(start, limit).ConfigureAwait(false) is { } ofDeleted)
         {
-            return ofDeleted;
+            return [ofDeleted];
         }
 
         var current = await ReadCurrentAsync(start, limit).ConfigureAwait(false);
         if (current is not null && start.Position is { DeletedLength: null } position && position.First == current.First.Version)
         {
-            return Continue(start, position, current);
+            return [Continue(start, position, current)];
         }
 
         // This read comes after that of the current history. So the position never reaches that history before an earlier one.
         var deletions = await _deletions.FindAsync(start).ConfigureAwait(false);
-        if (deletions.Next is not null)
+        if (deletions.Pending is [])
         {
-            return EnterDeleted(start, deletions.Next, deletions.IsAwaited);
+            return [current is null ? Leave(start, deletions.Latest) : EnterCurrent(start, current, deletions.Latest)];
         }
 
-        return current is null ? Leave(start, deletions.Latest) : EnterCurrent(start, current, deletions.Latest);
+        // Fewer histories get larger shares of the bytes.
+        for (var count = CountWholeHistories(deletions, limit); count > 1; count /= 4)
+        {
+            var slices = await PassDeletedAsync(start, deletions.Pending[..count], limit).ConfigureAwait(false);
+            if (slices.Count > count / 4)
+            {
+                return slices;
+            }
+        }
+
+        return [EnterDeleted(start, deletions.Pending[0], isAwaited: deletions.AwaitedCount > 0)];
+    }
+
+    /// <summary>Returns the number of deleted histories whose events all fit into one round.</summary>
+    private static int CountWholeHistories(Deletions deletions, ReadLimit limit)
+    {
+        var maxCount = Math.Min(deletions.AwaitedCount, MaxHistoriesPerRound);
+        var events = 0L;
+        for (var count = 0; count < maxCount; count++)
+        {
+            events += deletions.Pending[count].History.Length;
+            if (events > limit.Events)
+            {
+                return count;
+            }
+        }
+
+        return maxCount;
+    }
+
+    /// <summary>Reads deleted histories together, and returns a slice for each, until one has expired or exceeds its share.</summary>
+    /// <remarks>With a round for each history, the rows could not keep up with an id that is deleted and created again.</remarks>
+    private async Task<List<HistorySlice>> PassDeletedAsync(SliceStart start, List<FoundDeletion> histories, ReadLimit limit)
+    {
+        var share = new ReadLimit(limit.Events, limit.Bytes / histories.Count);
+        var windows = await Task.WhenAll(histories.Select(ReadRestAsync)).ConfigureAwait(false);
+
+        List<HistorySlice> slices = [];
+        var next = start;
+        foreach (var (deleted, window) in histories.Zip(windows))
+        {
+            var entered = EnterDeleted(next, deleted, isAwaited: true);
+            if (window is null || window.Next.Length < entered.End.WaitingDeletedEvents)
+            {
+                break;
+            }
+
+            var slice = Continue(next, entered.End, window with { Length = Unfinished });
+            slices.Add(slice with { Changes = entered.Changes });
+
+            // All slices keep the stored value of the position, so one commit applies all of them or none.
+            next = next with { Position = slice.End };
+        }
+
+        return slices;
+
+        Task<HistoryWindow?> ReadRestAsync(FoundDeletion deleted)
+        {
+            var applied = start.Position is { } position && position.First == deleted.First.Version ? position.Count : 0;
+            return ReadWindowAsync(deleted.Key, deleted.History.Length, applied, share);
+        }
     }
 
     /// <summary>Returns null unless the position is in a deleted history that has further events, and has not expired.</summary>
@@ -201,11 +264,17 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
             await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
 
             List<HistorySlice> confirmed = [];
-            foreach (var slice in slices)
+            foreach (var ofRecord in slices.GroupBy(slice => slice.Start.Record))
             {
-                var stored = await tx.ReadStoredAsync(slice.Evidence.Key).ConfigureAwait(false);
-                if (stored.Version == slice.Evidence.Value.Version)
+                foreach (var slice in ofRecord)
                 {
+                    var stored = await tx.ReadStoredAsync(slice.Evidence.Key).ConfigureAwait(false);
+                    if (stored.Version != slice.Evidence.Value.Version)
+                    {
+                        // The later slices of the record build on this one.
+                        break;
+                    }
+
                     confirmed.Add(slice with { Changes = [.. slice.Changes, .. ChangesOf(slice)] });
                 }
             }
