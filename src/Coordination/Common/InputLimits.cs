@@ -11,6 +11,9 @@ internal static class InputLimits
     public const int MaxChanges = 10_000;
     public const int MaxReads = 50_000;
 
+    // A transaction keeps all that it has read in memory until it ends.
+    public const int MaxReadBytes = 64 * 1024 * 1024;
+
     // This limits records, events, signals and channel messages. An appended event is stored twice, and must still fit into a commit.
     public const int MaxValueBytes = 3 * 1024 * 1024;
 
@@ -79,6 +82,8 @@ internal static class InputLimits
             throw CreateTransactionException($"read at most {MaxReads} records");
         }
     }
+
+    public static InvalidOperationException CreateReadBytesException() => CreateTransactionException($"read at most {MaxReadBytes} bytes");
 
     public static long BytesOf(string? text) => Encoding.UTF8.GetByteCount(text.AsSpan());
 

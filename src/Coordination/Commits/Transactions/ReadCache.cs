@@ -14,4 +14,7 @@ internal sealed class ReadCache(IStorage storage)
     public Task<StoredValue> GetAsync(string key) => _values.GetOrAdd(key, storage.ReadAsync, CancellationToken.None);
 
     public void Set(string key, StoredValue value) => _values[key] = Task.FromResult(value);
+
+    /// <summary>Frees a value that no caller may use.</summary>
+    public void Remove(string key) => _values.TryRemove(key, out _);
 }

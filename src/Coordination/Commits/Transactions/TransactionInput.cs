@@ -8,6 +8,8 @@ namespace AspireRedis.Coordination;
 internal sealed class TransactionInput(Transaction tx)
 {
     private HashSet<string>? _reads;
+    private HashSet<string>? _measuredReads;
+    private long _readBytes;
     private int _changes;
     private long _bytes;
     private bool? _hasChangedRecords;
@@ -64,6 +66,32 @@ internal sealed class TransactionInput(Transaction tx)
                 InputLimits.CheckTransaction(_changes, _bytes, _reads.Count + 1);
                 _reads.Add(key);
             }
+        }
+    }
+
+    /// <summary>Counts the size of a stored record once, if the application reads or changes it.</summary>
+    public void AddReadBytes(string key, int bytes)
+    {
+        lock (tx.Lock)
+        {
+            var isInput = _reads?.Contains(key) == true || tx.Records.Writes.GetValueOrDefault(key) is { IsInput: true };
+            if (bytes == 0 || !isInput || _measuredReads?.Contains(key) == true)
+            {
+                return;
+            }
+
+            // A record that is stored above its limit must remain readable.
+            var total = _readBytes + Math.Min(bytes, InputLimits.MaxValueBytes);
+            if (total > InputLimits.MaxReadBytes)
+            {
+                // Concurrent reads are already under way, and their values would otherwise fill the heap.
+                tx.Cache.Remove(key);
+                throw InputLimits.CreateReadBytesException();
+            }
+
+            _readBytes = total;
+            _measuredReads ??= [];
+            _measuredReads.Add(key);
         }
     }
 

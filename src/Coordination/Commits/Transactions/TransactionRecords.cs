@@ -50,6 +50,7 @@ internal sealed class TransactionRecords(Transaction tx)
         }
 
         var stored = await tx.ReadStoredAsync(key).ConfigureAwait(false);
+        tx.Input.AddReadBytes(key, stored.Value?.Length ?? 0);
         await tx.Store.Storage.EnsureAsync(type.Layout, store: false).ConfigureAwait(false);
         return StoredRecord.Parse(key, stored.Value);
     }
