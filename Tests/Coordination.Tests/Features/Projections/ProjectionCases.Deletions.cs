@@ -263,6 +263,35 @@ public abstract partial class ProjectionCases
     }
 
     [Fact]
+    public async Task Catching_up_ends_although_the_deleted_histories_expire_meanwhile()
+    {
+        var expires = false;
+        await StartWriterAsync();
+        var reader = await StartBuiltAsync(redis => redis.AddSources().AddFigures().Services.InterceptCommits(CommitAsync));
+        await GroupsOf(reader).PauseAsync("ticket:changes", "team-figures@v1");
+        await LiveOnceAsync("t0", minutes: 1);
+        await LiveOnceAsync("t0", minutes: 2);
+        await Store.AppendAsync("t0", new TicketOpened("t0", "legal"));
+
+        expires = true;
+        await reader.Store().CatchUpAsync<Ticket>("t0").WaitAsync(Eventually.DefaultBound);
+
+        Assert.Null(await reader.Store().GetAsync<TeamFigures>("sales"));
+        Assert.Equal(new TeamFigures(Opened: 1), await reader.Store().GetAsync<TeamFigures>("legal"));
+
+        async Task<CommitOutcome> CommitAsync(Commit commit, IStorage storage)
+        {
+            if (expires && commit.Reads.Keys.Any(key => key.Contains("ticket:history:", StringComparison.Ordinal)))
+            {
+                expires = false;
+                await ExpireDeletedHistoriesAsync();
+            }
+
+            return await storage.CommitAsync(commit);
+        }
+    }
+
+    [Fact]
     public async Task History_is_kept_only_while_a_projection_with_shared_rows_exists()
     {
         await StartWriterAsync();

@@ -50,6 +50,9 @@ internal sealed class DeletionFinder(IStorage storage, ProjectionSource source, 
         return new Deletions(latest, newestFirst, awaited);
     }
 
+    /// <summary>Makes the next search read a deleted history again, because it may have expired since.</summary>
+    public void Forget(string name) => _byName.TryRemove(name, out _);
+
     private async Task<string> ReadLatestAsync(SourceRecord record)
     {
         if (!source.HasSharedRows)

@@ -9,6 +9,11 @@ namespace AspireRedis.Coordination;
 internal sealed class ProjectionRoute(Projection projection, ProjectionSource source, Func<CancellationToken, Task> onBlockedAsync)
     : EventRoute(source.Changes), IBatchRoute
 {
+    private const int TurnCount = 16;
+
+    // Records with the same hash code, modulo this count, share a turn.
+    private readonly SemaphoreSlim[] _turns = [.. Enumerable.Range(0, TurnCount).Select(_ => new SemaphoreSlim(1))];
+
     /// <summary>Returns the consumer group that runs this route.</summary>
     public GroupContext CreateGroup()
     {
@@ -39,8 +44,7 @@ internal sealed class ProjectionRoute(Projection projection, ProjectionSource so
     {
         var token = batch.First.Token;
         var changes = batch.Deliveries.Select(delivery => (HistoryChange)delivery.Event!).ToList();
-        var records = changes.ConvertAll(change => new SourceRecord(change, Id: null));
-        var failures = await Projector.CatchUpAsync(projection, source, records, evenIfFull: true, token).ConfigureAwait(false);
+        var failures = await CatchUpAsync(changes, token).ConfigureAwait(false);
         if (failures.Count > 0)
         {
             await onBlockedAsync(token).ConfigureAwait(false);
@@ -56,6 +60,39 @@ internal sealed class ProjectionRoute(Projection projection, ProjectionSource so
     }
 
     public override Task<DeliveryDecision> GiveUpAsync(Delivery delivery) => HandleAsync(delivery);
+
+    private async Task<List<InvalidDataException>> CatchUpAsync(List<HistoryChange> changes, CancellationToken token)
+    {
+        var records = changes.ConvertAll(change => new SourceRecord(change, Id: null));
+        var turn = FindTurn(changes);
+        if (turn is not null)
+        {
+            await turn.WaitAsync(token).ConfigureAwait(false);
+        }
+
+        try
+        {
+            return await Projector.CatchUpAsync(projection, source, records, evenIfFull: true, token).ConfigureAwait(false);
+        }
+        finally
+        {
+            turn?.Release();
+        }
+    }
+
+    /// <summary>Returns the turn of the id that a batch deletes most often; null if it deletes none twice.</summary>
+    /// <remarks>Such an id has a backlog of deleted histories. Without turns, each worker would follow all of them.</remarks>
+    private SemaphoreSlim? FindTurn(List<HistoryChange> changes)
+    {
+        var deletions = changes.Where(change => change.KeptAs is not null).CountBy(change => change.Hash);
+        var (hash, count) = deletions.DefaultIfEmpty().MaxBy(ofId => ofId.Value);
+        if (!source.HasSharedRows || count < 2)
+        {
+            return null;
+        }
+
+        return _turns[(uint)hash.GetHashCode(StringComparison.Ordinal) % TurnCount];
+    }
 
     /// <summary>Warns if shared rows lack some events, because their deleted history was no longer there.</summary>
     private async Task WarnIfUncountedAsync(HistoryChange deletion, CancellationToken token)

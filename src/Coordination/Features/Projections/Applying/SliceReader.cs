@@ -271,6 +271,8 @@ internal sealed class SliceReader(Projection projection, ProjectionSource source
                     var stored = await tx.ReadStoredAsync(slice.Evidence.Key).ConfigureAwait(false);
                     if (stored.Version != slice.Evidence.Value.Version)
                     {
+                        _deletions.Forget(slice.End.LastDeletion ?? HistoryPosition.NoDeletion);
+
                         // The later slices of the record build on this one.
                         break;
                     }
