@@ -31,7 +31,7 @@ public static class RegionConfiguration
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(configuration);
         ThrowIfKeyIsUnknown(configuration);
-        KnownSettings.Bind(configuration, Section, options);
+        KnownSettings.Bind(configuration, Section, options, nameof(RegionOptions.Regions));
         foreach (var settings in configuration.GetSection(Section).GetSection(nameof(RegionOptions.Regions)).GetChildren())
         {
             options.Regions.Add(ReadRegion(configuration, settings));
@@ -100,7 +100,7 @@ public static class RegionConfiguration
     {
         var region = new RegionDefinition();
         KnownSettings.ThrowIfUnknown(settings, typeof(RegionDefinition), Link);
-        KnownSettings.Bind(configuration, settings.Path, region);
+        KnownSettings.Bind(configuration, settings.Path, region, Link);
         region.Parsed = connection => RedisConnectionString.FollowCredentials(
             configuration,
             () => settings[nameof(RegionDefinition.ConnectionString)],

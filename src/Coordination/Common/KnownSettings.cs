@@ -1,4 +1,3 @@
-using System.Collections;
 using System.Reflection;
 using Microsoft.Extensions.Configuration;
 
@@ -11,28 +10,10 @@ internal static class KnownSettings
     /// <param name="configuration">The root of the configuration.</param>
     /// <param name="path">The path of the section.</param>
     /// <param name="options">The options to set.</param>
+    /// <param name="otherKeys">The keys in the section that the caller reads itself.</param>
     /// <exception cref="InvalidOperationException">A value has the wrong form.</exception>
-    public static void Bind(IConfiguration configuration, string path, object options)
-    {
-        var properties = options.GetType().GetProperties();
-        foreach (var setting in configuration.GetSection(path).GetChildren())
-        {
-            if (properties.FirstOrDefault(known => HasName(setting, known.Name)) is not { } property)
-            {
-                continue;
-            }
-
-            if (IsBindable(property))
-            {
-                var value = SettingValue.Read(configuration, setting, property.PropertyType, property.GetValue(options));
-                property.SetValue(options, value);
-            }
-            else if (property.GetValue(options) is { } nested and not IEnumerable)
-            {
-                Bind(configuration, setting.Path, nested);
-            }
-        }
-    }
+    public static void Bind(IConfiguration configuration, string path, object options, params string[] otherKeys)
+        => StrictSection.Copy(configuration, path, options.GetType(), otherKeys).Bind(options);
 
     /// <summary>Returns an error for each key in the section that sets no property.</summary>
     /// <param name="section">The section.</param>

@@ -15,7 +15,19 @@ internal static class SettingValue
     /// <exception cref="InvalidOperationException">The value has the wrong form.</exception>
     public static object? Read(IConfiguration configuration, IConfigurationSection setting, Type type, object? defaultValue)
     {
-        var text = setting.Value;
+        if (!TryReadText(configuration, setting, type, out var text))
+        {
+            return defaultValue;
+        }
+
+        return text is null ? null : Parse(text, Nullable.GetUnderlyingType(type) ?? type);
+    }
+
+    /// <summary>Returns false if a setting is not set. Otherwise, the text is valid for the type, or is JSON's null.</summary>
+    /// <exception cref="InvalidOperationException">The value has the wrong form.</exception>
+    public static bool TryReadText(IConfiguration configuration, IConfigurationSection setting, Type type, out string? text)
+    {
+        text = setting.Value;
         if (text is null && setting.GetChildren().Any())
         {
             throw new InvalidOperationException($"The setting '{setting.Path}' must be a single value, and not a list or an object.");
@@ -24,24 +36,29 @@ internal static class SettingValue
         if (type == typeof(string))
         {
             var isPassword = setting.Key.EndsWith("Password", StringComparison.OrdinalIgnoreCase);
-            return (isPassword ? text : text?.Trim()) ?? defaultValue;
+            text = isPassword ? text : text?.Trim();
+            return text is not null;
         }
 
         if (IsEmpty(text) && !TryFindHiddenText(configuration, setting.Path, out text))
         {
-            return defaultValue;
+            return false;
         }
 
         var nullableOf = Nullable.GetUnderlyingType(type);
         if (text is null)
         {
-            return nullableOf is null ? defaultValue : null;
+            return nullableOf is not null || !type.IsValueType;
         }
 
         var valueType = nullableOf ?? type;
         text = text.Trim();
-        return Parse(text, valueType)
-            ?? throw new InvalidOperationException($"The setting '{setting.Path}' is '{text}', but must be {FormOf(valueType)}.");
+        if (Parse(text, valueType) is null)
+        {
+            throw new InvalidOperationException($"The setting '{setting.Path}' is '{text}', but must be {FormOf(valueType)}.");
+        }
+
+        return true;
     }
 
     private static bool IsEmpty(string? text) => text?.Trim() is "";
@@ -76,15 +93,16 @@ internal static class SettingValue
         if (type.IsEnum)
         {
             // Enum.Parse also accepts any number, and combines the names in a list into another value.
-            var isName = Enum.GetNames(type).Contains(text, StringComparer.OrdinalIgnoreCase);
-            return isName ? Enum.Parse(type, text, ignoreCase: true) : null;
+            var names = type.IsDefined(typeof(FlagsAttribute), inherit: false) ? text.Split(',', StringSplitOptions.TrimEntries) : [text];
+            var areKnown = names.All(name => Enum.GetNames(type).Contains(name, StringComparer.OrdinalIgnoreCase));
+            return areKnown ? Enum.Parse(type, text, ignoreCase: true) : null;
         }
 
         try
         {
             return TypeDescriptor.GetConverter(type).ConvertFromInvariantString(text);
         }
-        catch (Exception e) when (e is ArgumentException or FormatException)
+        catch (Exception e) when (e is ArgumentException or FormatException or OverflowException)
         {
             return null;
         }

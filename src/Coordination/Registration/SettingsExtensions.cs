@@ -1,6 +1,8 @@
 using AspireRedis.Coordination.Common;
 using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
+using Microsoft.Extensions.Primitives;
 
 namespace AspireRedis.Coordination;
 
@@ -12,7 +14,7 @@ namespace AspireRedis.Coordination;
 public static class SettingsExtensions
 {
     /// <summary>
-    /// Sets the options from a section of the configuration. Collections and reloads are not supported. If a value has the wrong
+    /// Sets the options from a section of the configuration, as <c>BindConfiguration</c> does. If a value has the wrong
     /// form, reading the options throws an <see cref="InvalidOperationException"/> that names the setting.
     /// </summary>
     /// <typeparam name="TOptions">The type of the options.</typeparam>
@@ -24,6 +26,8 @@ public static class SettingsExtensions
     {
         ArgumentNullException.ThrowIfNull(builder);
         ArgumentNullException.ThrowIfNull(path);
+        builder.Services.AddSingleton<IOptionsChangeTokenSource<TOptions>>(
+            provider => new Reloads<TOptions>(builder.Name, provider.GetRequiredService<IConfiguration>()));
         return builder.Configure<IConfiguration>((options, configuration) => KnownSettings.Bind(configuration, path, options));
     }
 
@@ -39,5 +43,10 @@ public static class SettingsExtensions
         ArgumentNullException.ThrowIfNull(configuration);
         ArgumentNullException.ThrowIfNull(key);
         return (T)SettingValue.Read(configuration, configuration.GetSection(key), typeof(T), defaultValue)!;
+    }
+
+    private sealed record Reloads<TOptions>(string Name, IConfiguration Configuration) : IOptionsChangeTokenSource<TOptions>
+    {
+        public IChangeToken GetChangeToken() => Configuration.GetReloadToken();
     }
 }
