@@ -212,7 +212,7 @@ public sealed class RedisCoordinationBuilder
         }
 
         Reserve($"job:{name}");
-        Services.AddKeyedSingleton(ConnectionName, new JobDefinition(name, typeof(TJob), cron, options));
+        Services.AddKeyedSingleton(ConnectionName, new JobDefinition(name, typeof(TJob), cron?.Trim(), options));
         Services.TryAddScoped<TJob>();
         return this;
     }

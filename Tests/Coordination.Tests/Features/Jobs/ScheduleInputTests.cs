@@ -20,6 +20,11 @@ public sealed class ScheduleInputTests(RedisFixture redis) : IClassFixture<Redis
     [InlineData("0 0 2 * * ? *", "seven fields")]
     [InlineData("0 2 13 * FRI", "both a day of the month and a day of the week")]
     [InlineData(" 0 0  2 */2 * 1-5 ", "both a day of the month and a day of the week")]
+    [InlineData("0 0 2 ? * 2", "a weekday as a number")]
+    [InlineData("0 0 2 ? * 2-6", "a weekday as a number")]
+    [InlineData("0 0 2 ? * MON,6", "a weekday as a number")]
+    [InlineData("0 0 2 ? * 6#1", "a weekday as a number")]
+    [InlineData("0 0 2 ? * 6L", "a weekday as a number")]
     public async Task Expression_that_other_tools_read_differently_is_refused_with_forms_that_work(string cron, string cause)
     {
         await using var scene = new JobScene(redis.ConnectionString, Before);
@@ -41,7 +46,25 @@ public sealed class ScheduleInputTests(RedisFixture redis) : IClassFixture<Redis
     [InlineData("0 0 2 13 * ?")]
     [InlineData("0 2 ? * FRI")]
     [InlineData(" @daily ")]
+    [InlineData("@daily\r\n")]
+    [InlineData("\n0 2 * * *\r")]
+    [InlineData("0 0 2 ? * FRI#1")]
+    [InlineData("0 0 2 * * 1-5")]
+    [InlineData("0 2 ? * 5")]
     public void Expression_with_one_kind_of_day_is_accepted(string cron) => Assert.Null(Record.Exception(() => CronSchedule.Check(cron, "UTC")));
+
+    [Fact]
+    public async Task White_space_around_an_expression_is_not_stored()
+    {
+        await using var scene = new JobScene(redis.ConnectionString, Before);
+        var jobs = (await scene.StartAsync(cron: null)).Jobs;
+
+        await jobs.SetAsync(scene.Name, "ann", $" {Daily}\r\n");
+
+        var job = await jobs.GetAsync(scene.Name, "ann");
+        Assert.Equal(Daily, job!.Cron);
+        Assert.Equal(At("2082-01-01T02:00Z"), job.NextRun);
+    }
 
     [Fact]
     public async Task Stored_expression_that_is_now_refused_keeps_its_meaning()

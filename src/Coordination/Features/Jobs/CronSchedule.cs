@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Text;
+using System.Text.RegularExpressions;
 using Cronos;
 
 namespace AspireRedis.Coordination;
@@ -11,7 +12,7 @@ namespace AspireRedis.Coordination;
 /// <see cref="TimeZoneInfo.IsAmbiguousTime(DateTime)"/>. For Dublin and Casablanca, version 0.13 then skips an hour, or
 /// returns a next occurrence that is in the past. This class needs only UTC offsets.
 /// </remarks>
-internal sealed class CronSchedule
+internal sealed partial class CronSchedule
 {
     private readonly bool _isInterval;
     private readonly CronExpression _cron;
@@ -30,7 +31,7 @@ internal sealed class CronSchedule
 
         var fields = FieldsOf(cron);
         _isInterval = IsInterval(fields);
-        _cron = Parse(cron, fields.Length, jobId);
+        _cron = Parse(cron.Trim(), fields.Length, jobId);
         if (!TimeZoneInfo.TryFindSystemTimeZoneById(timeZone, out var zone))
         {
             throw new ArgumentException(DescribeUnknownZone(timeZone), nameof(timeZone));
@@ -127,8 +128,19 @@ internal sealed class CronSchedule
                 + "Use * for one of them, as in '0 2 13 * *', '0 2 * * FRI', or '0 2 * * FRI#1' for the first Friday.";
         }
 
+        // Six fields and a ? are the form of Quartz.
+        if (fields.Length == 6 && fields.Contains("?") && NumberedWeekday().IsMatch(fields[^1]))
+        {
+            return "has a weekday as a number. Quartz counts Sunday as 1, but other tools as 0. "
+                + "Write its name, as in '0 0 2 ? * MON-FRI', or '0 0 2 ? * FRI#1' for the first Friday.";
+        }
+
         return null;
     }
+
+    // A number after # or / is not a weekday.
+    [GeneratedRegex("(^|[,(-])[0-9]")]
+    private static partial Regex NumberedWeekday();
 
     private static bool IsInterval(string[] fields)
     {

@@ -28,7 +28,9 @@ internal sealed class RecurringJobs(JobService service, JobStore store) : IRecur
         var zone = (timeZone ?? job.Options.TimeZone).Id;
         CronSchedule.Check(cron, zone);
 
-        await store.ChangeAsync(job, argument, (state, now) => state.Reschedule(cron, zone, now), leases: [], cancellationToken)
+        // An instance of an earlier release could not read a stored expression that ends with a line break.
+        var trimmed = cron.Trim();
+        await store.ChangeAsync(job, argument, (state, now) => state.Reschedule(trimmed, zone, now), leases: [], cancellationToken)
             .ConfigureAwait(false);
     }
 
