@@ -46,6 +46,7 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, RedisChannelOptions
 {
     private readonly ConcurrentDictionary<Type, ChannelType> _types = new();
     private readonly ConcurrentDictionary<string, Type> _names = new(StringComparer.Ordinal);
+    private readonly JsonSerializerOptions _json = WithoutClassNames(json);
 
     public IEnumerable<ChannelType> All => _types.Values;
 
@@ -54,6 +55,16 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, RedisChannelOptions
 
     /// <exception cref="InvalidOperationException">The type has no valid and unique name.</exception>
     public ChannelType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);
+
+    private static JsonSerializerOptions WithoutClassNames(JsonSerializerOptions json)
+    {
+        var copy = new JsonSerializerOptions(json)
+        {
+            TypeInfoResolver = json.TypeInfoResolver!.WithAddedModifier(ClosedHierarchy.ReplaceClassNames),
+        };
+        copy.MakeReadOnly();
+        return copy;
+    }
 
     private ChannelType Create(Type type)
     {
@@ -67,6 +78,6 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, RedisChannelOptions
             throw TypeName.Clash(name, owner, type);
         }
 
-        return new ChannelType(name, options.Capacity, json.GetTypeInfo(type)) { Database = Database };
+        return new ChannelType(name, options.Capacity, _json.GetTypeInfo(type)) { Database = Database };
     }
 }

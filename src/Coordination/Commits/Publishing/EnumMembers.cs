@@ -33,8 +33,10 @@ internal sealed class EnumMembers : JsonConverterFactory
         options.Converters.Insert(0, this);
         options.MakeReadOnly();
 
-        // This creates the converters of all types that the event can contain.
         _wrapped = options.GetTypeInfo(json.Type);
+
+        // This creates the converters of all types that the event can contain.
+        JsonContracts.Within(_wrapped);
     }
 
     private interface IEnumReader

@@ -66,7 +66,10 @@ internal sealed partial class EventEncoding
         _json = json;
         _plain = acceptsPlainEntries ? new PlainBinding(eventType, json) : null;
         _enums = new(() => new EnumMembers(json));
-        CollectSubtypes(json, []);
+        foreach (var subtype in JsonContracts.Within(json).SelectMany(SubtypesOf))
+        {
+            _subtypes.Add(UnusedNameFor(subtype));
+        }
 
         _properties = json.Properties
             .Where(property => !property.IsExtensionData)
@@ -109,7 +112,7 @@ internal sealed partial class EventEncoding
 
         if (others.Count > 0)
         {
-            fields.AddRange(StreamFields.RawJson, $"{{{string.Join(',', others)}}}");
+            fields.AddRange(StreamFields.RawJson, JsonField.Format(others, StoredJson.DiscriminatorOf(_json)));
         }
     }
 
@@ -129,7 +132,12 @@ internal sealed partial class EventEncoding
 
             // The properties in StreamFields.Json come first. The field may include the type discriminator of a derived type, which
             // System.Text.Json expects before all other properties.
-            WriteProperties(writer, jsonProperties);
+            ThrowIfUnknownSubtype(fields, jsonProperties);
+            foreach (var property in jsonProperties)
+            {
+                property.WriteTo(writer);
+            }
+
             foreach (var property in _properties.Values)
             {
                 writing = property.Name;
@@ -185,7 +193,7 @@ internal sealed partial class EventEncoding
     public bool Knows(EventFormat format) => format.Member is { } member ? _enums.Value.Knows(member) : _subtypes.Contains(format.Subtype);
 
     private bool IsPlainClass => _json is { Kind: JsonTypeInfoKind.Object, PolymorphismOptions: null }
-        && !_json.Properties.Any(property => property.IsExtensionData || property.Name == "$type");
+        && !_json.Properties.Any(property => property.IsExtensionData);
 
     private EventFormat? FormatIfUnknown(string subtype)
         => subtype.Length == 0 ? null : new(_eventType, _version, UnusedNameFor(subtype));
@@ -202,26 +210,14 @@ internal sealed partial class EventEncoding
         return name;
     }
 
-    private void CollectSubtypes(JsonTypeInfo json, HashSet<Type> seen)
+    private static IEnumerable<string> SubtypesOf(JsonTypeInfo json)
     {
-        var derived = json.PolymorphismOptions?.DerivedTypes ?? [];
-        foreach (var type in derived)
+        if (UnionCases.Of(json) is { } cases)
         {
-            _subtypes.Add(UnusedNameFor($"{type.TypeDiscriminator}"));
+            return cases.All.Select(one => one.Name);
         }
 
-        var reachable = json.Properties
-            .Where(property => property is { Get: not null, CustomConverter: null })
-            .Select(property => property.PropertyType)
-            .Concat(derived.Select(type => type.DerivedType))
-            .Append(json.ElementType);
-        foreach (var type in reachable.OfType<Type>())
-        {
-            if (seen.Add(type) && json.Options.TryGetTypeInfo(type, out var nested))
-            {
-                CollectSubtypes(nested, seen);
-            }
-        }
+        return json.PolymorphismOptions?.DerivedTypes.Select(type => $"{type.TypeDiscriminator}") ?? [];
     }
 
     // System.Text.Json names an unknown discriminator only in its message.
@@ -255,20 +251,24 @@ internal sealed partial class EventEncoding
         }
     }
 
-    private void WriteProperties(Utf8JsonWriter writer, JsonProperty[] properties)
+    // A class without derived types would ignore the discriminator, and be read in place of a newer subtype.
+    private void ThrowIfUnknownSubtype(NameValueEntry[] fields, JsonProperty[] properties)
     {
+        if (properties.Length == 0 || !IsPlainClass)
+        {
+            return;
+        }
+
+        var discriminator = JsonField.DiscriminatorIn(StreamFields.Find(fields, StreamFields.RawJson));
         foreach (var property in properties)
         {
-            // A class without derived types would ignore the discriminator, and be read in place of a newer subtype.
-            if (property.NameEquals("$type"u8) && IsPlainClass)
+            if (property.NameEquals(discriminator) && !_properties.ContainsKey(discriminator))
             {
                 throw new StreamDecodeException($"'{_eventType}' has the unknown subtype '{property.Value}'")
                 {
                     UnknownFormat = FormatIfUnknown(property.Value.ToString()),
                 };
             }
-
-            property.WriteTo(writer);
         }
     }
 
@@ -334,7 +334,7 @@ internal sealed partial class EventEncoding
             return Form.Json;
         }
 
-        return _json.Options.GetTypeInfo(type).Kind == JsonTypeInfoKind.None ? Form.Text : Form.Json;
+        return _json.Options.GetTypeInfo(type) is { Kind: JsonTypeInfoKind.None, Converter: not IUnionConverter } ? Form.Text : Form.Json;
     }
 
     private sealed record Property(string Name, RedisValue Raw, Form Form);

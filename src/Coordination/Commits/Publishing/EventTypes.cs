@@ -11,6 +11,7 @@ internal sealed class EventTypes
     private readonly ConcurrentDictionary<Type, EventType> _types = new();
     private readonly ConcurrentDictionary<string, EventStream> _streams = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, EventStream> _formerStreams = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<Type, Type[]> _cases = new();
     private readonly IReadOnlyDictionary<Type, EventOptions> _configured;
     private readonly HashSet<Type> _handled;
     private readonly JsonSerializerOptions _json;
@@ -47,6 +48,9 @@ internal sealed class EventTypes
     /// <summary>Returns the description of a type or, in a class hierarchy, that of its root class.</summary>
     public EventType Of(Type type) => _types.TryGetValue(type, out var known) ? known : Add(type);
 
+    /// <inheritdoc cref="StoredJson.CasesOf"/>
+    public Type[] CasesOf(Type type) => _cases.GetOrAdd(type, static (type, json) => [.. StoredJson.CasesOf(type, json)], _json);
+
     /// <summary>Returns the event name of a type. Unlike <see cref="Of"/>, it adds no stream to this instance.</summary>
     public string NameOf(Type type) => TypeName.Of(type, _configured.GetValueOrDefault(type)?.Name);
 
@@ -65,7 +69,7 @@ internal sealed class EventTypes
     public Dictionary<string, EventType> ByName(IEnumerable<Type> types)
     {
         Dictionary<string, EventType> byName = [];
-        foreach (var eventType in types.Select(Of).Distinct())
+        foreach (var eventType in types.SelectMany(CasesOf).Select(Of).Distinct())
         {
             if (!byName.TryAdd(eventType.Name, eventType))
             {

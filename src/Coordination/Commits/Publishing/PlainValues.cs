@@ -27,6 +27,13 @@ internal static class PlainValues
 
     private static void CheckValue(JsonElement value, Place place)
     {
+        if (value.ValueKind != JsonValueKind.Null && place.Cases is { } cases)
+        {
+            var (found, content) = cases.Find(value);
+            CheckValue(content, place with { DeclaredType = found.Json.Type });
+            return;
+        }
+
         switch (value.ValueKind)
         {
             case JsonValueKind.Null when place.ForbidsNull():
@@ -188,13 +195,23 @@ internal static class PlainValues
         /// <summary>Gets the JSON contract of the value; null if its format is unknown.</summary>
         public JsonTypeInfo? Contract => HasConverter ? null : Options.GetTypeInfo(Type);
 
+        /// <summary>Gets the cases of the value; null if it is not a union.</summary>
+        public UnionCases? Cases
+            => Property?.CustomConverter is null && Union.Of(Type) is not null ? UnionCases.Of(Options.GetTypeInfo(Type)) : null;
+
         public Place Item(int index, Type type) => new($"{Path}[{index}]", type, Options, Property, Depth + 1);
 
         public JsonException Fault(string reason) => new($"{Path} {reason}", Path, lineNumber: null, bytePositionInLine: null);
 
         public bool ForbidsNull()
         {
-            // The serializer knows which value types can be null.
+            // The serializer would create a union without a case.
+            if (Union.OfStruct(DeclaredType) is not null)
+            {
+                return true;
+            }
+
+            // The serializer knows which other value types can be null.
             if (DeclaredType.IsValueType || Property is null)
             {
                 return false;

@@ -16,10 +16,10 @@ public sealed class ProjectionBuilder<TRow>
 
     /// <summary>Applies an event to the row that has the id of the event's record. Deleting the record deletes that row.</summary>
     /// <remarks>Only one source of a projection can use this method. In the others, pass <c>e => e.RecordId</c> as the row's id.</remarks>
-    /// <typeparam name="TEvent">The event type.</typeparam>
+    /// <typeparam name="TEvent">The event type, or a union of event types.</typeparam>
     /// <param name="apply">Returns the next state of the row, or null to delete it.</param>
     public ProjectionBuilder<TRow> On<TEvent>(Func<TRow, RecordEvent<TEvent>, TRow?> apply)
-        where TEvent : class
+        where TEvent : notnull
     {
         ArgumentNullException.ThrowIfNull(apply);
         _rules.Add(RuleOf<TEvent>((row, _, happened) => apply(row, happened)));
@@ -27,11 +27,11 @@ public sealed class ProjectionBuilder<TRow>
     }
 
     /// <summary>Applies an event to a row that several records may share, in any partition. Deleting a record keeps that row.</summary>
-    /// <typeparam name="TEvent">The event type.</typeparam>
+    /// <typeparam name="TEvent">The event type, or a union of event types.</typeparam>
     /// <param name="rowId">Returns the id of the row, or null to skip the event.</param>
     /// <param name="apply">Returns the next state of the row, or null to delete it.</param>
     public ProjectionBuilder<TRow> On<TEvent>(Func<RecordEvent<TEvent>, string?> rowId, Func<TRow, RecordEvent<TEvent>, TRow?> apply)
-        where TEvent : class
+        where TEvent : notnull
     {
         ArgumentNullException.ThrowIfNull(rowId);
         ArgumentNullException.ThrowIfNull(apply);
@@ -39,13 +39,13 @@ public sealed class ProjectionBuilder<TRow>
     }
 
     /// <summary>Applies an event to several shared rows, such as one for each product of an order.</summary>
-    /// <typeparam name="TEvent">The event type.</typeparam>
+    /// <typeparam name="TEvent">The event type, or a union of event types.</typeparam>
     /// <param name="rowIds">Returns the ids of the rows. Nulls are skipped, and a repeated id counts once.</param>
     /// <param name="apply">Gets a row, its id and the whole event. Returns the next state of the row, or null to delete it.</param>
     public ProjectionBuilder<TRow> OnEach<TEvent>(
         Func<RecordEvent<TEvent>, IEnumerable<string?>?> rowIds,
         Func<TRow, string, RecordEvent<TEvent>, TRow?> apply)
-        where TEvent : class
+        where TEvent : notnull
     {
         ArgumentNullException.ThrowIfNull(rowIds);
         ArgumentNullException.ThrowIfNull(apply);
@@ -54,7 +54,7 @@ public sealed class ProjectionBuilder<TRow>
     }
 
     private static ProjectionRule RuleOf<TEvent>(Func<TRow, string, RecordEvent<TEvent>, TRow?> apply)
-        where TEvent : class
+        where TEvent : notnull
         => new(typeof(TEvent), (row, rowId, id, entry) => apply((TRow)row, rowId, new RecordEvent<TEvent>(id, entry)));
 }
 

@@ -1,9 +1,9 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>An event as a projection receives it.</summary>
-/// <typeparam name="T">The event type.</typeparam>
+/// <typeparam name="T">The event type, or a union of event types.</typeparam>
 public sealed class RecordEvent<T>
-    where T : class
+    where T : notnull
 {
     private readonly HistoryEntry _entry;
 
@@ -14,7 +14,7 @@ public sealed class RecordEvent<T>
     }
 
     /// <summary>Gets the event, after its upcast.</summary>
-    public T Event => (T)_entry.Event;
+    public T Event => (T)(Union.OfStruct(typeof(T))?.Wrap(_entry.Event) ?? _entry.Event);
 
     /// <summary>Gets the id of the record whose history contains the event.</summary>
     public string RecordId { get; }

@@ -15,22 +15,23 @@ internal sealed class RecordFold
     }
 
     /// <summary>Returns the event types that a history can contain, by name.</summary>
-    /// <exception cref="InvalidOperationException">A stored event could not be read back.</exception>
-    public Dictionary<string, EventType> EventTypesIn(EventTypes events) => events.ByName(Starts.Keys.Concat(Steps.Keys));
+    /// <exception cref="InvalidOperationException">A stored event could not be read back, or has two functions.</exception>
+    public Dictionary<string, EventType> EventTypesIn(EventTypes events)
+    {
+        ThrowIfUnionsOverlap(Starts, events);
+        ThrowIfUnionsOverlap(Steps, events);
+        return events.ByName(Starts.Keys.Concat(Steps.Keys));
+    }
 
     /// <exception cref="InvalidOperationException">No function is declared for the event.</exception>
     public object Apply(object? state, object happened, EventTypes events)
     {
         var functions = state is null ? Starts : Steps;
         var actual = happened.GetType();
-
-        // A derived event that is stored under a name of its own could not be read back as its base type.
-        var declared = functions.ContainsKey(actual)
-            ? actual
-            : Reflected.AncestorsOf(actual).FirstOrDefault(type => functions.ContainsKey(type) && events.Of(type) == events.Of(actual));
-        if (declared is not null)
+        if (FindDeclaredType(functions, actual, events) is { } declared)
         {
-            return functions[declared](state, happened)
+            var argument = Union.OfStruct(declared)?.Wrap(happened) ?? happened;
+            return functions[declared](state, argument)
                 ?? throw new InvalidOperationException($"The fold of {declared} has returned null.");
         }
 
@@ -42,5 +43,37 @@ internal sealed class RecordFold
 
         throw new InvalidOperationException(
             $"The record already exists, and its type declares no Fold for {actual}.");
+    }
+
+    /// <summary>Selects the function for an event's own class, or else for its nearest base, or else for a union.</summary>
+    private static Type? FindDeclaredType(Dictionary<Type, Func<object?, object, object>> functions, Type actual, EventTypes events)
+    {
+        if (functions.ContainsKey(actual))
+        {
+            return actual;
+        }
+
+        var candidates = Reflected.AncestorsOf(actual).Where(functions.ContainsKey).Concat(functions.Keys);
+        return candidates.FirstOrDefault(declared => events.CasesOf(declared).Any(IsStoredAs));
+
+        // A derived event that is stored under a name of its own could not be read back as its base type.
+        bool IsStoredAs(Type type) => type.IsAssignableFrom(actual) && events.Of(type) == events.Of(actual);
+    }
+
+    private static void ThrowIfUnionsOverlap(Dictionary<Type, Func<object?, object, object>> functions, EventTypes events)
+    {
+        Dictionary<Type, Type> unionOf = [];
+        foreach (var union in functions.Keys.Where(type => Union.OfStruct(type) is not null))
+        {
+            foreach (var one in events.CasesOf(union).Where(one => !functions.ContainsKey(one)))
+            {
+                if (!unionOf.TryAdd(one, union))
+                {
+                    throw new InvalidOperationException(
+                        $"The unions {unionOf[one]} and {union} both have a function for {one.Name}, but only one can apply. "
+                        + $"Declare a function for {one.Name} itself, or remove it from one union.");
+                }
+            }
+        }
     }
 }

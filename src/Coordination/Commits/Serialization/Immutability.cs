@@ -53,6 +53,11 @@ internal sealed class Immutability
             return true;
         }
 
+        if (Union.OfStruct(type) is { } union)
+        {
+            return union.Cases.All(Check);
+        }
+
         if (type.IsArray)
         {
             return false;

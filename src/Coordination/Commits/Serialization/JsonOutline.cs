@@ -66,6 +66,9 @@ internal sealed class JsonOutline
 
         switch (info.Kind)
         {
+            case JsonTypeInfoKind.None when UnionCases.Of(info) is { } cases:
+                AddUnion(cases, path);
+                break;
             case JsonTypeInfoKind.None:
                 _lines.Add($"{path} ({KindOf(info.Type, info.Converter.GetType())})");
                 break;
@@ -84,6 +87,14 @@ internal sealed class JsonOutline
     }
 
     private void AddChild(JsonTypeInfo parent, Type type, string path) => AddValue(parent.Options.GetTypeInfo(WithoutNullable(type)), path);
+
+    private void AddUnion(UnionCases cases, string path)
+    {
+        foreach (var one in cases.All)
+        {
+            AddValue(one.Json, $"{path}<{one.Name}>");
+        }
+    }
 
     private void AddObject(JsonTypeInfo info, string path)
     {

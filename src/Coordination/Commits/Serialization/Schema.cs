@@ -2,6 +2,7 @@ using System.Reflection;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 
 namespace AspireRedis.Coordination;
@@ -12,6 +13,9 @@ internal sealed class Schema
     private readonly HashSet<Type> _checked = [];
     private readonly StringBuilder _description = new();
     private readonly List<string> _propertyNames = [];
+    private readonly GetterCheck? _getters;
+
+    private bool _hasWrittenGetter;
 
     // True if reading and writing JSON does more than copying the values.
     private bool _jsonHasEffects;
@@ -24,6 +28,7 @@ internal sealed class Schema
         Json = options.GetTypeInfo(type);
         Check(type, type.Name);
         Description = _description.ToString();
+        _getters = _hasWrittenGetter ? new GetterCheck(Json) : null;
         IsUnchangedByJson = !_jsonHasEffects && !HasCustomConverter && Immutability.IsImmutable(Json);
     }
 
@@ -46,8 +51,9 @@ internal sealed class Schema
     public static bool IsCustom(Type converter) => !Reflected.IsOfFramework(converter) && converter != typeof(ValidStringConverter);
 
     /// <summary>Returns a value as it would be read after it was stored.</summary>
+    /// <remarks>It accepts a getter that changes its value, so that the histories that were stored with one can be replayed.</remarks>
     /// <exception cref="InvalidOperationException">JSON cannot restore the value.</exception>
-    public object RoundTrip(object value) => Deserialize(SerializeChecked(value));
+    public object RoundTrip(object value) => Restore(Serialize(value));
 
     public byte[] Serialize(object value) => JsonSerializer.SerializeToUtf8Bytes(value, Json);
 
@@ -56,34 +62,58 @@ internal sealed class Schema
 
     /// <summary>Serializes a value that is about to be stored, and reads it back.</summary>
     /// <remarks>
-    /// Only reading reveals a custom converter that cannot read, or a constructor or setter that changes or rejects a
+    /// Only reading reveals a custom converter that cannot read, or a constructor, setter or getter that changes or rejects a
     /// value.
     /// </remarks>
     /// <exception cref="InvalidOperationException">JSON cannot restore the value.</exception>
     public byte[] SerializeChecked(object value)
     {
         var json = Serialize(value);
+        var restored = Restore(json);
+        if (_getters?.FindLoss(value, restored) is { } loss)
+        {
+            throw CreateSchemaException(
+                Json.Type.Name,
+                $"{loss} A getter must return what its field holds. To mask or format a value, add a second property without a setter.");
+        }
+
+        return json;
+    }
+
+    private object Restore(byte[] json)
+    {
+        object restored;
         byte[] copy;
         try
         {
-            copy = Serialize(Deserialize(json));
+            restored = Deserialize(json);
+            copy = Serialize(restored);
         }
         catch (Exception e)
         {
             throw CreateSchemaException(Json.Type.Name, e.Message);
         }
 
-        if (json.AsSpan().SequenceEqual(copy))
-        {
-            return json;
-        }
-
-        if (JsonComparison.FindLoss(JsonNode.Parse(json), JsonNode.Parse(copy)) is { } loss)
+        if (!json.AsSpan().SequenceEqual(copy) && JsonComparison.FindLoss(JsonNode.Parse(json), JsonNode.Parse(copy)) is { } loss)
         {
             throw CreateSchemaException(Json.Type.Name, $"{loss} Constructors and setters must keep the values that they get.");
         }
 
-        return json;
+        return restored;
+    }
+
+    /// <summary>Returns the exception for a type whose declaration is the cause. The application may be unable to change that.</summary>
+    private InvalidOperationException CreateTypeException(Type type, string path, string advice)
+    {
+        if (type.Assembly == Json.Type.Assembly)
+        {
+            return CreateSchemaException(path, advice);
+        }
+
+        return CreateSchemaException(
+            path,
+            $"{type.Name} comes from {type.Assembly.GetName().Name}. Add the JSON converter of that type to the SerializerOptions "
+            + $"in redis.Configure. Only if the type is your own: {advice}");
     }
 
     private InvalidOperationException CreateSchemaException(string path, string reason)
@@ -99,6 +129,12 @@ internal sealed class Schema
         }
 
         var info = Json.Options.GetTypeInfo(type);
+        if (info.Converter is IUnionConverter)
+        {
+            CheckUnion(info, path);
+            return;
+        }
+
         if (info.Kind == JsonTypeInfoKind.None)
         {
             CheckConverter(info.Converter.GetType(), type, path);
@@ -106,11 +142,16 @@ internal sealed class Schema
         }
 
         _jsonHasEffects |= JsonEffects.HasAny(info);
+        _hasWrittenGetter |= GetterCheck.IsNeededFor(info);
         foreach (var derived in info.PolymorphismOptions?.DerivedTypes ?? [])
         {
             if (derived.TypeDiscriminator is null && derived.DerivedType != type)
             {
-                throw CreateSchemaException(path, $"Give {derived.DerivedType.Name} a name in [JsonDerivedType].");
+                var isListed = type.IsDefined(typeof(JsonDerivedTypeAttribute), inherit: false) || !ClosedHierarchy.IsClosed(type);
+                var advice = isListed
+                    ? $"Give {derived.DerivedType.Name} a name in [JsonDerivedType]."
+                    : $"Add {StoredJson.AttributeFor(derived.DerivedType)} to {derived.DerivedType.Name}.";
+                throw CreateSchemaException(path, advice);
             }
 
             Check(derived.DerivedType, derived.DerivedType.Name);
@@ -120,7 +161,8 @@ internal sealed class Schema
         {
             if (info.PolymorphismOptions is null)
             {
-                throw CreateSchemaException(
+                throw CreateTypeException(
+                    type,
                     path,
                     $"{type.Name} is abstract. List its derived types with [JsonDerivedType], or use one of them.");
             }
@@ -139,6 +181,23 @@ internal sealed class Schema
             property => StoredJson.IsStored(property) && !property.IsExtensionData))
         {
             CheckProperty(property, $"{path}.{MemberNameOf(property)}");
+        }
+    }
+
+    private void CheckUnion(JsonTypeInfo info, string path)
+    {
+        foreach (var type in Union.Of(info.Type)!.Cases)
+        {
+            Check(type, $"{path}<{type.Name}>");
+        }
+
+        try
+        {
+            _description.AppendJoin(',', UnionCases.Of(info)!.All.Select(one => one.Name));
+        }
+        catch (InvalidOperationException e)
+        {
+            throw CreateSchemaException(path, e.Message);
         }
     }
 
@@ -194,7 +253,7 @@ internal sealed class Schema
         }
         catch (Exception e) when (e is NotSupportedException or InvalidOperationException)
         {
-            throw CreateSchemaException(path, e.Message);
+            throw CreateTypeException(info.Type, path, e.Message);
         }
         catch (Exception e) when (e is JsonException or ArgumentException)
         {
@@ -216,7 +275,8 @@ internal sealed class Schema
             var name = Reflected.PlainName(field.Name);
             if (!stored.Contains(name))
             {
-                throw CreateSchemaException(
+                throw CreateTypeException(
+                    info.Type,
                     $"{path}.{name}",
                     "Give it a public setter or init, or a parameter in the only constructor or the one with [JsonConstructor]. "
                     + "A backing field needs the name of its property. Add [JsonInclude] to a private setter or field, "

@@ -147,6 +147,11 @@ internal sealed class TransactionRecords(Transaction tx)
     public async Task<long> AppendAsync(RecordType type, string id, object message, long? expectedVersion, Task previous)
     {
         ArgumentNullException.ThrowIfNull(message);
+        if (Union.OfStruct(message.GetType()) is { } union)
+        {
+            message = union.Unwrap(message) ?? throw new ArgumentException("The union holds no event.", nameof(message));
+        }
+
         var fold = RecordFold.Of(type);
         var key = type.KeyOf(id);
         var earlier = await ReadReplayedAsync(type, id).ConfigureAwait(false);

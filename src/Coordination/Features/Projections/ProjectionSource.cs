@@ -10,7 +10,7 @@ internal sealed class ProjectionSource
     /// <exception cref="InvalidOperationException">The type is a projection, or the functions do not match its events.</exception>
     public ProjectionSource(RedisStore store, RecordType rows, ProjectedType declared, ILogger logger)
     {
-        _rules = declared.Rules;
+        _rules = [.. declared.Rules.SelectMany(rule => SplitIntoCases(rule, store.Events))];
         Type = store.Records.Of(declared.Type);
         if (Type.IsProjection)
         {
@@ -27,7 +27,7 @@ internal sealed class ProjectionSource
         }
 
         ThrowIfDerivedEventIsMissed(store, rows);
-        Functions = new RowFunctions(rows, declared, this, logger);
+        Functions = new RowFunctions(rows, declared with { Rules = _rules }, this, logger);
         Changes = ChangeStream.EventTypeOf(Type, store.Events);
         Changes.Stream.IsHandled = true;
 
@@ -58,6 +58,21 @@ internal sealed class ProjectionSource
     public bool HasOwnRows => _rules.Exists(rule => rule.HasOwnRow);
 
     public bool HasSharedRows => _rules.Exists(rule => !rule.HasOwnRow);
+
+    /// <summary>Replaces a function for a union with the same function for each of its cases.</summary>
+    private static IEnumerable<ProjectionRule> SplitIntoCases(ProjectionRule rule, EventTypes events)
+    {
+        var cases = events.CasesOf(rule.Event);
+        var overlapping = cases.Where(one => cases.Any(other => other != one && other.IsAssignableFrom(one)));
+        if (overlapping.FirstOrDefault() is { } derived)
+        {
+            throw new InvalidOperationException(
+                $"The union {rule.Event} has both {derived.Name} and a base of it, so a projection would apply that event twice. "
+                + "Remove one of these cases.");
+        }
+
+        return cases.Select(one => rule with { Event = one });
+    }
 
     private static string Describe(ProjectionRule rule, EventType type)
     {

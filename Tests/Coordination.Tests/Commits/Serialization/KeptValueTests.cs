@@ -1,0 +1,118 @@
+using AspireRedis.Testing;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Time.Testing;
+
+namespace AspireRedis.Coordination.Tests.Commits.Serialization;
+
+/// <summary>Tests that a write keeps what it was given, and that a later release can read it anywhere.</summary>
+[Trait("Speed", "Fast")]
+public sealed class KeptValueTests : TestHosts
+{
+    private const string Iban = "DE02120300000000202051";
+
+    private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
+
+    [Fact]
+    public async Task Getter_that_masks_its_value_is_refused_in_records_and_events()
+    {
+        await AssertRefusedAsync(new Payee(Iban), "$.value.iban");
+        await AssertRefusedAsync(new List<Payee> { new(Iban) }, "$.value[0].iban");
+        await AssertRefusedAsync(new MaskedField { Iban = Iban }, "$.value.iban");
+        await AssertRefusedAsync(new MaskedList([Iban]), "$.value.ibans[0]");
+
+        async Task AssertRefusedAsync<T>(T value, string path)
+        {
+            var store = await StoreOfAsync<Box<T>>();
+
+            var asRecord = await Assert.ThrowsAsync<InvalidOperationException>(() => store.WriteAsync(tx => tx.Set("a", new Box<T>(value))));
+            var asEvent = await Assert.ThrowsAsync<InvalidOperationException>(() => store.WriteAsync(tx => tx.Publish(new Box<T>(value))));
+
+            Assert.Contains($"{path} when it reads it. A getter must", asRecord.Message, StringComparison.Ordinal);
+            Assert.Equal(asRecord.Message, asEvent.Message);
+            Assert.DoesNotContain(Iban, asRecord.Message, StringComparison.Ordinal);
+            Assert.Null(await store.GetAsync<Box<T>>("a"));
+        }
+    }
+
+    [Fact]
+    public async Task Getter_that_loses_nothing_is_accepted()
+    {
+        var store = await StoreOfAsync<Cart>();
+
+        await store.WriteAsync(tx => tx.Set("a", new Cart(["b", "a"], price: 1.5m, note: null)));
+
+        var cart = await store.GetAsync<Cart>("a");
+        Assert.Equal(["b", "a"], cart!.Items);
+        Assert.Equal((1.5m, ""), (cart.Price, cart.Note));
+    }
+
+    [Fact]
+    public async Task Only_a_type_with_a_written_getter_needs_the_check()
+    {
+        await StartAsync();
+        var json = Get<DeploymentRoot>().Types.Records.Json;
+
+        Assert.False(GetterCheck.IsNeededFor(json.GetTypeInfo(typeof(Ticket))));
+        Assert.False(GetterCheck.IsNeededFor(json.GetTypeInfo(typeof(KeyValuePair<string, int>))));
+        Assert.True(GetterCheck.IsNeededFor(json.GetTypeInfo(typeof(Cart))));
+    }
+
+    [Fact]
+    public async Task Type_of_another_library_is_refused_with_the_advice_to_add_its_converter()
+    {
+        await AssertRefusedAsync(Cronos.CronExpression.Daily, "CronExpression comes from Cronos");
+        await AssertRefusedAsync(new System.Numerics.Complex(1, 2), "Complex comes from System.Runtime.Numerics");
+
+        async Task AssertRefusedAsync<T>(T value, string origin)
+        {
+            var store = await StoreOfAsync<Account>();
+
+            var refusal = Assert.Throws<InvalidOperationException>(() => new Schema(typeof(Box<T>), ((RedisStore)store).Records.Json)
+                .SerializeChecked(new Box<T>(value)));
+
+            Assert.Contains($"{origin}. Add the JSON converter of that type", refusal.Message, StringComparison.Ordinal);
+        }
+    }
+
+    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
+
+    private Task<IRedisStore> StoreOfAsync<T>()
+        where T : class
+        => StoreAsync(redis => redis.Record<T>(record => record.Name("kept")).ConfigureEvent<T>(options => options.Name = "kept"));
+
+    private sealed record Box<T>(T Value);
+
+    private sealed record Ticket(DateTime OpenedAt, Dictionary<DateTime, int> Visits, int Priority = 0);
+
+    private sealed class Payee(string iban)
+    {
+        private readonly string _iban = iban;
+
+        public string Iban => $"****{_iban[^4..]}";
+    }
+
+    private sealed class MaskedField
+    {
+        public required string Iban { get => $"****{field[^4..]}"; init; }
+    }
+
+    private sealed class MaskedList(string[] ibans)
+    {
+        private readonly List<string> _ibans = [.. ibans];
+
+        public string[] Ibans => [.. _ibans.Select(iban => iban[^4..])];
+    }
+
+    private sealed class Cart(IReadOnlyList<string> items, decimal price, string? note)
+    {
+        private readonly List<string> _items = [.. items ?? []];
+        private readonly long _price = (long)(price * 100);
+        private readonly string? _note = note;
+
+        public IReadOnlyList<string> Items => _items.AsReadOnly();
+
+        public decimal Price => _price / 100m;
+
+        public string Note => _note ?? "";
+    }
+}
