@@ -32,7 +32,7 @@ internal sealed class FieldMask(ISet<string> names, ErrorMask errors)
     /// <remarks>Hidden values never match. Otherwise, a viewer could guess them character by character.</remarks>
     public bool Matches(StoredEvent stored, string? search, string? id = null)
     {
-        if (id is not null && !Apply(stored).Fields.Values.Contains(id))
+        if (id is not null && !Apply(stored).HasValue(id))
         {
             return false;
         }
@@ -100,7 +100,7 @@ internal sealed class FieldMask(ISet<string> names, ErrorMask errors)
             return false;
         }
 
-        return stored.Fields.Any(
+        return stored.Fields.Concat(stored.JsonFields).Any(
             field => field.Value == value && field.Key.Equals(name, StringComparison.OrdinalIgnoreCase));
     }
 

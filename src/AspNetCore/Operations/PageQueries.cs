@@ -235,6 +235,8 @@ internal static class PageQueries
             MayEdit = field.Value.Length <= MaxValueLength && mask.MayEdit(field.Key, stored.Fields[field.Key]),
         });
 
+        var discriminator = JsonField.DiscriminatorIn(stored.Fields.GetValueOrDefault(StreamFields.Json));
+        var jsonFields = shown.JsonFields.Take(MaxFields).ToLookup(field => field.Key == discriminator);
         return new
         {
             shown.Id,
@@ -249,6 +251,8 @@ internal static class PageQueries
             Cursor = cursor,
             Error = Shorten(shown.Error),
             Fields = fields,
+            Subtype = Shorten(jsonFields[true].FirstOrDefault().Value),
+            JsonFields = jsonFields[false].Select(field => new { Name = Shorten(field.Key), Value = Shorten(field.Value) }),
         };
     }
 }

@@ -1,7 +1,7 @@
 import { act, post } from "./api.js";
 import { confirmed, openDialog } from "./dialogs.js";
 import { h } from "./dom.js";
-import { badgeOf, fieldOf, readEvents, typeOf } from "./event.js";
+import { badgeOf, fieldOf, payloadFieldsOf, readEvents, typeOf } from "./event.js";
 import { exactTime, number } from "./format.js";
 import { linkTo } from "./navigation.js";
 import { button, errorBanner, externalLink, facts, notify, submitButton } from "./widgets.js";
@@ -38,7 +38,7 @@ function openDrawer(row, overview, onMoved) {
   const context = { isPaused, pausedKey: backlog?.isPaused && backlog.key, saga: stream?.saga };
   const actions = overview.mayAct && actionsOf(row, context, finish);
   const errorTone = row.state === "dead" ? "bad" : "warn";
-  const payload = row.fields.filter(field => !field.isMetadata);
+  const payload = payloadFieldsOf(row);
   const metadata = row.fields.filter(field => field.isMetadata);
   const dialog = openDialog("drawer", typeOf(row),
     button("Close", () => dialog.close(), { tone: "close" }),

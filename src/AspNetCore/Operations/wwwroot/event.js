@@ -15,7 +15,14 @@ const badges = {
 
 export const fieldOf = (row, name) => row.fields.find(field => field.name === name)?.value;
 
-export const typeOf = row => fieldOf(row, "event_type")?.slice(0, 100) || "Event without a type";
+/** Returns the name of an event. That of a derived event follows the name of its base. */
+export function typeOf(row) {
+  const type = fieldOf(row, "event_type")?.slice(0, 100) || "Event without a type";
+  return row.subtype ? `${type}: ${row.subtype.slice(0, 100)}` : type;
+}
+
+/** Returns the fields that the application has published. Those of a derived event are stored apart, as JSON. */
+export const payloadFieldsOf = row => [...row.fields.filter(field => !field.isMetadata), ...row.jsonFields];
 
 export function badgeOf(row) {
   if (row.state === "pending" && (row.error || !row.consumer)) {
@@ -28,7 +35,7 @@ export function badgeOf(row) {
 
 export function payloadOf(row) {
   const shorten = text => text.length > 80 ? `${text.slice(0, 80)}…` : text;
-  const fields = row.fields.filter(field => !field.isMetadata && field.name !== "is_partial");
+  const fields = payloadFieldsOf(row).filter(field => field.name !== "is_partial");
   return h("code.line", fields.map(field => [h("i", `${field.name}: `), `${shorten(field.value)} `]));
 }
 

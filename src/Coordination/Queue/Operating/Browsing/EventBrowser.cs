@@ -195,7 +195,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
             return false;
         }
 
-        if (query.Id is not null && !stored.Fields.Values.Contains(query.Id))
+        if (query.Id is not null && !stored.HasValue(query.Id))
         {
             return false;
         }

@@ -31,6 +31,9 @@ internal sealed record StoredEvent(string Id, DateTimeOffset At, IReadOnlyDictio
     /// <summary>Gets a value indicating whether <c>omit-large-values.lua</c> has replaced some values by their size.</summary>
     public bool IsPartial => Fields.ContainsKey("is_partial");
 
+    /// <summary>Gets the properties in the field <see cref="StreamFields.Json"/>, such as those of a derived event.</summary>
+    public List<KeyValuePair<string, string>> JsonFields => JsonField.PropertiesIn(Fields.GetValueOrDefault(StreamFields.Json));
+
     public string? Group { get; init; }
 
     /// <summary>Gets the id that the entry of a dead letter had in its stream.</summary>
@@ -48,6 +51,9 @@ internal sealed record StoredEvent(string Id, DateTimeOffset At, IReadOnlyDictio
     /// <summary>Gets the trace of the last delivery or, if it is unknown, of the publisher.</summary>
     public string? TraceId { get; init; }
         = Fields.GetValueOrDefault(StreamFields.TraceParent)?.Split('-').ElementAtOrDefault(1);
+
+    /// <summary>Returns whether a field or one of the <see cref="JsonFields"/> has exactly this value.</summary>
+    public bool HasValue(string value) => Fields.Values.Contains(value) || JsonFields.Exists(field => field.Value == value);
 
     public static StoredEvent Of(StreamPart part, StreamEntryReply entry)
         => new(DeadLetterStore.IdOf(part, entry.Id), StreamFields.AppendedAt(entry.Id), StreamFields.ToText(entry.Fields));
