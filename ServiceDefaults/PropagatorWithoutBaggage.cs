@@ -2,7 +2,7 @@ using System.Diagnostics;
 
 namespace AspireRedis.ServiceDefaults;
 
-/// <summary>Continues a caller's trace, but drops its baggage. Otherwise, a visitor's text would be stored in each event.</summary>
+/// <summary>Continues a caller's trace, but drops its baggage. Otherwise, a visitor's text would reach the other services.</summary>
 internal sealed class PropagatorWithoutBaggage : DistributedContextPropagator
 {
     public override IReadOnlyCollection<string> Fields => Current.Fields;

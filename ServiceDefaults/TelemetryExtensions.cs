@@ -15,7 +15,11 @@ internal static class TelemetryExtensions
     {
         builder.Services.AddSingleton<DistributedContextPropagator, PropagatorWithoutBaggage>();
         builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing
-            .AddAspNetCoreInstrumentation(options => options.Filter = IsWorthATrace)
+            .AddAspNetCoreInstrumentation(options =>
+            {
+                options.Filter = IsWorthATrace;
+                options.EnrichWithHttpResponse = (span, _) => RemoveVisitorAddress(span);
+            })
             .AddSource("System.Net.Http")
             .AddProcessor(new Refusals())
             .AddProcessor(new LiveUpdates()));
@@ -52,6 +56,10 @@ internal static class TelemetryExtensions
             app.MapPrometheusScrapingEndpoint().RequireAuthorization(policy).DisableHttpMetrics();
         }
     }
+
+    // ASP.NET Core adds the visitor's IP address to the span of each request. It is personal data.
+    private static void RemoveVisitorAddress(Activity span)
+        => span.SetTag("client.address", null).SetTag("network.peer.address", null).SetTag("network.peer.port", null);
 
     // Skip health probes, static files and live streams, because their traces would make the order traces hard to find.
     // A SKU may contain a dot.

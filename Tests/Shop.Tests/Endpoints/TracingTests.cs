@@ -123,6 +123,8 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
         // Personal data does not belong in telemetry.
         Assert.All(spans.Values, span => Assert.DoesNotContain(span.TagObjects,
             tag => $"{tag.Value}".Contains("anna@example.org", StringComparison.Ordinal)));
+        Assert.All(spans.Values.Where(span => span.Kind == ActivityKind.Server), span => Assert.DoesNotContain(span.TagObjects,
+            tag => tag.Key is "client.address" or "network.peer.address" or "network.peer.port"));
 
         void AssertPathToCaller(string from, ActivityKind kind, params string[] over)
         {

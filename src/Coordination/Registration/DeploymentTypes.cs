@@ -10,8 +10,8 @@ internal sealed class DeploymentTypes
 
         Options = options;
         Records = new RecordTypes(options.Records, json, options.Events.Values.Select(events => events.Stream));
-        Events = new EventTypes(options.Events, json, options.StreamRetentionPeriod, handledEvents);
-        Channels = new ChannelTypes(options.Channels, json);
+        Events = new EventTypes(options.Events, json, options.StreamRetentionPeriod, handledEvents, options.BaggageKeys);
+        Channels = new ChannelTypes(options.Channels, json) { BaggageKeys = options.BaggageKeys };
 
         foreach (var record in options.Records.Values)
         {

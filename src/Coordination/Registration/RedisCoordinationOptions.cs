@@ -35,6 +35,12 @@ public sealed class RedisCoordinationOptions
     public TimeSpan StreamRetentionPeriod { get; set; } = TimeSpan.FromDays(7);
 
     /// <summary>
+    /// Gets the keys of the W3C baggage that events and channel messages carry to their handlers. The default is none.
+    /// </summary>
+    /// <remarks>ASP.NET Core accepts baggage from any visitor, and a history keeps it until you delete the record.</remarks>
+    public ISet<string> BaggageKeys { get; } = new HashSet<string>(StringComparer.Ordinal);
+
+    /// <summary>
     /// Gets the JSON options of records, events and channel messages. By default, names are in camel case, fields are
     /// included, and enums are written as names. For source-generated JSON, add your context to
     /// <see cref="JsonSerializerOptions.TypeInfoResolverChain"/>.

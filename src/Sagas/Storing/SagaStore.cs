@@ -23,7 +23,10 @@ internal sealed class SagaStore(RedisStore store, SagaLayout type)
         typeof(SagaMessage),
         type.ToEventOptions(),
         new EventStream(SagaLayout.StreamOf(type.Name), type.Partitions),
-        SagaJson.Default.Options);
+        SagaJson.Default.Options)
+    {
+        BaggageKeys = store.Events.BaggageKeys,
+    };
 
     public SagaLayout Type => type;
 

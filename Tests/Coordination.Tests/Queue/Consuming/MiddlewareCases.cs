@@ -200,9 +200,13 @@ public abstract class MiddlewareCases : TestHosts
         OnEvent = (message, context, token) => message.AccountId == "event"
             ? context.CommitAsync(tx => tx.Schedule(new Credited("timer"), s_instant), token)
             : context.CommitAsync(tx => tx.Start(_name, new Trip()), token);
-        await DeploySagaAsync(saga => saga.Step<Work>("only"));
+        await DeployAsync(redis => redis
+            .Configure(options => options.BaggageKeys.UnionWith(["small", "large"]))
+            .AddHandler<Credited, Handler>("g")
+            .AddSaga<Trip>(saga => saga.Name(_name).Step<Work>("only")));
 
         using var request = new Activity("request").AddBaggage("small", Value).AddBaggage("large", new string('x', 600)).Start();
+        request.AddBaggage("unlisted", "ann");
         await Events.PublishAsync(new Credited("event"));
 
         await UntilNotesAsync($"small: {Value}");

@@ -31,7 +31,7 @@ internal static class ChannelEnvelope
 
             writer.WriteString(StreamFields.EventId, id);
             writer.WriteString(StreamFields.EventType, channel.Name);
-            context.InjectTraceContext(writer.WriteString);
+            context.InjectTraceContext(channel.BaggageKeys, writer.WriteString);
             writer.WritePropertyName(Data);
             var start = writer.BytesCommitted + writer.BytesPending;
             JsonSerializer.Serialize(writer, value, channel.Json);

@@ -19,6 +19,9 @@ internal sealed record ChannelType(string Name, int Capacity, JsonTypeInfo Json)
     /// <summary>Gets the database whose services share the channel; null if a <c>channelPrefix</c> selects them.</summary>
     public int? Database { get; init; }
 
+    /// <summary>Gets the keys of the baggage that the messages carry. ASP.NET Core accepts baggage from any visitor.</summary>
+    public ICollection<string> BaggageKeys { get; init; } = [];
+
     /// <summary>Gets the time since which each busy subscriber of this instance cannot take the next message.</summary>
     public ConcurrentDictionary<object, DateTimeOffset> BusySince { get; } = new();
 
@@ -53,6 +56,9 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, RedisChannelOptions
     /// <summary>Gets or sets the <see cref="ChannelType.Database"/> of all types. The backend sets it before their first use.</summary>
     public int? Database { get; set; }
 
+    /// <inheritdoc cref="ChannelType.BaggageKeys"/>
+    public ICollection<string> BaggageKeys { get; init; } = [];
+
     /// <exception cref="InvalidOperationException">The type has no valid and unique name.</exception>
     public ChannelType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);
 
@@ -78,6 +84,6 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, RedisChannelOptions
             throw TypeName.Clash(name, owner, type);
         }
 
-        return new ChannelType(name, options.Capacity, _json.GetTypeInfo(type)) { Database = Database };
+        return new ChannelType(name, options.Capacity, _json.GetTypeInfo(type)) { Database = Database, BaggageKeys = BaggageKeys };
     }
 }

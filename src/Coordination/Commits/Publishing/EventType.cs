@@ -65,6 +65,9 @@ internal sealed class EventType
 
     public EventStream Stream { get; }
 
+    /// <summary>Gets the keys of the baggage that the events store. ASP.NET Core accepts baggage from any visitor.</summary>
+    public ICollection<string> BaggageKeys { get; init; } = [];
+
     public bool HasFairnessKey => _fairnessKeyOf is not null;
 
     /// <summary>Gets the function that returns the ordering key of an event; null if events of this type are not ordered.</summary>
@@ -111,7 +114,7 @@ internal sealed class EventType
         StreamFields.AddMetadata(fields, eventId, Name, Version, occurredAt);
         AddKeys(fields, value);
         StreamFields.AddHeaders(fields, headers);
-        span.InjectTraceContext((name, text) => fields.AddRange([name, text]));
+        span.InjectTraceContext(BaggageKeys, (name, text) => fields.AddRange([name, text]));
         _encoding.Encode(json, fields);
         return [.. fields];
     }

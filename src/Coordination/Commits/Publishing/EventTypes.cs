@@ -22,8 +22,10 @@ internal sealed class EventTypes
         IReadOnlyDictionary<Type, EventOptions> configured,
         JsonSerializerOptions json,
         TimeSpan retentionPeriod,
-        IEnumerable<Type> handled)
+        IEnumerable<Type> handled,
+        ICollection<string>? baggageKeys = null)
     {
+        BaggageKeys = baggageKeys ?? [];
         _configured = configured;
         _handled = [.. handled];
         _json = StoredJson.From(json);
@@ -38,6 +40,9 @@ internal sealed class EventTypes
             Of(type).Stream.IsHandled = true;
         }
     }
+
+    /// <inheritdoc cref="EventType.BaggageKeys"/>
+    public ICollection<string> BaggageKeys { get; }
 
     /// <summary>Gets the signal that is raised when this instance first publishes to a stream.</summary>
     public ChangeSignal FirstPublish { get; } = new();
@@ -154,7 +159,7 @@ internal sealed class EventTypes
             if (!_types.TryGetValue(declared, out var added))
             {
                 var options = _configured.GetValueOrDefault(declared) ?? new EventOptions();
-                added = new EventType(declared, options, StreamOf(declared, options), _json);
+                added = new EventType(declared, options, StreamOf(declared, options), _json) { BaggageKeys = BaggageKeys };
                 ThrowIfNameIsTaken(added);
             }
 

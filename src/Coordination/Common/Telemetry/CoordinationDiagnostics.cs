@@ -68,8 +68,8 @@ public static class CoordinationDiagnostics
         }
     }
 
-    /// <summary>Passes the W3C trace context and the baggage of a span to <paramref name="add"/>.</summary>
-    internal static void InjectTraceContext(this Activity? span, Action<string, string> add)
+    /// <summary>Passes the W3C trace context of a span, and its baggage with the listed keys, to <paramref name="add"/>.</summary>
+    internal static void InjectTraceContext(this Activity? span, ICollection<string> baggageKeys, Action<string, string> add)
     {
         DistributedContextPropagator.Current.Inject(span, add, static (add, name, text) =>
         {
@@ -78,7 +78,7 @@ public static class CoordinationDiagnostics
                 ((Action<string, string>)add!)(name, text);
             }
         });
-        if (span is not null && TraceBaggage.Format(span) is { Length: > 0 } baggage)
+        if (span is not null && TraceBaggage.Format(span, baggageKeys) is { Length: > 0 } baggage)
         {
             add(TraceBaggage.Field, baggage);
         }

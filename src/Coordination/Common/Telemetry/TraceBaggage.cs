@@ -13,11 +13,11 @@ internal static class TraceBaggage
 
     private static readonly DistributedContextPropagator s_w3c = DistributedContextPropagator.CreateW3CPropagator();
 
-    /// <summary>Returns the items that fit into the limit; an empty text if there are none.</summary>
-    public static string Format(Activity span)
+    /// <summary>Returns the items that have one of the keys and fit into the limit; an empty text if there are none.</summary>
+    public static string Format(Activity span, ICollection<string> keys)
     {
         var text = "";
-        foreach (var (key, value) in span.Baggage.DistinctBy(item => item.Key))
+        foreach (var (key, value) in span.Baggage.Where(item => keys.Contains(item.Key)).DistinctBy(item => item.Key))
         {
             var separator = text.Length == 0 ? "" : ",";
             var item = $"{separator}{Uri.EscapeDataString(key)}={Uri.EscapeDataString(value ?? "")}";

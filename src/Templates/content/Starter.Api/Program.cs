@@ -19,7 +19,14 @@ builder.Services.AddAuthorizationBuilder().AddPolicy("operators", policy => poli
 if (!string.IsNullOrEmpty(builder.Configuration["OTEL_EXPORTER_OTLP_ENDPOINT"]))
 {
     builder.Services.AddOpenTelemetry()
-        .WithTracing(tracing => tracing.AddAspNetCoreInstrumentation())
+        .WithTracing(tracing => tracing.AddAspNetCoreInstrumentation(options =>
+        {
+            // ASP.NET Core adds the visitor's IP address to the span of each request. It is personal data.
+            options.EnrichWithHttpResponse = (span, _) => span
+                .SetTag("client.address", null)
+                .SetTag("network.peer.address", null)
+                .SetTag("network.peer.port", null);
+        }))
         .WithMetrics()
         .WithLogging()
         .UseOtlpExporter();
