@@ -9,39 +9,54 @@ namespace AspireRedis.Upgrade.Tests;
 [Trait("Speed", "Long")]
 public sealed class LibraryUpgradeTests(PostgresFixture postgres, ITestOutputHelper output) : IClassFixture<PostgresFixture>
 {
-    // The upgrades mostly wait for deadlines, so one test runs them all at once.
     [ProgramFact(RequiredProgram.PostgreSql)]
-    public async Task Data_of_each_format_opens_beside_its_release_and_after_a_rollback()
+    public async Task Program_of_format_3_opens_its_data_after_the_upgrade_steps_beside_its_release_and_after_a_rollback()
+    {
+        using var upgraded = new UpgradedService();
+        var builds = await Task.WhenAll(StoredFormat.Three.BuildServiceAsync(), upgraded.BuildAsync());
+
+        await AssertAllPassAsync(StartUpgrades(StoredFormat.Three, old: builds[0], current: builds[1]));
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Data_of_earlier_formats_opens_beside_its_release_and_after_a_rollback()
     {
         StoredFormat[] formats = [StoredFormat.One, StoredFormat.Two];
         var builds = await Task.WhenAll(formats.Select(format => format.BuildServiceAsync()));
+        var current = BuiltProject.Path("Tests/UpgradeService");
 
-        var onServers = formats.Zip(builds, UpgradeOnOneServerAsync);
-        var onClusters = formats.Zip(builds, UpgradeOnClusterWithUserAsync);
-        var upgrades = Task.WhenAll(onServers.Concat(onClusters));
-        await upgrades.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
-
-        Assert.True(upgrades.IsCompletedSuccessfully, string.Join("\n\n", upgrades.Exception?.InnerExceptions ?? []));
+        await AssertAllPassAsync(formats.Zip(builds).SelectMany(build => StartUpgrades(build.First, build.Second, current)));
     }
 
-    private static async Task CheckAsync(ServiceUpgrade upgrade, string old)
+    private static async Task AssertAllPassAsync(IEnumerable<Task> upgrades)
     {
-        var current = BuiltProject.Path("Tests/UpgradeService");
+        var all = Task.WhenAll(upgrades);
+        await all.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+
+        Assert.True(all.IsCompletedSuccessfully, string.Join("\n\n", all.Exception?.InnerExceptions ?? []));
+    }
+
+    private static async Task CheckAsync(ServiceUpgrade upgrade, string old, string current)
+    {
         await upgrade.RunAsync(current, "check");
         await Task.WhenAll(upgrade.RunAsync(old, "share"), upgrade.RunAsync(current, "share"));
         await upgrade.RunAsync(old, "check");
     }
 
-    private async Task UpgradeOnOneServerAsync(StoredFormat format, string old)
+    // The upgrades mostly wait for deadlines, so they all run at once.
+    private Task[] StartUpgrades(StoredFormat format, string old, string current)
+        => [UpgradeOnOneServerAsync(format, old, current), UpgradeOnClusterWithUserAsync(format, old, current)];
+
+    private async Task UpgradeOnOneServerAsync(StoredFormat format, string old, string current)
     {
         await using var servers = await OwnServers.StartAsync();
         using var upgrade = new ServiceUpgrade($"server of format {format.Number}", servers.Redis, DatabaseOf("server", format), output);
 
         await upgrade.WriteAsync(old);
-        await CheckAsync(upgrade, old);
+        await CheckAsync(upgrade, old, current);
     }
 
-    private async Task UpgradeOnClusterWithUserAsync(StoredFormat format, string old)
+    private async Task UpgradeOnClusterWithUserAsync(StoredFormat format, string old, string current)
     {
         // This is the default of Redis. A shorter timeout could begin a failover while several services start at once.
         var topology = RedisClusterTopology.Create(new RedisClusterOptions { NodeTimeout = TimeSpan.FromSeconds(15) });
@@ -53,10 +68,10 @@ public sealed class LibraryUpgradeTests(PostgresFixture postgres, ITestOutputHel
         if (format == StoredFormat.One)
         {
             // This is an upgrade step of 0.2.0. Users of later formats keep their rules.
-            await upgrade.ApplyRulesAsync(BuiltProject.Path("Tests/UpgradeService"));
+            await upgrade.ApplyRulesAsync(current);
         }
 
-        await CheckAsync(upgrade, old);
+        await CheckAsync(upgrade, old, current);
     }
 
     private string DatabaseOf(string topology, StoredFormat format) => $"{postgres.ConnectionString};Database={topology}{format.Number}";

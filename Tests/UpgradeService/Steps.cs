@@ -83,11 +83,15 @@ internal static class Steps
 
     private static WebApplication Build(bool works)
     {
+        var name = works ? "service" : "front";
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions
         {
-            ApplicationName = works ? "service" : "front",
+            // Only the setting below ties the new release to the keys of the old one.
+            ApplicationName = Release == Checkout ? $"renamed-{name}" : name,
             EnvironmentName = Environments.Production,
-            Args = [.. s_hostSettings, .. Limits.Settings],
+
+            // Old instances get the new setting too, as they do from a configuration that both releases share.
+            Args = [.. s_hostSettings, .. Limits.Settings, $"--Redis:ApplicationName={name}"],
         });
         builder.Logging.ClearProviders().AddProvider(new ErrorLog());
 

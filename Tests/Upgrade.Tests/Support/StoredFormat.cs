@@ -5,24 +5,36 @@ namespace AspireRedis.Upgrade.Tests.Support;
 /// <summary>A format in which users have stored data, and the commit of the release that has written it.</summary>
 public sealed record StoredFormat(int Number, string Commit)
 {
-    private static readonly TimeSpan s_buildBound = TimeSpan.FromMinutes(10);
+    private const string Service = "Tests/UpgradeService";
 
     public static StoredFormat One { get; } = new(1, "099f1e3c");
 
     public static StoredFormat Two { get; } = new(2, "17ae42f5");
 
+    public static StoredFormat Three { get; } = new(3, "510c8de8");
+
     /// <summary>Gets the folder with the sources of the commit. It stays, so that the next run compiles only what has changed.</summary>
     public string Checkout => Path.Combine(Repository.Root, "artifacts", "formats", Commit);
+
+    /// <summary>Copies <c>Tests/UpgradeService</c> as its author would have written it before there was <c>[RedisName]</c>.</summary>
+    public static Task CopyServiceWithoutNamesAsync(string target) => Shell.RunAsync(
+        """
+        rm -rf "$2"/*/*.cs "$2"/*.cs
+        mkdir -p "$2"
+        tar -C "$1" --exclude=bin --exclude=obj -cf - . | tar -C "$2" -xf -
+        for file in "$2"/*/*.cs; do
+            grep -v '^ *\[RedisName(' "$file" >"$file.new"
+            mv "$file.new" "$file"
+        done
+        """,
+        Path.Combine(Repository.Root, Service),
+        target);
 
     /// <summary>Builds <c>Tests/UpgradeService</c> of this repository with the library of the commit, and returns its DLL.</summary>
     public async Task<string> BuildServiceAsync()
     {
-        const string Service = "Tests/UpgradeService";
         await ExtractAsync();
-        await RunAsync(
-            """rm -rf "$2"/*/*.cs "$2"/*.cs && mkdir -p "$2" && tar -C "$1" --exclude=bin --exclude=obj -cf - . | tar -C "$2" -xf -""",
-            Path.Combine(Repository.Root, Service),
-            Path.Combine(Checkout, Service));
+        await CopyServiceWithoutNamesAsync(Path.Combine(Checkout, Service));
         await BuildAsync(Service);
         return BuiltProject.Path(Service, checkout: Checkout);
     }
@@ -34,7 +46,7 @@ public sealed record StoredFormat(int Number, string Commit)
         await ExtractAsync();
         foreach (var project in projects)
         {
-            await RunAsync(
+            await Shell.RunAsync(
                 """
                 dotnet build "$1" -c "$2" -p:Format="$3" -p:AllChecks=false -nodeReuse:false --nologo -v q \
                     --self-contained -p:AppendRuntimeIdentifierToOutputPath=false
@@ -45,19 +57,12 @@ public sealed record StoredFormat(int Number, string Commit)
         }
     }
 
-    private static async Task RunAsync(string script, params string[] arguments)
-    {
-        await using var shell = ServiceProcess.Start(
-            "bash", ["-eo", "pipefail", "-c", script, "bash", .. arguments], workingDirectory: Repository.Root);
-        Assert.True(await shell.WaitForExitAsync(s_buildBound) == 0, $"This command has failed: {script}\n{shell.Output}");
-    }
-
     private async Task ExtractAsync()
     {
         Requires.Commit(Repository.Root, Commit);
         if (!Directory.Exists(Checkout))
         {
-            await RunAsync("""mkdir -p "$2.new" && git archive "$1" | tar -C "$2.new" -xf - && mv "$2.new" "$2" """, Commit, Checkout);
+            await Shell.RunAsync("""mkdir -p "$2.new" && git archive "$1" | tar -C "$2.new" -xf - && mv "$2.new" "$2" """, Commit, Checkout);
         }
     }
 }

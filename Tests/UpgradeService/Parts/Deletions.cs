@@ -11,12 +11,15 @@ internal sealed class Deletions : Part
     public override Task BeginAsync() => Task.CompletedTask;
 }
 #else
+[RedisName("tab")]
 internal sealed record Tab;
 
 /// <summary>An event of a tab. Each history of one id has another guest.</summary>
+[RedisName("served")]
 internal sealed record Served(string Guest);
 
 /// <summary>The versions of a guest's events, in the order in which they were applied.</summary>
+[RedisName("guest-row")]
 internal sealed record GuestRow(string Versions);
 
 /// <summary>Histories of one id that are deleted before a projection has applied them. Only later formats than 2 count them all.</summary>

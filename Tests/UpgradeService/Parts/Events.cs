@@ -2,16 +2,22 @@ using System.Globalization;
 
 namespace AspireRedis.UpgradeService.Parts;
 
+[RedisName("paid")]
 internal sealed record Paid(string Id, decimal Amount);
 
+[RedisName("moved")]
 internal sealed record Moved(string Parcel, int Number);
 
+[RedisName("webhook")]
 internal sealed record Webhook(string Tenant, int Number);
 
+[RedisName("credited")]
 internal sealed record Credited(string Tenant);
 
+[RedisName("credit")]
 internal sealed record Credit(int Count);
 
+[RedisName("viewed")]
 internal sealed record Viewed(int Number);
 
 /// <summary>

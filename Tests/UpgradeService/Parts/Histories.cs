@@ -1,14 +1,19 @@
 namespace AspireRedis.UpgradeService.Parts;
 
+[RedisName("wallet")]
 internal sealed record Wallet(int Balance);
 
+[RedisName("wallet-opened")]
 internal sealed record WalletOpened(string Bank);
 
+[RedisName("deposited")]
 internal sealed record Deposited(string Bank, int Amount);
 
 /// <summary>A row whose checksum depends on each event of a wallet, and on their order.</summary>
+[RedisName("wallet-row")]
 internal sealed record WalletRow(long Checksum);
 
+[RedisName("bank-total")]
 internal sealed record BankTotal(int Amount);
 
 /// <summary>Histories, and their projections if the release has them. Each check appends 1,000 to each wallet.</summary>
@@ -32,7 +37,7 @@ internal sealed class Histories : Part
 #if !FORMAT_1
         if (works)
         {
-            redis.Record<WalletRow>(record => record.OrderedIndex("all").Projects<Wallet>(new WalletRow(0), wallet => wallet
+            redis.Record<WalletRow>(record => record.WithIndexes().Projects<Wallet>(new WalletRow(0), wallet => wallet
                 .On<Deposited>((row, e) => new WalletRow(Mix(row.Checksum, e.Event.Amount)))));
             redis.Partition("banks", 4).Record<BankTotal>(record => record.Projects<Wallet>(new BankTotal(0), wallet => wallet
                 .On<Deposited>(e => e.Event.Bank, (total, e) => new BankTotal(total.Amount + e.Event.Amount))));
@@ -143,7 +148,7 @@ internal sealed class Histories : Part
 
     private static async Task<string> DescribeRowsAsync()
     {
-        var rows = await Store.ListAsync<WalletRow>("all");
+        var rows = await Indexes.ListWalletRowsAsync();
         var total = await Store.GetAsync<BankTotal>("north");
         return $"{rows.Items.Select(row => $"{row.Key}={row.Value.Checksum}").Joined()} {total?.Amount}";
     }

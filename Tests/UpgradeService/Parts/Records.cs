@@ -16,6 +16,7 @@ internal sealed record Card(string Digits) : Method;
 
 internal sealed record Transfer(long Reference) : Method;
 
+[RedisName("member")]
 internal sealed record Member(
     string Email,
     string? Club,
@@ -28,6 +29,7 @@ internal sealed record Member(
 
 internal sealed record Voucher(string Code);
 
+[RedisName("account")]
 internal sealed record Account(string Tenant, string Iban, int Balance);
 
 /// <summary>Records with each kind of index, with expiry, and in partitions.</summary>
@@ -43,14 +45,9 @@ internal sealed class Records : Part
 
     public override void Declare(RedisCoordinationBuilder redis, bool works)
     {
-        redis.Record<Member>(record => record
-            .Unique("email", member => member.Email)
-            .Index("by-club", member => member.Club, orderBy: member => member.JoinedAt)
-            .OrderedIndex("by-fee", member => member.Fee));
-        redis.Record<Voucher>(record => record.Name("coupon").Unique("code", voucher => voucher.Code).OrderedIndex("all"));
-        redis.Partition(Tenants).Record<Account>(record => record
-            .UniquePerPartitionKey("iban", account => account.Iban)
-            .Index("by-tenant", account => account.Tenant, orderBy: account => account.Balance));
+        redis.Record<Member>(record => record.WithIndexes());
+        redis.Record<Voucher>(record => record.Name("coupon").WithIndexes());
+        redis.Partition(Tenants).Record<Account>(record => record.WithIndexes());
     }
 
     public override async Task BeginAsync()
@@ -75,7 +72,7 @@ internal sealed class Records : Part
             await Store.WriteAsync(tx => Array.ForEach([2, 0, 1], i => tx.Set($"{tenant}/{i}", new Account(tenant, $"DE{i}", i))));
         }
 
-        var firstPage = await Store.ListAsync<Member>("by-fee", count: 10);
+        var firstPage = await Indexes.ListByFeeAsync(count: 10);
         Notes.Add("next page", firstPage.Next);
     }
 
@@ -113,17 +110,17 @@ internal sealed class Records : Part
         Expect("the member with a deleted email", null, await FindMemberAsync(MemberOf(99).Email));
 
         var players = members.Where(member => member.Value.Club == "chess").OrderBy(member => member.Value.JoinedAt);
-        Expect("the chess club", IdsOf(players), await ListAsync<Member>("by-club", "chess"));
-        Expect("the members by fee", IdsOf(members.OrderBy(member => member.Value.Fee)), await ListAsync<Member>("by-fee"));
+        Expect("the chess club", IdsOf(players), IdsOf(await Indexes.ListClubAsync("chess")));
+        Expect("the members by fee", IdsOf(members.OrderBy(member => member.Value.Fee)), IdsOf(await Indexes.ListByFeeAsync(count: 100)));
 
-        var nextPage = await Store.ListAsync<Member>("by-fee", cursor: Notes.Of("next page")[0], count: 2);
-        Expect("the page after an old cursor", "m10 m11", IdsOf(nextPage.Items));
-        Expect("the vouchers", "again long", await ListAsync<Voucher>("all"));
+        var nextPage = await Indexes.ListByFeeAsync(count: 2, cursor: Notes.Of("next page")[0]);
+        Expect("the page after an old cursor", "m10 m11", IdsOf(nextPage));
+        Expect("the vouchers", "again long", IdsOf(await Indexes.ListVouchersAsync()));
         foreach (var tenant in s_tenants)
         {
-            var found = await Store.FindAsync<Account>("iban", "DE1", partitionKey: tenant);
+            var found = await Indexes.FindAccountAsync(tenant, "DE1");
             Expect($"an IBAN of {tenant}", new Account(tenant, "DE1", 1), found?.Value);
-            Expect($"the accounts of {tenant}", $"{tenant}/0 {tenant}/1 {tenant}/2", await ListAsync<Account>("by-tenant", tenant));
+            Expect($"the accounts of {tenant}", $"{tenant}/0 {tenant}/1 {tenant}/2", IdsOf(await Indexes.ListAccountsAsync(tenant)));
         }
     }
 
@@ -142,16 +139,11 @@ internal sealed class Records : Part
 
     private static async Task<string?> FindMemberAsync(string email)
     {
-        var found = await Store.FindAsync<Member>("email", email);
+        var found = await Indexes.FindMemberAsync(email);
         return found?.Key;
     }
 
-    private static async Task<string> ListAsync<T>(string index, string? value = null)
-        where T : class
-    {
-        var page = await Store.ListAsync<T>(index, value);
-        return IdsOf(page.Items);
-    }
+    private static string IdsOf<T>(Page<KeyValuePair<string, T>> page) => IdsOf(page.Items);
 
     private static string IdsOf<T>(IEnumerable<KeyValuePair<string, T>> records) => records.Select(record => record.Key).Joined();
 

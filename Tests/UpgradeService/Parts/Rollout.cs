@@ -1,15 +1,21 @@
 namespace AspireRedis.UpgradeService.Parts;
 
+[RedisName("relayed")]
 internal sealed record Relayed(string Sender, int Number);
 
+[RedisName("greeting")]
 internal sealed record Greeting(string Sender);
 
+[RedisName("tally")]
 internal sealed record Tally(int Count);
 
+[RedisName("counted")]
 internal sealed record Counted;
 
+[RedisName("tally-row")]
 internal sealed record TallyRow(int Count);
 
+[RedisName("handover")]
 internal sealed record Handover(string Sender);
 
 /// <summary>

@@ -1,11 +1,15 @@
 namespace AspireRedis.UpgradeService.Parts;
 
+[RedisName("order")]
 internal sealed record Order(DateTimeOffset Deadline, int Steps = 0);
 
+[RedisName("approved")]
 internal sealed record Approved;
 
+[RedisName("subscription")]
 internal sealed record Subscription(int Months = 0);
 
+[RedisName("month-begun")]
 internal sealed record MonthBegun;
 
 /// <summary>Sagas that wait, sleep, retry, undo, loop or are stuck. The id of an order says what happens to it in the first life.</summary>

@@ -2,10 +2,12 @@ using Microsoft.EntityFrameworkCore;
 
 namespace AspireRedis.UpgradeService.Parts;
 
+[RedisName("sold")]
 internal sealed record Sold(string Sale);
 
 internal sealed record Invoice(int Id, string Sale, string User);
 
+[RedisName("refund")]
 internal sealed record Refund(string? Invoice = null);
 
 internal sealed class Books(DbContextOptions<Books> options) : DbContext(options)

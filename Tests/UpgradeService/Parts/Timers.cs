@@ -1,5 +1,6 @@
 namespace AspireRedis.UpgradeService.Parts;
 
+[RedisName("reminder")]
 internal sealed record Reminder(string Name);
 
 /// <summary>Timers that are overdue, due soon or far away. The check cancels one by its key, and replaces another.</summary>

@@ -1,19 +1,23 @@
 namespace AspireRedis.UpgradeService.Support;
 
 /// <summary>The effects of one piece of work, in their order. A repeated effect shows as a repeated word.</summary>
+[RedisName("trail")]
 internal sealed record Trail(string Words);
 
 /// <summary>The running service, and its place in the upgrade.</summary>
 internal static class Instance
 {
     public const string Format1 = "format-1";
+    public const string Checkout = "checkout";
 
 #if FORMAT_1
     public const string Release = Format1;
 #elif FORMAT_2
     public const string Release = "format-2";
+#elif FORMAT_3
+    public const string Release = "format-3";
 #else
-    public const string Release = "checkout";
+    public const string Release = Checkout;
 #endif
 
     /// <summary>Gets or sets a value indicating whether this is the service that gets killed. Only there does work hang or fail.</summary>
