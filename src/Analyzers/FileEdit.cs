@@ -9,27 +9,38 @@ namespace AspireRedis.Analyzers;
 internal sealed class FileEdit(IReadOnlyList<DocumentId> copies)
 {
     private readonly SortedDictionary<int, string> _names = [];
+    private readonly HashSet<int> _disputed = [];
 
     public IReadOnlyList<DocumentId> Copies => copies;
 
-    public void AddName(int declarationStart, string name) => _names[declarationStart] = name;
+    /// <summary>Adds a name. A class that version 0.3.0 stored under two names gets neither, because either would lose data.</summary>
+    public void AddName(int declarationStart, string name)
+    {
+        if (_names.TryGetValue(declarationStart, out var other) && other != name)
+        {
+            _disputed.Add(declarationStart);
+        }
+
+        _names[declarationStart] = name;
+    }
 
     /// <summary>Returns the new text; null if a project could not compile it, because it lacks the attribute.</summary>
     public async Task<SourceText?> CreateTextAsync(Solution solution, CancellationToken token)
     {
+        var names = _names.Where(name => !_disputed.Contains(name.Key)).ToList();
         var needsUsing = false;
         var isAmbiguous = false;
         foreach (var id in copies)
         {
             var model = (await solution.GetDocument(id)!.GetSemanticModelAsync(token).ConfigureAwait(false))!;
-            if (model.Compilation.GetTypeByMetadataName(NameAnalyzer.AttributeName) is not { } attribute)
+            if (model.Compilation.GetTypeByMetadataName(Symbols.RedisName) is not { } attribute)
             {
                 return null;
             }
 
-            foreach (var position in _names.Keys)
+            foreach (var name in names)
             {
-                var visible = model.LookupNamespacesAndTypes(position, name: attribute.Name);
+                var visible = model.LookupNamespacesAndTypes(name.Key, name: attribute.Name);
                 needsUsing |= visible.IsEmpty;
                 isAmbiguous |= visible.Any(other => !SymbolEqualityComparer.Default.Equals(other, attribute));
             }
@@ -45,8 +56,8 @@ internal sealed class FileEdit(IReadOnlyList<DocumentId> copies)
             changes.Add(InsertUsing(root, text, newLine));
         }
 
-        var attributeName = isAmbiguous ? $"global::{NameAnalyzer.AttributeNamespace}.RedisName" : "RedisName";
-        foreach (var name in _names)
+        var attributeName = isAmbiguous ? $"global::{Symbols.LibraryNamespace}.RedisName" : "RedisName";
+        foreach (var name in names)
         {
             var before = text.ToString(TextSpan.FromBounds(text.Lines.GetLineFromPosition(name.Key).Start, name.Key));
             var separator = string.IsNullOrWhiteSpace(before) ? newLine + before : " ";
@@ -58,7 +69,7 @@ internal sealed class FileEdit(IReadOnlyList<DocumentId> copies)
 
     private static TextChange InsertUsing(CompilationUnitSyntax root, SourceText text, string newLine)
     {
-        const string Directive = $"using {NameAnalyzer.AttributeNamespace};";
+        const string Directive = $"using {Symbols.LibraryNamespace};";
         var usings = root.Usings.Where(directive => !IsConditional(directive)).ToList();
         if (usings.Find(BelongsAfterOurs) is { } next)
         {
@@ -90,7 +101,7 @@ internal sealed class FileEdit(IReadOnlyList<DocumentId> copies)
 
         var name = directive.NamespaceOrType.ToString();
         var isSystem = name == "System" || name.StartsWith("System.", StringComparison.Ordinal);
-        return !isSystem && string.Compare(name, NameAnalyzer.AttributeNamespace, StringComparison.OrdinalIgnoreCase) > 0;
+        return !isSystem && string.Compare(name, Symbols.LibraryNamespace, StringComparison.OrdinalIgnoreCase) > 0;
     }
 
     /// <summary>Returns the position after the last blank line that precedes the code, so that a comment stays with its class.</summary>

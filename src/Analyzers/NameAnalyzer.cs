@@ -10,13 +10,6 @@ namespace AspireRedis.Analyzers;
 public sealed class NameAnalyzer : DiagnosticAnalyzer
 {
     internal const string Id = "AR0001";
-    internal const string AttributeNamespace = "AspireRedis.Coordination";
-    internal const string AttributeName = AttributeNamespace + ".RedisNameAttribute";
-
-    // The properties of a diagnostic that the fix can mend.
-    internal const string TypeProperty = "Type";
-    internal const string AssemblyProperty = "Assembly";
-    internal const string NameProperty = "Name";
 
     private static readonly DiagnosticDescriptor s_rule = new(
         Id,
@@ -42,55 +35,51 @@ public sealed class NameAnalyzer : DiagnosticAnalyzer
 
     private static void Start(CompilationStartAnalysisContext start)
     {
-        if (start.Compilation.GetTypeByMetadataName(AttributeName) is null)
+        if (start.Compilation.GetTypeByMetadataName(Symbols.RedisName) is null)
         {
             return;
         }
 
-        var finder = new UseFinder(start.Compilation);
-        var classes = new StoredClasses(start.Compilation);
-        var options = new NameOptions(start.Compilation);
-        start.RegisterSyntaxNodeAction(Check, SyntaxKind.InvocationExpression, SyntaxKind.GenericName);
-
-        void Check(SyntaxNodeAnalysisContext context)
-        {
-            var unnamed = finder.UsesIn(context.Node, context.SemanticModel, context.CancellationToken)
-                .SelectMany(use => classes.Of(use.Type, use.Role).Where(type => NeedsName(type, use.Role.Kind)))
-                .Distinct<INamedTypeSymbol>(SymbolEqualityComparer.Default);
-            foreach (var type in unnamed)
-            {
-                context.ReportDiagnostic(Describe(type, context));
-            }
-        }
-
-        // An attribute cannot name a generic type, and version 0.3.0 derived no name for one.
-        bool NeedsName(INamedTypeSymbol type, StoredKind kind)
-            => !type.IsGenericType && !type.IsAnonymousType && !StoredClasses.HasName(type) && !options.Names(type, kind);
+        var names = new MissingNames(start.Compilation, () => InferenceSetting.IsSetIn(start.Compilation));
+        start.RegisterSyntaxNodeAction(context => Check(context, names), SyntaxKind.InvocationExpression, SyntaxKind.GenericName);
     }
 
-    private static Diagnostic Describe(INamedTypeSymbol type, SyntaxNodeAnalysisContext context)
+    private static void Check(SyntaxNodeAnalysisContext context, MissingNames names)
     {
-        var location = context.Node.GetLocation();
+        foreach (var missing in names.In(context.Node, context.SemanticModel, context.CancellationToken))
+        {
+            var advice = AdviceFor(missing, context.Compilation);
+            context.ReportDiagnostic(Diagnostic.Create(s_rule, context.Node.GetLocation(), missing.Type.Name, advice));
+        }
+    }
+
+    private static string AdviceFor(MissingName missing, Compilation compilation)
+    {
+        var type = missing.Type;
         if (type.IsFileLocal)
         {
-            const string Advice = "Add [RedisName] to it. If version 0.3.0 has stored it, copy the name from its keys in Redis, "
-                + "because the name of a file-local class depended on the path of its file";
-            return Diagnostic.Create(s_rule, location, type.Name, Advice);
+            return "Add [RedisName] to it. If version 0.3.0 has stored it, copy the name from Redis, because it depends on the path of the file";
         }
 
-        var name = DerivedName.Of(type.Name);
+        if (missing.Name is null)
+        {
+            return $"To store its derived classes as one type, add [RedisName(\"{DerivedName.Of(type.Name)}\")] to it. "
+                + "Data under their own names is then no longer found";
+        }
+
+        var advice = $"Add [RedisName(\"{missing.Name}\")] to it";
         var assembly = type.ContainingAssembly.Name;
-        var advice = $"Add [RedisName(\"{name}\")] to it";
-        if (assembly != context.Compilation.AssemblyName)
+        if (assembly != compilation.AssemblyName)
         {
             advice += $" in {assembly}, which needs a reference to AspireRedis.Coordination for that. "
-                + $"If you cannot change the class, set its Name option to \"{name}\"";
+                + $"If you cannot change the class, set its Name option to \"{missing.Name}\"";
         }
 
-        var properties = ImmutableDictionary<string, string?>.Empty
-            .Add(TypeProperty, type.GetDocumentationCommentId())
-            .Add(AssemblyProperty, assembly)
-            .Add(NameProperty, name);
-        return Diagnostic.Create(s_rule, location, properties, type.Name, advice);
+        if (missing.Name != type.Name && Hierarchies.DependsOnSetting(type))
+        {
+            advice += $". If version 0.3.0 has stored it with {InferenceSetting.Name}, its name is \"{type.Name}\", and its base class needs one too";
+        }
+
+        return advice;
     }
 }

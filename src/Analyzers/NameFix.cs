@@ -26,16 +26,30 @@ public sealed class NameFix : CodeFixProvider
         // `dotnet format` asks about its first diagnostic only, and fixes nothing if that one has no action.
         var project = context.Document.Project;
         var uses = context.Diagnostics.Select(diagnostic => (project, diagnostic));
-        context.RegisterCodeFix(CodeAction.Create(Title, token => AddNamesAsync(project.Solution, uses, token), Title), context.Diagnostics);
+        var action = CodeAction.Create(Title, token => AddNamesAsync(project.Solution, uses, token), equivalenceKey: Title);
+        context.RegisterCodeFix(action, context.Diagnostics);
         return Task.CompletedTask;
     }
 
-    private static async Task<Solution> AddNamesAsync(Solution solution, IEnumerable<(Project, Diagnostic)> uses, CancellationToken token)
+    private static async Task<Solution> AddNamesAsync(
+        Solution solution,
+        IEnumerable<(Project Project, Diagnostic Diagnostic)> uses,
+        CancellationToken token)
     {
-        Dictionary<DocumentId, FileEdit> edits = [];
-        foreach (var (project, diagnostic) in uses)
+        var compiling = solution.Projects.Select(project => project.GetCompilationAsync(token));
+        var compilations = await Task.WhenAll(compiling).ConfigureAwait(false);
+        var mayInfer = compilations.OfType<Compilation>().Any(InferenceSetting.IsMentionedIn);
+        List<MissingName> certain = [];
+        foreach (var project in uses.GroupBy(use => use.Project, use => use.Diagnostic.Location))
         {
-            if (await FindDeclarationAsync(project, diagnostic, token).ConfigureAwait(false) is not { } declaration)
+            var compilation = await project.Key.GetCompilationAsync(token).ConfigureAwait(false);
+            certain.AddRange(FindCertainNames(compilation!, project.Distinct(), mayInfer, token));
+        }
+
+        Dictionary<DocumentId, FileEdit> edits = [];
+        foreach (var missing in certain)
+        {
+            if (await FindDeclarationAsync(missing.Type, solution, token).ConfigureAwait(false) is not { } declaration)
             {
                 continue;
             }
@@ -48,7 +62,7 @@ public sealed class NameFix : CodeFixProvider
                 edits.Add(copies[0], edit);
             }
 
-            edit.AddName(declaration.Span.Start, diagnostic.Properties[NameAnalyzer.NameProperty]!);
+            edit.AddName(declaration.Span.Start, missing.Name!);
         }
 
         var changed = solution;
@@ -63,21 +77,38 @@ public sealed class NameFix : CodeFixProvider
         return changed;
     }
 
-    private static async Task<SyntaxReference?> FindDeclarationAsync(Project project, Diagnostic diagnostic, CancellationToken token)
+    /// <summary>Leaves out each name that depends on an option that may or may not apply. A wrong name loses data.</summary>
+    private static IEnumerable<MissingName> FindCertainNames(
+        Compilation compilation,
+        IEnumerable<Location> uses,
+        bool mayInfer,
+        CancellationToken token)
     {
-        if (!diagnostic.Properties.TryGetValue(NameAnalyzer.TypeProperty, out var id))
+        var infers = mayInfer && InferenceSetting.IsSetIn(compilation);
+        var likely = new MissingNames(compilation, () => infers);
+        var possible = infers == mayInfer ? likely : new MissingNames(compilation, () => true);
+        foreach (var file in uses.GroupBy(use => use.SourceTree!).Where(file => compilation.ContainsSyntaxTree(file.Key)))
         {
-            return null;
+            var model = compilation.GetSemanticModel(file.Key);
+            var root = file.Key.GetRoot(token);
+            foreach (var node in file.Select(use => root.FindNode(use.SourceSpan, getInnermostNodeForTie: true)))
+            {
+                var others = possible.In(node, model, token);
+                foreach (var missing in likely.In(node, model, token).Where(one => one.Name is not null && others.Exists(one.IsSameAs)))
+                {
+                    yield return missing;
+                }
+            }
         }
+    }
 
-        var compilation = await project.GetCompilationAsync(token).ConfigureAwait(false);
-        var used = DocumentationCommentId.GetSymbolsForDeclarationId(id!, compilation!)
-            .FirstOrDefault(symbol => symbol.ContainingAssembly.Name == diagnostic.Properties[NameAnalyzer.AssemblyProperty]);
-        var type = await SymbolFinder.FindSourceDefinitionAsync(used, project.Solution, token).ConfigureAwait(false);
+    private static async Task<SyntaxReference?> FindDeclarationAsync(ISymbol used, Solution solution, CancellationToken token)
+    {
+        var type = await SymbolFinder.FindSourceDefinitionAsync(used, solution, token).ConfigureAwait(false);
 
         // The order gives each use of a partial class the same part.
         return type?.DeclaringSyntaxReferences
-            .Where(part => IsEditable(part.SyntaxTree.FilePath, project.Solution))
+            .Where(part => IsEditable(part.SyntaxTree.FilePath, solution))
             .OrderBy(part => part.SyntaxTree.FilePath.Length)
             .ThenBy(part => part.SyntaxTree.FilePath, StringComparer.Ordinal)
             .FirstOrDefault();

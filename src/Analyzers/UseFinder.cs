@@ -17,16 +17,12 @@ internal sealed class UseFinder(Compilation compilation)
     /// <summary>Returns the types that an expression can have, before it is converted to the type of a parameter.</summary>
     private static IEnumerable<ITypeSymbol> TypesOf(IOperation? value) => value switch
     {
-        IConversionOperation { OperatorMethod: null } conversion when IsMoreExact(conversion.Operand) => TypesOf(conversion.Operand),
+        IConversionOperation { OperatorMethod: null, Conversion.IsImplicit: true } conversion => TypesOf(conversion.Operand),
         IConditionalOperation choice => TypesOf(choice.WhenTrue).Concat(TypesOf(choice.WhenFalse)),
         ISwitchExpressionOperation choice => choice.Arms.SelectMany(arm => TypesOf(arm.Value)),
-        { Type: INamedTypeSymbol { OriginalDefinition.SpecialType: SpecialType.System_Nullable_T } nullable } => nullable.TypeArguments,
         { Type: { } type } => [type],
         _ => [],
     };
-
-    // The operand of a cast down to a class says less than the cast.
-    private static bool IsMoreExact(IOperation operand) => operand.Parent is IConversionOperation { Conversion.IsImplicit: true };
 
     private static bool IsInvoked(SyntaxNode name)
     {
@@ -34,10 +30,17 @@ internal sealed class UseFinder(Compilation compilation)
         return callee.Parent is InvocationExpressionSyntax;
     }
 
-    private List<(ITypeSymbol Type, Role Role)> UsesIn(SyntaxNode node, SemanticModel model, List<ISymbol> visiting, CancellationToken token)
+    private List<(ITypeSymbol Type, Role Role)> UsesIn(
+        SyntaxNode node,
+        SemanticModel model,
+        List<ISymbol> visiting,
+        CancellationToken token)
     {
         List<(ITypeSymbol Type, Role Role)> uses = [];
-        var symbol = model.GetSymbolInfo(node, token).Symbol;
+
+        // During an upgrade, the arguments of a call may not compile yet.
+        var info = model.GetSymbolInfo(node, token);
+        var symbol = info.Symbol ?? info.CandidateSymbols.FirstOrDefault();
         if (symbol is INamedTypeSymbol { IsUnboundGenericType: false } type)
         {
             AddTypeArguments(type.OriginalDefinition.TypeParameters, type.TypeArguments);
