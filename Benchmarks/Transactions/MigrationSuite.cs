@@ -11,6 +11,7 @@ namespace AspireRedis.Benchmarks.Transactions;
 /// <summary>Adds a unique index to many records, while a caller keeps changing them.</summary>
 internal sealed class MigrationSuite : ISuite
 {
+    private static readonly UniqueIndex<Member, string> s_email = new("email", member => member.Email);
     private static readonly TimeSpan s_round = TimeSpan.FromSeconds(2);
 
     public string Name => "migration";
@@ -29,7 +30,7 @@ internal sealed class MigrationSuite : ISuite
         }
 
         await old.StopAsync();
-        using var current = await StartAsync(topology, record => record.Unique("email", member => member.Email));
+        using var current = await StartAsync(topology, record => record.Index(s_email));
         var store = StoreOf(current);
         var migrations = current.Services.GetRequiredService<IRecordMigrations>();
         while (await migrations.ListAsync() is [{ State: MigrationState.Waiting }])
@@ -102,7 +103,7 @@ internal sealed class MigrationSuite : ISuite
     {
         for (var number = 0; number < count; number += 199)
         {
-            if (await store.FindAsync<Member>("email", $"{number}@example.com") is null)
+            if (await store.FindAsync(s_email, $"{number}@example.com") is null)
             {
                 throw new InvalidOperationException($"The index lacks the record {number}.");
             }

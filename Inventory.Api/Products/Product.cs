@@ -1,5 +1,4 @@
 using System.ComponentModel.DataAnnotations;
-using System.Runtime.CompilerServices;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 
@@ -80,11 +79,11 @@ internal sealed record ProductChanged(string Sku);
 
 internal static class ProductExtensions
 {
-    private const string IsOffered = "is-offered";
+    private static readonly RecordIndex<Product, bool> s_isOffered = new("is-offered", product => !product.IsWithdrawn);
 
     public static void DeclareIndexes(RecordBuilder<Product> record)
     {
-        record.Index(IsOffered, product => !product.IsWithdrawn);
+        record.Index(s_isOffered);
     }
 
     /// <summary>Returns a page of the products that are offered, ordered by SKU.</summary>
@@ -94,31 +93,17 @@ internal static class ProductExtensions
         int limit,
         CancellationToken cancellationToken)
     {
-        var page = await store.ListAsync<Product>(
-            IsOffered, value: true, cursor, limit, cancellationToken: cancellationToken);
+        var page = await store.Query(s_isOffered, true).ToPageAsync(limit, cursor, cancellationToken);
         var views = page.Items.Select(item => item.Value.ToView()).ToList();
         return new ProductPage(views, page.Next);
     }
 
     /// <summary>Returns the SKUs of all products, including withdrawn ones.</summary>
-    public static async IAsyncEnumerable<string> ListAllSkusAsync(
-        this IRedisStore store,
-        [EnumeratorCancellation] CancellationToken cancellationToken)
+    public static IAsyncEnumerable<string> ListAllSkusAsync(this IRedisStore store)
     {
-        foreach (var isOffered in new[] { true, false })
-        {
-            string? cursor = null;
-            do
-            {
-                var page = await store.ListAsync<Product>(IsOffered, isOffered, cursor, cancellationToken: cancellationToken);
-                foreach (var (sku, _) in page.Items)
-                {
-                    yield return sku;
-                }
-                cursor = page.Next;
-            }
-            while (cursor is not null);
-        }
+        var offered = store.Query(s_isOffered, true);
+        var withdrawn = store.Query(s_isOffered, false);
+        return offered.Concat(withdrawn).Select(item => item.Key);
     }
 
     /// <summary>Stores a product, and announces the change to the browsers.</summary>

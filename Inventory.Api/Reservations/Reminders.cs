@@ -10,14 +10,17 @@ internal sealed class Reminders(IRedisStore store, ShopPartitions partitions, Ti
 {
     public const string Job = "reminders";
 
-    private const string Open = "open";
+    private const int RemindersAtOnce = 100;
+
+    private static readonly OrderedIndex<ReservedItems, DateTimeOffset> s_open =
+        new("open", items => items.IsSold ? null : items.OverdueAt);
 
     // A final commit cannot span the partitions of all products, and a second reminder does no harm.
     private static readonly RedisTransactionOptions s_repeatable = new() { IsRepeatable = true };
 
     public static void DeclareIndex(RecordBuilder<ReservedItems> record)
     {
-        record.OrderedIndex(Open, items => items.IsSold ? null : items.OverdueAt);
+        record.Index(s_open);
     }
 
     // While a shard is down, the job keeps retrying one occurrence. Its scheduled time would exclude newer reservations.
@@ -34,16 +37,11 @@ internal sealed class Reminders(IRedisStore store, ShopPartitions partitions, Ti
     private async Task RemindAllAsync(int partition, DateTimeOffset now, CancellationToken cancellationToken)
     {
         // The bound is exclusive, but a reservation is overdue from its very deadline.
-        var before = now.AddMilliseconds(1);
-        string? cursor = null;
-        do
+        var overdue = store.Query(s_open).Before(now.AddTicks(1)).InPartition(partition).SkipUnreadable();
+        await foreach (var batch in overdue.Chunk(RemindersAtOnce).WithCancellation(cancellationToken))
         {
-            var page = await store.ListAsync<ReservedItems>(
-                Open, cursor: cursor, partition: partition, skipUnreadable: true, before: before, cancellationToken: cancellationToken);
-            await Task.WhenAll(page.Items.Select(item => RemindAsync(item.Key, cancellationToken)));
-            cursor = page.Next;
+            await Task.WhenAll(batch.Select(item => RemindAsync(item.Key, cancellationToken)));
         }
-        while (cursor is not null);
     }
 
     private Task RemindAsync(string id, CancellationToken cancellationToken)

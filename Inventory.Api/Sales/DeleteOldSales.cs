@@ -7,21 +7,19 @@ internal sealed class DeleteOldSales(IRedisStore store) : IRecurringJob
 {
     public const string Job = "delete-old-sales";
 
+    private const int DeletionsAtOnce = 100;
+
     // A final commit cannot span the partitions of all products, and a second deletion does no harm.
     private static readonly RedisTransactionOptions s_repeatable = new() { IsRepeatable = true };
 
     public async Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
     {
         var oldestKept = Months.OldestAt(context.Occurrence);
-        string? cursor = null;
-        do
+        var old = store.Query(MonthlySales.ByMonth).Before(oldestKept).SkipUnreadable();
+        await foreach (var batch in old.Chunk(DeletionsAtOnce).WithCancellation(cancellationToken))
         {
-            var page = await store.ListAsync<MonthlySales>(
-                MonthlySales.ByMonth, cursor: cursor, skipUnreadable: true, before: oldestKept, cancellationToken: cancellationToken);
-            await Task.WhenAll(page.Items.Select(item => DeleteAsync(item.Key, cancellationToken)));
-            cursor = page.Next;
+            await Task.WhenAll(batch.Select(item => DeleteAsync(item.Key, cancellationToken)));
         }
-        while (cursor is not null);
     }
 
     private Task DeleteAsync(string id, CancellationToken cancellationToken)

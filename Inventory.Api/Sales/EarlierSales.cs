@@ -19,7 +19,7 @@ internal sealed record EarlierSales(long UnitsSold)
         {
             return;
         }
-        await foreach (var sku in store.ListAllSkusAsync(cancellationToken))
+        await foreach (var sku in store.ListAllSkusAsync().WithCancellation(cancellationToken))
         {
             await store.TransactAsync(tx => MoveAsync(tx, sku, month), cancellationToken);
         }

@@ -13,13 +13,13 @@ namespace AspireRedis.Inventory.Sales;
 [RedisName("monthly-sales")]
 internal sealed record MonthlySales(DateOnly Month, long UnitsSold)
 {
-    public const string ByMonth = "by-month";
+    public static readonly OrderedIndex<MonthlySales, DateOnly> ByMonth = new("by-month", sales => sales.Month);
 
     public static void Declare(RecordBuilder<MonthlySales> record)
     {
         record.StartsWith<ItemsSold>(sold => new MonthlySales(sold.Month, sold.Quantity));
         record.Fold<ItemsSold>((sales, sold) => sales with { UnitsSold = sales.UnitsSold + sold.Quantity });
-        record.OrderedIndex(ByMonth, sales => sales.Month);
+        record.Index(ByMonth);
     }
 
     public static Task AppendAsync(IRedisTransaction tx, ItemsSold sold)

@@ -7,6 +7,8 @@ namespace AspireRedis.Orders;
 internal sealed class DeleteOldOrders(IRedisStore store, OrderStore orders, IOptions<OrderOptions> options)
     : IRecurringJob
 {
+    private const int DeletionsAtOnce = 100;
+
     public async Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
     {
         var now = context.Occurrence;
@@ -14,16 +16,15 @@ internal sealed class DeleteOldOrders(IRedisStore store, OrderStore orders, IOpt
         await DeleteAsync(OrderStore.Paid, now - options.Value.RetentionPeriod, cancellationToken);
     }
 
-    private async Task DeleteAsync(string index, DateTimeOffset endedBefore, CancellationToken cancellationToken)
+    private async Task DeleteAsync(
+        OrderedIndex<Order, DateTimeOffset> index,
+        DateTimeOffset endedBefore,
+        CancellationToken cancellationToken)
     {
-        string? cursor = null;
-        do
+        var old = store.Query(index).Before(endedBefore).SkipUnreadable();
+        await foreach (var batch in old.Chunk(DeletionsAtOnce).WithCancellation(cancellationToken))
         {
-            var page = await store.ListAsync<Order>(
-                index, cursor: cursor, skipUnreadable: true, before: endedBefore, cancellationToken: cancellationToken);
-            await Task.WhenAll(page.Items.Select(item => orders.DeleteAsync(item.Value, cancellationToken)));
-            cursor = page.Next;
+            await Task.WhenAll(batch.Select(item => orders.DeleteAsync(item.Value, cancellationToken)));
         }
-        while (cursor is not null);
     }
 }

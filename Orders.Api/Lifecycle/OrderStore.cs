@@ -8,20 +8,23 @@ namespace AspireRedis.Orders;
 internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> options, TimeProvider clock)
 {
     /// <summary>The index of the orders that were paid, sorted by the time of their last step.</summary>
-    public const string Paid = "paid";
+    public static readonly OrderedIndex<Order, DateTimeOffset> Paid =
+        new("paid", order => order.WasPaid ? order.ChangedAt : null);
 
     /// <summary>
     /// The index of the orders that have ended without a payment, sorted by the time of their last step.
     /// </summary>
-    public const string Unpaid = "unpaid";
+    public static readonly OrderedIndex<Order, DateTimeOffset> Unpaid =
+        new("unpaid", order => order.HasEndedUnpaid ? order.ChangedAt : null);
 
-    private const string OfCustomer = "of-customer";
+    private static readonly RecordIndex<Order, string, DateTimeOffset> s_ofCustomer =
+        new("of-customer", order => order.UserId, orderBy: order => order.PlacedAt);
 
     public static void DeclareIndexes(RecordBuilder<Order> record)
     {
-        record.Index(OfCustomer, order => order.UserId, orderBy: order => order.PlacedAt);
-        record.OrderedIndex(Paid, order => order.WasPaid ? order.ChangedAt : null);
-        record.OrderedIndex(Unpaid, order => order.HasEndedUnpaid ? order.ChangedAt : null);
+        record.Index(s_ofCustomer);
+        record.Index(Paid);
+        record.Index(Unpaid);
     }
 
     /// <summary>Returns an order that a customer may see; otherwise, null.</summary>
@@ -42,7 +45,7 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         int limit,
         CancellationToken cancellationToken)
     {
-        return store.ListAsync<Order>(OfCustomer, userId, cursor, limit, descending: true, cancellationToken: cancellationToken);
+        return store.Query(s_ofCustomer, userId).Descending().ToPageAsync(limit, cursor, cancellationToken);
     }
 
     /// <summary>Stores a new order, and publishes its event.</summary>

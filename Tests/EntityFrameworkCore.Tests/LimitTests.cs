@@ -56,7 +56,7 @@ public sealed class LimitTests() : SqlTestBase(TestDatabase.Sqlite())
 
     private static void AddSaga(RedisCoordinationBuilder redis) => redis
         .AddSaga<Essay>(saga => saga.Step<WriteTooMuch>("write"))
-        .Record<Essay>(record => record.Index("title", essay => essay.Title));
+        .Record<Essay>(record => record.Index(new RecordIndex<Essay, string>("title", essay => essay.Title)));
 
     [RedisName("essay")]
     private sealed record Essay(string Title, string Text);

@@ -152,7 +152,7 @@ public sealed class RecoveryTests() : SqlTestBase(TestDatabase.Sqlite())
         {
             Configure = redis => redis
                 .AddSaga<Trip>(saga => saga.Step<Book>("hotel", step => step.MaxAttempts = 1))
-                .Record<Trip>(record => record.Unique("booked", trip => trip.Booked))
+                .Record<Trip>(record => record.Index(new UniqueIndex<Trip, string>("booked", trip => trip.Booked)))
                 .Services.AddSingleton(_script),
         });
         await SaveAsync(ledger => ledger.Start("other", new Trip()));

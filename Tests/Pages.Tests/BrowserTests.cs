@@ -13,6 +13,8 @@ namespace AspireRedis.Pages.Tests;
 /// <summary>Tests the page in a real browser.</summary>
 public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
 {
+    private static readonly UniqueIndex<Card, string> s_cardNumber = new("number", card => card.Number);
+
     [ProgramFact(RequiredProgram.Chromium)]
     public async Task Operator_finds_and_repairs_an_email_with_only_the_keyboard()
     {
@@ -237,7 +239,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         }
 
         await using var host = await StartAsync(servers.ConnectionString, configure: services => services
-            .AddRedisCoordinationCore().Record<Card>(record => record.Unique("number", card => card.Number)));
+            .AddRedisCoordinationCore().Record<Card>(record => record.Index(s_cardNumber)));
         var health = host.Get<HealthCheckService>();
         await Eventually.TrueAsync(
             async () => (await health.CheckHealthAsync()).Entries["records"].Description?.Contains("blocked", StringComparison.Ordinal) == true,

@@ -90,7 +90,8 @@ public abstract class ConformanceCases : TestHosts
     [InlineData(true, "b a z")]
     public async Task Index_is_paged_by_score_and_id_without_removed_records(bool descending, string expected)
     {
-        await StartAsync(redis => redis.Record<Account>(record => record.OrderedIndex("all", a => a.Balance < 0 ? null : a.Balance)));
+        var all = new OrderedIndex<Account, long>("all", account => account.Balance < 0 ? null : account.Balance);
+        await StartAsync(redis => redis.Record<Account>(record => record.Index(all)));
         await Store.WriteAsync(tx =>
         {
             foreach (var (id, score) in new[] { ("b", 2), ("a", 2), ("z", 1), ("deleted", 3), ("removed", 0) })
@@ -101,8 +102,9 @@ public abstract class ConformanceCases : TestHosts
         await Store.WriteAsync(tx => tx.Delete<Account>("deleted"));
         await Store.WriteAsync(tx => tx.Set("removed", new Account(-1)));
 
-        var first = await Store.ListAsync<Account>("all", count: 2, descending: descending);
-        var second = await Store.ListAsync<Account>("all", null, first.Next, 2, descending);
+        var query = descending ? Store.Query(all).Descending() : Store.Query(all);
+        var first = await query.ToPageAsync(count: 2);
+        var second = await query.ToPageAsync(count: 2, first.Next);
 
         Assert.Equal((expected, null), (string.Join(' ', first.Items.Concat(second.Items).Select(item => item.Key)), second.Next));
     }

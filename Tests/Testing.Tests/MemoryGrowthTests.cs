@@ -11,6 +11,7 @@ public sealed class MemoryGrowthTests : TestHosts
     private const int Size = 150;
     private const int MaxLinearRatio = 13;
     private const int MaxConstantRatio = 2;
+    private static readonly OrderedIndex<Account, long> s_byBalance = new("all", account => account.Balance);
     private static readonly TimeSpan s_hour = TimeSpan.FromHours(1);
 
     private IServiceProvider _services = null!;
@@ -153,14 +154,16 @@ public sealed class MemoryGrowthTests : TestHosts
     {
         return AssertConstantAsync(Declare, FillAsync, async () =>
         {
-            var first = await Records.ListAsync<Account>("all", count: 10, descending: descending, from: 5L);
-            var second = await Records.ListAsync<Account>("all", null, first.Next, 10, descending, from: 5L);
+            var ascending = Records.Query(s_byBalance).From(5);
+            var query = descending ? ascending.Descending() : ascending;
+            var first = await query.ToPageAsync(count: 10);
+            var second = await query.ToPageAsync(count: 10, first.Next);
             Assert.Equal(10, second.Items.Count);
-            Assert.InRange(await Records.CountAsync<Account>("all", from: 5L), 20, long.MaxValue);
+            Assert.InRange(await query.CountAsync(), 20, long.MaxValue);
         });
 
         static void Declare(RedisCoordinationBuilder redis)
-            => redis.Record<Account>(record => record.OrderedIndex("all", account => account.Balance));
+            => redis.Record<Account>(record => record.Index(s_byBalance));
 
         Task FillAsync(int size) => WriteAsync(size, (tx, number) => tx.Set($"{number}", new Account(number)));
     }

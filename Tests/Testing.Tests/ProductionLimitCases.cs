@@ -397,7 +397,8 @@ public abstract class ProductionLimitCases : TestHosts
     public async Task Index_orders_by_exact_score_and_then_by_the_bytes_of_the_id()
     {
         (string Id, double Score)[] sorted = [("B", 0), ("a", 0), ("b", -0.0), ("\uffee", 0), ("😀", 0), ("y", 0.3), ("x", 0.1 + 0.2)];
-        await StartAsync(redis => redis.Record<Account>(record => record.OrderedIndex("all", account => sorted[account.Balance].Score)));
+        var all = new OrderedIndex<Account, double>("all", account => sorted[account.Balance].Score);
+        await StartAsync(redis => redis.Record<Account>(record => record.Index(all)));
         await Store.WriteAsync(tx =>
         {
             foreach (var (number, entry) in sorted.Index().Reverse())
@@ -409,7 +410,7 @@ public abstract class ProductionLimitCases : TestHosts
         string? cursor = null;
         foreach (var (id, _) in sorted)
         {
-            var page = await Store.ListAsync<Account>("all", null, cursor, count: 1);
+            var page = await Store.Query(all).ToPageAsync(count: 1, cursor);
             Assert.Equal(id, Assert.Single(page.Items).Key);
             cursor = page.Next;
         }

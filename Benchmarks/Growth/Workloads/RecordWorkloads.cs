@@ -7,6 +7,11 @@ namespace AspireRedis.Benchmarks.Growth.Workloads;
 /// <summary>Records, transactions, indexes, lists and migrations.</summary>
 internal static class RecordWorkloads
 {
+    private static readonly UniqueIndex<Member, string> s_email = new("email", member => member.Email);
+    private static readonly RecordIndex<Member, string, int> s_byClub =
+        new("by-club", member => member.Club, orderBy: member => member.Points);
+    private static readonly OrderedIndex<Member> s_all = new("all");
+
     public static Workload[] All { get; } =
     [
         .. Constant("records.change", 370, "records", ChangeAsync, Library),
@@ -22,9 +27,7 @@ internal static class RecordWorkloads
         .. Linear("migrations.index", 270, "records", MigrateAsync, Library),
     ];
 
-    private static void DeclareIndexes(RecordBuilder<Member> record) => record
-        .Unique("email", member => member.Email)
-        .Index("by-club", member => member.Club, orderBy: member => member.Points);
+    private static void DeclareIndexes(RecordBuilder<Member> record) => record.Index(s_email).Index(s_byClub);
 
     private static void Add(IRedisTransaction tx, int number)
         => tx.Set($"m{number}", new Member($"{number}@example.com", "chess", number));
@@ -102,16 +105,16 @@ internal static class RecordWorkloads
     {
         await StartWithMembersAsync(scene);
         var email = $"{scene.Size / 2}@example.com";
-        await scene.Meter.RepeatAsync(async () => Scene.Check(await scene.Store.FindAsync<Member>("email", email) is not null));
+        await scene.Meter.RepeatAsync(async () => Scene.Check(await scene.Store.FindAsync(s_email, email) is not null));
     }
 
     private static async Task ListPageAsync(Scene scene)
     {
         await StartWithMembersAsync(scene);
-        var first = await scene.Store.ListAsync<Member>("by-club", "chess", count: scene.Size / 4);
+        var first = await scene.Store.Query(s_byClub, "chess").ToPageAsync(count: scene.Size / 4);
         await scene.Meter.RepeatAsync(async () =>
         {
-            var page = await scene.Store.ListAsync<Member>("by-club", "chess", first.Next, count: 20);
+            var page = await scene.Store.Query(s_byClub, "chess").ToPageAsync(count: 20, first.Next);
             Scene.Check(page.Items.Count == 20);
         });
     }
@@ -120,16 +123,16 @@ internal static class RecordWorkloads
     {
         await StartWithMembersAsync(scene);
         await scene.Meter.RepeatAsync(
-            async () => Scene.Check(await scene.Store.CountAsync<Member>("by-club", "chess", from: 1) == scene.Size - 1));
+            async () => Scene.Check(await scene.Store.Query(s_byClub, "chess").From(1).CountAsync() == scene.Size - 1));
     }
 
     private static async Task ListPartitionsAsync(Scene scene)
     {
-        await scene.StartAsync(redis => redis.Partition("clubs", scene.Size).Record<Member>(record => record.OrderedIndex("all")));
+        await scene.StartAsync(redis => redis.Partition("clubs", scene.Size).Record<Member>(record => record.Index(s_all)));
         await Scene.EachAsync(scene.Size * 25, number => scene.Store.WriteAsync(tx => Add(tx, number)));
         await scene.Meter.RepeatAsync(async () =>
         {
-            var page = await scene.Store.ListAsync<Member>("all", count: 20);
+            var page = await scene.Store.Query(s_all).ToPageAsync(count: 20);
             Scene.Check(page.Items.Count == 20);
         });
     }
@@ -140,7 +143,7 @@ internal static class RecordWorkloads
         await scene.FillAsync(Add);
         await scene.StartAsync(redis => redis.Record<Member>(DeclareIndexes));
         await scene.Meter.OnceAsync(() => scene.Memory?.AdvanceAsync(TimeSpan.FromSeconds(5)) ?? RunMigrationAsync());
-        Scene.Check(await scene.Store.CountAsync<Member>("by-club", "chess") == scene.Size);
+        Scene.Check(await scene.Store.Query(s_byClub, "chess").CountAsync() == scene.Size);
 
         // On Redis, the job of the migration would first wait 20 s for the reports of other instances.
         Task RunMigrationAsync()

@@ -107,7 +107,7 @@ internal sealed class TwinReaper(IRedisStore store, HttpClient orders, ILogger<T
         {
             try
             {
-                var oldest = await store.ListAsync<Reservation>("held", cancellationToken: stoppingToken);
+                var oldest = await store.Query(TwinShop.Held).ToPageAsync(cancellationToken: stoppingToken);
                 foreach (var (id, _) in oldest.Items.Where(item => item.Value.Deadline < DateTimeOffset.UtcNow))
                 {
                     using var answer = await orders.PutAsync($"/orders/{id}/closure", null, stoppingToken);

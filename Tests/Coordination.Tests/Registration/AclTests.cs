@@ -12,6 +12,8 @@ namespace AspireRedis.Coordination.Tests.Registration;
 /// <summary>Uses each feature as a Redis user with only its <see cref="RedisAccessRules"/>.</summary>
 public sealed class AclTests
 {
+    private static readonly OrderedIndex<Account, long> s_byBalance = new("all", account => account.Balance > 0 ? account.Balance : null);
+    private static readonly UniqueIndex<Account, long> s_balance = new("balance", account => account.Balance);
     private static readonly RedisScript s_count
         = RedisScript.FromText("count", "redis.call('SET', KEYS[1], (redis.call('GET', KEYS[1]) or 0) + 1) return redis.call('GET', KEYS[1])");
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromSeconds(60), WaitTimeout = TimeSpan.FromSeconds(30) };
@@ -207,10 +209,10 @@ public sealed class AclTests
         await Eventually.TrueAsync(async () => (await admin.Get<ILeaseInspector>().DescribeAsync(held.Resource)).Waiting == 2, "both wait");
         await held.DisposeAsync();
         await credits;
-        Assert.Equal([new("a", new Account(2))], (await one.Store.ListAsync<Account>("all")).Items);
+        Assert.Equal([new("a", new Account(2))], (await one.Store.Query(s_byBalance).ToPageAsync()).Items);
         await one.Store.WriteAsync(tx => tx.Delete<Account>("a"));
-        Assert.Empty((await one.Store.ListAsync<Account>("all", descending: true)).Items);
-        Assert.Equal("brief", (await one.Store.FindAsync<Account>("balance", new Account(0).Balance))?.Key);
+        Assert.Empty((await one.Store.Query(s_byBalance).Descending().ToPageAsync()).Items);
+        Assert.Equal("brief", (await one.Store.FindAsync(s_balance, new Account(0).Balance))?.Key);
         await IndexSweeper.SweepAsync(one.Get<DeploymentRoot>().Store, DateTimeOffset.UtcNow.AddDays(1), default);
 
         await NothingWasRefusedAsync(own);
@@ -224,8 +226,8 @@ public sealed class AclTests
         }
 
         static void Declare(RedisCoordinationBuilder app) => app.Record<Account>(record => record
-            .OrderedIndex("all", account => account.Balance > 0 ? account.Balance : null)
-            .Unique("balance", account => account.Balance));
+            .Index(s_byBalance)
+            .Index(s_balance));
     }
 
     [Theory]

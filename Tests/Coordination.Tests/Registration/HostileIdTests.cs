@@ -8,6 +8,7 @@ namespace AspireRedis.Coordination.Tests.Registration;
 /// <summary>Gives records, locks, tenants, jobs and sagas the same ids, which resemble parts of the library's keys.</summary>
 public sealed class HostileIdTests
 {
+    private static readonly UniqueIndex<Job, string> s_jobName = new("name", job => job.Name);
     private static readonly string[] s_parts =
     [
         "a", ":fence", ":queue", ":shared:holders", ":record", ":run", ":dead", "fence", "catalog", "migration", "partitions",
@@ -36,7 +37,7 @@ public sealed class HostileIdTests
         await using var host = await TestHost.StartAsync(servers.ConnectionString, redis =>
         {
             redis.Services.AddSingleton(seen);
-            redis.Record<Job>(record => record.Unique("name", job => job.Name))
+            redis.Record<Job>(record => record.Index(s_jobName))
                 .ConfigureEvent<Work>(work => work.FairnessKey = item => item.Tenant)
                 .AddHandler<Work, Handler>("workers")
                 .AddRecurringJob<Handler>("report", cron: null)

@@ -152,7 +152,7 @@ public sealed class NameIsolationTests : IAsyncLifetime
             .Record<Account>(record => record
                 .Name(name)
                 .StartsWith<Credited>(credited => new Account(credited.Amount))
-                .OrderedIndex("all", account => account.Balance)));
+                .Index(new OrderedIndex<Account, long>("all", account => account.Balance))));
         await host.Store.TransactAsync(tx => tx.AppendAsync<Account>("a", new Credited("a", 1), 0));
         await NoteKeysAsync(name);
     }
@@ -163,7 +163,7 @@ public sealed class NameIsolationTests : IAsyncLifetime
             .Record<Numbered>(record => record.Name("notes").StartsWith<Audited>(_ => new Numbered(1)))
             .Record<Account>(record => record
                 .Name(name)
-                .OrderedIndex("all")
+                .Index(new OrderedIndex<Account>("all"))
                 .Projects<Numbered>(new Account(0), notes => notes.On<Audited>((row, _) => row))));
         await host.Store.TransactAsync(tx => tx.AppendAsync<Numbered>("a", new Audited("a")));
         await Eventually.TrueAsync(async () => await host.Store.GetAsync<Account>("a") is not null, "the row exists");

@@ -9,6 +9,10 @@ namespace AspireRedis.Coordination.Tests.Sagas;
 
 public abstract class SagaCases : SagaHosts
 {
+    private static readonly OrderedIndex<Trip> s_all = new("all");
+    private static readonly UniquePerPartitionKeyIndex<Trip, string> s_seat = new("seat", trip => trip.Done[..20]);
+    private static readonly UniquePerPartitionKeyIndex<Trip, string> s_done = new("done", trip => trip.Done);
+
     private readonly TaskCompletionSource _entered = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _released = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -722,7 +726,7 @@ public abstract class SagaCases : SagaHosts
     [Fact]
     public async Task Rolling_back_an_index_of_the_state_undoes_no_saga()
     {
-        var client = await DeployAsync("", record: record => record.OrderedIndex("all"));
+        var client = await DeployAsync("", record: record => record.Index(s_all));
         await BeginAsync();
         await client.Store().MigrationOf<Trip>().RequireChangesAsync(default);
 
@@ -732,7 +736,7 @@ public abstract class SagaCases : SagaHosts
         Assert.Contains("does not declare the index", stuck.Error);
         await old.StopAsync();
 
-        await DeployAsync("flight", record: record => record.OrderedIndex("all"));
+        await DeployAsync("flight", record: record => record.Index(s_all));
         await Trips.RetryAsync(stuck);
         Assert.Equal("flight", (await UntilAsync(Completed)).State.Done);
     }
@@ -752,7 +756,7 @@ public abstract class SagaCases : SagaHosts
         await DeployAsync(
             "flight wait",
             more: trip => trip.Group(group => group.MaxDeliveries = 3),
-            record: record => record.UniquePerPartitionKey("seat", _ => "1A"));
+            record: record => record.Index(new UniquePerPartitionKeyIndex<Trip, string>("seat", _ => "1A")));
         await WriteAsync(tx => tx.Set("acme/2", new Trip()));
 
         await ApproveAsync();
@@ -771,7 +775,7 @@ public abstract class SagaCases : SagaHosts
         await DeployAsync(
             "flight wait",
             more: trip => trip.Group(group => group.MaxDeliveries = 3),
-            record: record => record.UniquePerPartitionKey("seat", trip => trip.Done[..20]));
+            record: record => record.Index(s_seat));
 
         await ApproveAsync();
 
@@ -793,7 +797,7 @@ public abstract class SagaCases : SagaHosts
         await DeployAsync(
             "flight",
             more: trip => trip.Group(group => group.MaxDeliveries = 3),
-            record: record => record.UniquePerPartitionKey("done", trip => trip.Done));
+            record: record => record.Index(s_done));
 
         await BeginAsync();
 
@@ -821,7 +825,7 @@ public abstract class SagaCases : SagaHosts
             call.Context.OnCommit(tx => tx.Set(secondId, new Trip("same")));
             return Next.Finish(call.Trip);
         });
-        await DeployAsync("flight", record: record => record.UniquePerPartitionKey("done", trip => trip.Done));
+        await DeployAsync("flight", record: record => record.Index(s_done));
 
         await BeginAsync();
 
@@ -835,7 +839,8 @@ public abstract class SagaCases : SagaHosts
         var newer = await DeployAsync("", record: record => record.Version(2));
         await WriteAsync(tx => tx.Set(Id, new Trip("long enough")));
         await newer.StopAsync();
-        await DeployAsync("", record: record => record.UniquePerPartitionKey("done", trip => trip.Done[..5]));
+        var shortened = new UniquePerPartitionKeyIndex<Trip, string>("done", trip => trip.Done[..5]);
+        await DeployAsync("", record: record => record.Index(shortened));
 
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => WriteAsync(tx =>
         {
@@ -847,17 +852,17 @@ public abstract class SagaCases : SagaHosts
     [Fact]
     public async Task Query_after_a_write_reports_a_stored_state_that_cannot_be_indexed()
     {
-        var old = await DeployAsync("", record: record => record.UniquePerPartitionKey("done", trip => trip.Done));
+        var old = await DeployAsync("", record: record => record.Index(s_done));
         await WriteAsync(tx => tx.Set(Id, new Trip()));
         await old.StopAsync();
         var current = await DeployAsync("", record: record => record
-            .UniquePerPartitionKey("done", trip => trip.Done)
-            .UniquePerPartitionKey("seat", trip => trip.Done[..20]));
+            .Index(s_done)
+            .Index(s_seat));
 
         await Assert.ThrowsAsync<InvalidDataException>(() => current.Store().TransactAsync(tx =>
         {
             tx.Set(Id, new Trip());
-            return tx.FindAsync<Trip>("done", "flight", "acme");
+            return tx.FindAsync(s_done, "flight", "acme");
         }));
     }
 
@@ -894,11 +899,11 @@ public abstract class SagaCases : SagaHosts
     [Fact]
     public async Task Step_that_takes_the_unique_value_of_another_record_fails_during_a_migration()
     {
-        await DeployAsync("", record: record => record.UniquePerPartitionKey("done", trip => trip.Done));
+        await DeployAsync("", record: record => record.Index(s_done));
         await WriteAsync(tx => tx.Set("acme/2", new Trip("flight")));
         await BeginAsync();
 
-        await DeployAsync("flight", record: record => record.UniquePerPartitionKey("done", trip => trip.Done).OrderedIndex("all"));
+        await DeployAsync("flight", record: record => record.Index(s_done).Index(s_all));
 
         await UntilAsync(Undone);
         Assert.Equal("flight, flight, undo flight", CallNames);

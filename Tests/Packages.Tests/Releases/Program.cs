@@ -17,10 +17,11 @@ redis.Record<Parcel>(record => record.StartsWith<ParcelSent>(sent => new Parcel(
 redis.Record<CityTotal>(record => record.Projects<Parcel>(new CityTotal(new CityId(""), 0), parcel => parcel
     .On<ParcelSent>(e => e.Event.City, (total, e) => Add(total, e.Event))));
 #if CHANGED_INDEX
-redis.Record<Receipt>(record => record.Index("by-city", receipt => receipt.City.ToLowerInvariant()));
+var byCity = new RecordIndex<Receipt, string>("by-city", receipt => receipt.City.ToLowerInvariant());
 #else
-redis.Record<Receipt>(record => record.Index("by-city", receipt => receipt.City));
+var byCity = new RecordIndex<Receipt, string>("by-city", receipt => receipt.City);
 #endif
+redis.Record<Receipt>(record => record.Index(byCity));
 #if RENAMED_GROUP
 redis.AddHandler<ParcelSent, Billing>("invoicing");
 #else
@@ -52,14 +53,11 @@ app.MapPost("/parcels/{number}", async (int number, int grams, int firstMissing,
 app.MapGet("/billed", async (IRedisStore store) =>
 {
     var billed = 0;
-    string? cursor = null;
-    do
+    await foreach (var (_, receipt) in store.Query(byCity, "Oslo"))
     {
-        var page = await store.ListAsync<Receipt>("by-city", "Oslo", cursor, count: 1000);
-        billed += page.Items.Sum(item => item.Value.Grams);
-        cursor = page.Next;
+        billed += receipt.Grams;
     }
-    while (cursor is not null);
+
     return billed;
 });
 app.Run();

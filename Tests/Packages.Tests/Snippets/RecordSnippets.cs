@@ -17,7 +17,7 @@ internal static class RecordSnippets
     public sealed record Invoice(decimal Total, string Currency);
     #endregion
 
-    public static async Task UseAsync(IHostApplicationBuilder builder, IRedisStore store, string email)
+    public static async Task UseAsync(IHostApplicationBuilder builder, IRedisStore store, string email, string? cursor)
     {
         #region start
         var redis = builder.AddRedisCoordination();   // Declare types here. Inject an IRedisStore to use them.
@@ -27,29 +27,31 @@ internal static class RecordSnippets
         #endregion
 
         #region unique
-        redis.Record<Member>(record => record
-            .Unique("email", member => member.Email.ToLowerInvariant()));
+        var byEmail = new UniqueIndex<Member, string>("email", member => member.Email.ToLowerInvariant());
+        redis.Record<Member>(record => record.Index(byEmail));
         #endregion
 
         #region lists
-        redis.Record<Member>(record => record
-            .Index("by-club", member => member.Club, orderBy: member => member.JoinedAt)
-            .OrderedIndex("all", orderBy: member => member.JoinedAt));
-
-        var page = await store.ListAsync<Member>("by-club", "chess", count: 20, descending: true);
-        var (id, oldest) = (await store.ListAsync<Member>("all")).Items[0];
+        var byClub = new RecordIndex<Member, string, DateTimeOffset>("by-club", member => member.Club, orderBy: member => member.JoinedAt);
+        redis.Record<Member>(record => record.Index(byClub));
 
         var year = new DateTimeOffset(2027, 1, 1, 0, 0, 0, TimeSpan.Zero);
-        var joined = await store.ListAsync<Member>("by-club", "chess", from: year, before: year.AddYears(1));
-        var total = await store.CountAsync<Member>("all", from: year, before: year.AddYears(1));
+        var joined = store.Query(byClub, "chess").From(year).Before(year.AddYears(1));
+        var total = await joined.CountAsync();
+        var page = await joined.Descending().ToPageAsync(count: 20, cursor);
+        await foreach (var (id, member) in joined)
+        {
+            Console.WriteLine($"{id}: {member.Email}");
+        }
         #endregion
 
         #region tenants
+        var emailInTenant = new UniquePerPartitionKeyIndex<Member, string>("email", member => member.Email);
         redis.Partition("tenants", 16)
             .Record<Club>()
-            .Record<Member>(record => record.UniquePerPartitionKey("email", member => member.Email));
+            .Record<Member>(record => record.Index(emailInTenant));
 
-        var found = await store.FindAsync<Member>("email", email, partitionKey: "acme");
+        var found = await store.FindAsync(emailInTenant, email, partitionKey: "acme");
         #endregion
 
         #region upcast

@@ -9,6 +9,7 @@ internal static class LargestInputsCommand
 {
     private const int Megabyte = 1024 * 1024;
 
+    private static readonly RecordIndex<Document, string> s_byLink = new("by-link", document => document.Link);
     private static readonly RedisTransactionOptions s_patient = new() { Timeout = TimeSpan.FromMinutes(1) };
     private static readonly TaskCompletionSource<int> s_handled = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private static readonly TaskCompletionSource<int> s_received = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -19,7 +20,7 @@ internal static class LargestInputsCommand
         builder.Configuration["ConnectionStrings:redis"] = $"asyncTimeout=15000,{connectionString}";
         builder.Services.AddRedisCoordinationCore()
             .Configure(options => options.ApplicationName = "Puppet")
-            .Record<Document>(record => record.Index("by-link", document => document.Link))
+            .Record<Document>(record => record.Index(s_byLink))
             .Record<Draft>(record => record.StartsWith<Written>(written => new Draft(written.Text.Length)))
             .AddHandler<Sent, Receiver>("receivers")
             .AddChannelHandler<Sent, Receiver>();
@@ -41,7 +42,7 @@ internal static class LargestInputsCommand
         Dictionary<string, string> headers = new() { ["h"] = new string('h', (64 * 1024) - 1) };
 
         await store.WriteAsync(tx => tx.Set(id, new Document(text, key)), s_patient);
-        Expect(text.Length, (await store.ListAsync<Document>("by-link", key)).Items[0].Value.Text.Length);
+        Expect(text.Length, (await store.Query(s_byLink, key).ToPageAsync()).Items[0].Value.Text.Length);
 
         await store.TransactAsync(tx => tx.AppendAsync<Draft>("large", new Written(text)), s_patient);
         Expect(text.Length, (await store.GetAtVersionAsync<Draft>("large", 1))!.Length);

@@ -45,6 +45,10 @@ public static class HelpDesk
 {
     public static IReadOnlyList<string> Teams { get; } = ["billing", "sales", "shipping", "returns", "legal"];
 
+    public static RecordIndex<TicketRow, string> RowsByAgent { get; } = new("by-agent", row => row.Agent);
+
+    public static OrderedIndex<TeamFigures> AllFigures { get; } = new("all");
+
     /// <summary>Declares only where the histories are, as a service without their folds does.</summary>
     public static RedisCoordinationBuilder AddSources(this RedisCoordinationBuilder redis)
     {
@@ -72,7 +76,7 @@ public static class HelpDesk
     public static RedisCoordinationBuilder AddTicketRows(this RedisCoordinationBuilder redis, Action<TicketAssigned>? onAssigned = null)
     {
         redis.Partition("rows", 2).Record<TicketRow>(record => record
-            .Index("by-agent", row => row.Agent)
+            .Index(RowsByAgent)
             .Projects<Ticket>(new TicketRow(), ticket => ticket
                 .On<TicketOpened>((row, e) => row.After(e.Version))
                 .On<TimeLogged>((row, e) => row.After(e.Version))
@@ -91,7 +95,7 @@ public static class HelpDesk
     {
         redis.Partition("teams", 4).Record<TeamFigures>(record => record
             .Version(version)
-            .OrderedIndex("all")
+            .Index(AllFigures)
             .Projects<Ticket>(new TeamFigures(), ticket => ticket
                 .On<TicketOpened>(e => e.Event.Team, (row, _) => row with { Opened = row.Opened + 1 })
                 .OnEach<WatchersSet>(e => e.Event.Teams, AddWatches)

@@ -25,18 +25,22 @@ public sealed class StandbyReadTests(RedisFixture fixture) : IClassFixture<Redis
         var store = reader.GetRequiredService<IRedisStore>();
 
         Assert.Equal(new CountingWallet(30, 3), await store.GetAsync<CountingWallet>("short"));
-        var page = await store.ListAsync<CountingWallet>("by-balance", from: 100);
+        var page = await store.Query(ByBalance<CountingWallet>()).From(100).ToPageAsync();
         Assert.Equal(new CountingWallet(2500, 250), Assert.Single(page.Items).Value);
-        Assert.Equal(1, await store.CountAsync<CountingWallet>("by-balance", before: 100));
+        Assert.Equal(1, await store.Query(ByBalance<CountingWallet>()).Before(100).CountAsync());
         await Assert.ThrowsAsync<RegionNotActiveException>(() => DepositAsync<CountingWallet>(reader, "short", count: 1));
     }
+
+    private static OrderedIndex<T, int> ByBalance<T>()
+        where T : Wallet
+        => new("by-balance", wallet => wallet.Balance);
 
     private static ServiceProvider Build<T>(RedisDeployment redis, Func<Deposited, T> start, Func<T, T> deposit)
         where T : Wallet
     {
         var builder = new ServiceCollection().AddSingleton(redis).AddRedisCoordinationCore().NamedAfterHost().Record<T>(record => record
             .Name("wallet")
-            .OrderedIndex("by-balance", wallet => wallet.Balance)
+            .Index(ByBalance<T>())
             .StartsWith(start)
             .Fold<Deposited>((wallet, _) => deposit(wallet)));
         return builder.Services.BuildServiceProvider();

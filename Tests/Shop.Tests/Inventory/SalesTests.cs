@@ -52,7 +52,7 @@ public sealed class SalesTests
 
         async Task<IEnumerable<long>> ListMonthsAsync()
         {
-            var page = await store.ListAsync<MonthlySales>(MonthlySales.ByMonth);
+            var page = await store.Query(MonthlySales.ByMonth).ToPageAsync();
             return page.Items.Select(item => item.Value.UnitsSold);
         }
     }

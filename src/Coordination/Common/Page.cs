@@ -8,9 +8,7 @@ namespace AspireRedis.Coordination;
 /// <param name="Next">The cursor for the next page; null on the last page.</param>
 public sealed record Page<T>(IReadOnlyList<T> Items, string? Next)
 {
-    /// <summary>
-    /// Gets the ids of the records that the option <c>skipUnreadable</c> has left out of this page. The log has the reasons.
-    /// </summary>
+    /// <summary>Gets the ids of the records that <c>SkipUnreadable</c> has left out of this page. The log has the reasons.</summary>
     [JsonIgnore]
     public IReadOnlyList<string> UnreadableIds { get; init; } = [];
 }

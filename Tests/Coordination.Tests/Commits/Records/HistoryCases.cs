@@ -6,6 +6,8 @@ namespace AspireRedis.Coordination.Tests.Commits.Records;
 /// <summary>Tests records that are the fold of their events, and the erasure of events.</summary>
 public abstract class HistoryCases : TestHosts
 {
+    private static readonly OrderedIndex<Account, long> s_byBalance = new("by-balance", account => account.Balance);
+
     [Fact]
     public async Task Appending_events_updates_the_record_and_its_history_and_publishes_them()
     {
@@ -21,7 +23,7 @@ public abstract class HistoryCases : TestHosts
         Assert.Equal(330, await BalanceAsync());
         Assert.Equal(new Account(140), await Store.GetAtVersionAsync<Account>("ann", 131));
         Assert.Null(await Store.GetAtVersionAsync<Account>("ann", 151));
-        Assert.Equal([new("ann", new Account(330))], (await Store.ListAsync<Account>("by-balance")).Items);
+        Assert.Equal([new("ann", new Account(330))], (await Store.Query(s_byBalance).ToPageAsync()).Items);
         await SoonAsync(async () => Assert.Equal(
             history.Select(entry => entry.EventId).Order(), Deliveries.Select(delivery => delivery.Context.EventId).Order()));
     }
@@ -90,12 +92,12 @@ public abstract class HistoryCases : TestHosts
         await Store.TransactAsync(tx => tx.AppendAsync<Account>("bob", new Credited("bob", 10)));
         var repaired = await StoreAsync(redis => Declare(redis).Record<Account>(record => record.Version(2)));
         Assert.Equal(new Account(13), await repaired.GetAsync<Account>("ann"));
-        Assert.Contains(new("ann", new Account(13)), (await repaired.ListAsync<Account>("by-balance")).Items);
+        Assert.Contains(new("ann", new Account(13)), (await repaired.Query(s_byBalance).ToPageAsync()).Items);
 
         Assert.Empty(await repaired.MigrateAsync<Account>());
 
         await Assert.ThrowsAsync<InvalidDataException>(() => AppendAsync(1));
-        Assert.Equal(["bob", "ann"], (await repaired.ListAsync<Account>("by-balance")).Items.Select(item => item.Key));
+        Assert.Equal(["bob", "ann"], (await repaired.Query(s_byBalance).ToPageAsync()).Items.Select(item => item.Key));
         Assert.Equal(3, await repaired.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Credited("ann"))));
     }
 
@@ -272,7 +274,7 @@ public abstract class HistoryCases : TestHosts
             record.Fold<Credited>((account, credited) => new Account(account.Balance + (sign * credited.Amount)));
             if (hasIndex)
             {
-                record.OrderedIndex("by-balance", account => account.Balance);
+                record.Index(s_byBalance);
             }
         });
 

@@ -8,6 +8,10 @@ namespace AspireRedis.Coordination.Tests.Commits.Records;
 /// <summary>Tests declared indexes.</summary>
 public abstract class IndexCases : TestHosts
 {
+    private static readonly RecordIndex<Hold, string> s_byOwner = new("by-owner", hold => hold.Owner);
+    private static readonly OrderedIndex<Hold, int> s_byRank = new("by-rank", hold => hold.Rank);
+    private static readonly UniqueIndex<Hold, string> s_code = new("code", hold => hold.Code);
+    private static readonly OrderedIndex<Account, long> s_byBalance = new("all", account => account.Balance);
     private static readonly TimeSpan s_hour = TimeSpan.FromHours(1);
     private static readonly string[] s_owners = ["ann", "Ann", "a b/{c}\n", ""];
     private static readonly string[] s_codes = ["x", "y", "z", "#1", "@2"];
@@ -49,9 +53,9 @@ public abstract class IndexCases : TestHosts
         await Store.WriteAsync(tx => tx.Set("A1", new Hold("bob", null, 1)));
         await Store.WriteAsync(tx => tx.Set("A2", new Hold("bob", "x", 2)));
 
-        Assert.Equal("", await ListAsync("by-owner", "ann"));
-        Assert.Equal("A1 A2", await ListAsync("by-owner", "bob"));
-        Assert.Equal("A2", (await Store.FindAsync<Hold>("code", "x"))?.Key);
+        Assert.Equal("", await ListAsync(Store.Query(s_byOwner, "ann")));
+        Assert.Equal("A1 A2", await ListAsync(Store.Query(s_byOwner, "bob")));
+        Assert.Equal("A2", (await Store.FindAsync(s_code, "x"))?.Key);
     }
 
     [Fact]
@@ -62,7 +66,7 @@ public abstract class IndexCases : TestHosts
         var failures = await Task.WhenAll(Enumerable.Range(0, 20).Select(
             i => Record.ExceptionAsync(() => Store.WriteAsync(tx => tx.Set($"{i}", new Hold("ann", "x", 1))))));
 
-        var winner = await ListAsync("by-owner", "ann");
+        var winner = await ListAsync(Store.Query(s_byOwner, "ann"));
         Assert.Equal(Enumerable.Repeat(winner, 19), failures.OfType<DuplicateValueException>().Select(e => e.HolderId));
     }
 
@@ -71,34 +75,38 @@ public abstract class IndexCases : TestHosts
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.TransactAsync(_ => Store.ListAsync<Hold>("by-rank")));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.TransactAsync(_ => Store.Query(s_byRank).ToPageAsync()));
     }
 
     [Fact]
     public async Task Query_that_does_not_match_the_index_declaration_is_rejected()
     {
-        await StartAsync(redis => redis.Record<Hold>(record => Declare(record.Index("by-phase", hold => hold.Phase))));
+        var byPhase = new RecordIndex<Hold, Phase>("by-phase", hold => hold.Phase);
+        await StartAsync(redis => redis.Record<Hold>(record => Declare(record.Index(byPhase))));
         await Store.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1, Phase.Closed)));
 
-        Assert.Equal("a", await ListAsync("by-phase", Phase.Closed));
-        await Assert.ThrowsAsync<ArgumentException>(() => ListAsync("by-phase", "Closed"));
-        await Assert.ThrowsAsync<ArgumentException>(() => ListAsync("by-owner"));
-        await Assert.ThrowsAsync<ArgumentException>(() => ListAsync("by-rank", 1));
-        await Assert.ThrowsAsync<ArgumentException>(() => ListAsync("by-typo"));
-        await Assert.ThrowsAsync<ArgumentException>(() => Store.FindAsync<Hold>("by-owner", "ann"));
+        Assert.Equal("a", await ListAsync(Store.Query(byPhase, Phase.Closed)));
+        Assert.Throws<ArgumentException>(() => Store.Query(new RecordIndex<Hold, string>("by-phase", hold => $"{hold.Phase}"), "Closed"));
+        Assert.Throws<ArgumentException>(() => Store.Query(new OrderedIndex<Hold>("by-owner")));
+        Assert.Throws<ArgumentNullException>(() => Store.Query(s_byOwner, null!));
+        Assert.Throws<ArgumentException>(() => Store.Query(new RecordIndex<Hold, int?>("by-rank", hold => hold.Rank), 1));
+        Assert.Throws<ArgumentException>(() => Store.Query(new OrderedIndex<Hold, long>("by-rank", hold => hold.Rank)));
+        Assert.Throws<ArgumentException>(() => Store.Query(new OrderedIndex<Hold>("by-typo")));
+        await Assert.ThrowsAsync<ArgumentException>(() => Store.FindAsync(new UniqueIndex<Hold, string>("by-owner", h => h.Owner), "ann"));
     }
 
     [Fact]
     public async Task Unique_index_on_a_partitioned_record_must_be_scoped_to_the_partition_key()
     {
-        await StartAsync(redis => redis.Partition("tenants", 2).Record<Hold>(record => record.UniquePerPartitionKey("code", h => h.Code)));
+        var code = new UniquePerPartitionKeyIndex<Hold, string>("code", hold => hold.Code);
+        await StartAsync(redis => redis.Partition("tenants", 2).Record<Hold>(record => record.Index(code)));
         foreach (var tenant in new[] { "a", "b", "c" })
         {
             await Store.WriteAsync(tx => tx.Set($"{tenant}/1", new Hold(null, "x", null)));
         }
 
         await Assert.ThrowsAsync<DuplicateValueException>(() => Store.WriteAsync(tx => tx.Set("b/2", new Hold(null, "x", null))));
-        Assert.Equal("c/1", (await Store.FindAsync<Hold>("code", "x", "c"))?.Key);
+        Assert.Equal("c/1", (await Store.FindAsync(code, "x", "c"))?.Key);
         await Assert.ThrowsAsync<InvalidOperationException>(async () =>
         {
             var other = await StoreAsync(redis => redis.Partition("tenants", 2).Record<Hold>(Declare));
@@ -116,15 +124,15 @@ public abstract class IndexCases : TestHosts
         await current.WriteAsync(tx => tx.Set("b", new Hold("bob", null, 3)));
         await old.WriteAsync(tx => tx.Set("b", new Hold("ann", null, 3)));
         await old.WriteAsync(tx => tx.Set("c", new Hold("ann", "y", 4)));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => current.ListAsync<Hold>("by-rank"));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => current.FindAsync<Hold>("code", "y"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => current.Query(s_byRank).ToPageAsync());
+        await Assert.ThrowsAsync<InvalidOperationException>(() => current.FindAsync(s_code, "y"));
 
         await current.MigrateAsync<Hold>();
 
         await Assert.ThrowsAsync<InvalidDataException>(() => old.WriteAsync(tx => tx.Set("new", new Hold("ann", null, 5))));
         await Assert.ThrowsAsync<InvalidDataException>(() => old.WriteAsync(tx => tx.Set("a", new Hold("bob", null, 5))));
-        Assert.Equal(["a", "b", "c"], (await current.ListAsync<Hold>("by-owner", "ann")).Items.Select(item => item.Key));
-        Assert.Equal("c", (await current.FindAsync<Hold>("code", "y"))?.Key);
+        Assert.Equal(["a", "b", "c"], (await current.Query(s_byOwner, "ann").ToPageAsync()).Items.Select(item => item.Key));
+        Assert.Equal("c", (await current.FindAsync(s_code, "y"))?.Key);
         Assert.Single(await EntriesAsync("@expiring"));
     }
 
@@ -167,12 +175,12 @@ public abstract class IndexCases : TestHosts
 
         await Assert.ThrowsAsync<InvalidDataException>(() => rolledBack.MigrateAsync<Hold>());
         await Assert.ThrowsAsync<InvalidDataException>(() => rolledBack.WriteAsync(tx => tx.Set("b", new Hold("ann", "x", 1))));
-        Assert.Equal("a", (await Store.FindAsync<Hold>("code", "x"))?.Key);
+        Assert.Equal("a", (await Store.FindAsync(s_code, "x"))?.Key);
 
         await plain.MigrateAsync<Hold>();
 
         await plain.WriteAsync(tx => tx.Set("b", new Hold("ann", "x", 1)));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => ListAsync("by-rank"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => ListAsync(Store.Query(s_byRank)));
         Assert.Empty(await AllEntriesAsync());
     }
 
@@ -184,33 +192,30 @@ public abstract class IndexCases : TestHosts
         var current = await StoreAsync(redis => redis.Record<Hold>(Declare));
 
         Assert.Single(await current.MigrateAsync<Hold>());
-        await Assert.ThrowsAsync<InvalidOperationException>(() => current.FindAsync<Hold>("code", "x"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => current.FindAsync(s_code, "x"));
 
         await current.WriteAsync(tx => tx.Delete<Hold>("a"));
         await current.MigrateAsync<Hold>();
-        Assert.Equal("b", (await current.FindAsync<Hold>("code", "x"))?.Key);
+        Assert.Equal("b", (await current.FindAsync(s_code, "x"))?.Key);
     }
 
     [Fact]
     public async Task Integer_that_an_index_cannot_order_exactly_is_rejected()
     {
         const long Largest = (1L << 53) - 1;
-        await StartAsync(redis => redis.Record<Account>(record => record.OrderedIndex("all", account => account.Balance)));
+        await StartAsync(redis => redis.Record<Account>(record => record.Index(s_byBalance)));
         await Store.WriteAsync(tx => tx.Set("a", new Account(Largest)));
         await Store.WriteAsync(tx => tx.Set("b", new Account(Largest - 1)));
 
         await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set("c", new Account(Largest + 2))));
         await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set("c", new Account(long.MinValue))));
 
-        Assert.Equal(["b", "a"], (await Store.ListAsync<Account>("all")).Items.Select(item => item.Key));
+        Assert.Equal(["b", "a"], (await Store.Query(s_byBalance).ToPageAsync()).Items.Select(item => item.Key));
     }
 
     protected abstract Task SoonAsync(Func<Task> assertions);
 
-    private static void Declare(RecordBuilder<Hold> record) => record
-        .Index("by-owner", hold => hold.Owner)
-        .OrderedIndex("by-rank", hold => hold.Rank)
-        .Unique("code", hold => hold.Code);
+    private static void Declare(RecordBuilder<Hold> record) => record.Index(s_byOwner).Index(s_byRank).Index(s_code);
 
     private static string Join(IEnumerable<KeyValuePair<string, Hold>> items) => string.Join(' ', items.Select(item => item.Key));
 
@@ -247,10 +252,10 @@ public abstract class IndexCases : TestHosts
             }
             var owner = s_owners[random.Next(s_owners.Length)];
             var code = s_codes[random.Next(s_codes.Length)];
-            Assert.Equal(Join(model.Where(item => item.Value.Owner == owner)), await ListAsync("by-owner", owner));
+            Assert.Equal(Join(model.Where(item => item.Value.Owner == owner)), await ListAsync(Store.Query(s_byOwner, owner)));
             var ranked = model.Where(item => item.Value.Rank is not null).OrderBy(item => item.Value.Rank);
-            Assert.Equal(Join(ranked), await ListAsync("by-rank"));
-            Assert.Equal(model.FirstOrDefault(item => item.Value.Code == code).Key, (await Store.FindAsync<Hold>("code", code))?.Key);
+            Assert.Equal(Join(ranked), await ListAsync(Store.Query(s_byRank)));
+            Assert.Equal(model.FirstOrDefault(item => item.Value.Code == code).Key, (await Store.FindAsync(s_code, code))?.Key);
         }
     }
 
@@ -292,7 +297,7 @@ public abstract class IndexCases : TestHosts
                 }
                 tx.Set(id, hold, time, keepTimeToLive: time is null);
             }
-            return (await tx.FindAsync<Hold>("code", "x"))?.Key;
+            return (await tx.FindAsync(s_code, "x"))?.Key;
         });
 
         if (holders.Any(ids => ids.Count() > 1))
@@ -314,13 +319,13 @@ public abstract class IndexCases : TestHosts
         await IndexSweeper.SweepAsync(Get<DeploymentRoot>().Store, Get<TimeProvider>().GetUtcNow() + (s_hour * (step + 2)), limit.Token);
     }
 
-    private async Task<string> ListAsync(string index, object? value = null)
+    private static async Task<string> ListAsync(RecordQuery<Hold> query)
     {
         List<KeyValuePair<string, Hold>> items = [];
         string? cursor = null;
         do
         {
-            var page = await Store.ListAsync<Hold>(index, value, cursor, count: 2);
+            var page = await query.ToPageAsync(count: 2, cursor);
             Assert.True(page.Next is null || page.Items.Count == 2, "Only the last page may be short.");
             items.AddRange(page.Items);
             cursor = page.Next;

@@ -7,15 +7,17 @@ public abstract class LargeRecordCases : TestHosts
 {
     protected const int Megabyte = 1024 * 1024;
 
+    private static readonly OrderedIndex<Document> s_all = new("all");
+
     [Fact]
     public async Task Page_of_large_records_ends_early_and_its_cursor_leads_to_all_others()
     {
-        var app = await StartAsync(redis => redis.Record<Document>(record => record.OrderedIndex("all")));
+        var app = await StartAsync(redis => redis.Record<Document>(record => record.Index(s_all)));
         var sizes = Enumerable.Range(0, 100).Select(number => number % 2 == 0 ? Megabyte / 2 : number * 1000).ToList();
         var ids = await StoreAsync(app, sizes);
 
-        var first = await app.Store().ListAsync<Document>("all");
-        var second = await app.Store().ListAsync<Document>("all", cursor: first.Next);
+        var first = await app.Store().Query(s_all).ToPageAsync();
+        var second = await app.Store().Query(s_all).ToPageAsync(cursor: first.Next);
 
         Assert.InRange(first.Items.Sum(item => item.Value.Text.Length), 15 * Megabyte, 17 * Megabyte);
         Assert.Null(second.Next);

@@ -3,6 +3,7 @@ namespace AspireRedis.Coordination.Tests.Commits.Records;
 /// <summary>Tests that a transaction refuses the mistakes that would lose a change, or a whole record.</summary>
 public abstract class LostChangeCases : TestHosts
 {
+    private static readonly UniqueIndex<Shelf, string> s_code = new("code", shelf => shelf.Code);
     private static readonly TimeSpan s_hour = TimeSpan.FromHours(1);
 
     [Fact]
@@ -25,7 +26,7 @@ public abstract class LostChangeCases : TestHosts
         await StartWithSofaAsync();
 
         await AssertUnstoredAsync(async tx => { (await tx.GetAsync<Shelf>("sofa"))!.Buyers.Add("ann"); });
-        await AssertUnstoredAsync(async tx => { (await tx.FindAsync<Shelf>("code", "S1"))!.Value.Value.Available--; });
+        await AssertUnstoredAsync(async tx => { (await tx.FindAsync(s_code, "S1"))!.Value.Value.Available--; });
     }
 
     [Fact]
@@ -171,7 +172,7 @@ public abstract class LostChangeCases : TestHosts
 
     private async Task StartWithSofaAsync()
     {
-        await StartAsync(redis => redis.Record<Shelf>(record => record.Unique("code", shelf => shelf.Code)));
+        await StartAsync(redis => redis.Record<Shelf>(record => record.Index(s_code)));
         await Store.WriteAsync(tx => tx.Set("sofa", new Shelf { Code = "S1", Available = 1 }));
     }
 

@@ -7,6 +7,11 @@ namespace AspireRedis.Coordination.Tests.Commits.Records;
 public abstract class RangeCases : TestHosts
 {
     private static readonly DateTimeOffset s_start = new(2027, 1, 1, 0, 0, 0, TimeSpan.Zero);
+    private static readonly RecordIndex<Sale, string, int> s_byShop = new("by-shop", sale => sale.Shop, orderBy: sale => sale.Day);
+    private static readonly OrderedIndex<Sale, int> s_byDay = new("by-day", sale => sale.Day);
+    private static readonly OrderedIndex<Sale, DateTimeOffset> s_byTime = new("by-time", sale => s_start.AddDays(sale.Day));
+    private static readonly OrderedIndex<Sale, DateOnly> s_byDate = new("by-date", sale => new DateOnly(2027, 1, 1).AddDays(sale.Day));
+    private static readonly OrderedIndex<Sale> s_all = new("all");
 
     [Fact]
     public async Task Pages_and_counts_of_each_range_equal_a_model()
@@ -15,7 +20,7 @@ public abstract class RangeCases : TestHosts
         var random = new Random(1);
         var sales = Enumerable.Range(0, 80).ToDictionary(number => $"s{number}", _ => new Sale($"shop{random.Next(2)}", random.Next(-4, 8)));
         await Task.WhenAll(sales.Select(sale => Store.WriteAsync(tx => tx.Set(sale.Key, sale.Value))));
-        (double? From, double? Before)[] ranges = [(null, null), (0, null), (null, 0), (-2, 3), (2.5, 3.5), (3, 3), (5, 1), (100, null)];
+        (int? From, int? Before)[] ranges = [(null, null), (0, null), (null, 0), (-2, 3), (3, 4), (3, 3), (5, 1), (100, null)];
 
         foreach (var (from, before) in ranges)
         {
@@ -25,11 +30,14 @@ public abstract class RangeCases : TestHosts
                 .ThenBy(sale => sale.Key, StringComparer.Ordinal)
                 .Select(sale => sale.Key)
                 .ToList();
-            var byPartition = await Task.WhenAll(Enumerable.Range(0, 4).Select(n => Store.CountAsync<Sale>("by-shop", "shop1", from, before, n)));
+            var query = Store.Query(s_byShop, "shop1");
+            query = from is null ? query : query.From(from.Value);
+            query = before is null ? query : query.Before(before.Value);
+            var byPartition = await Task.WhenAll(Enumerable.Range(0, 4).Select(number => query.InPartition(number).CountAsync()));
 
-            Assert.Equal(expected, await ListAllAsync(from, before, descending: false));
-            Assert.Equal(Enumerable.Reverse(expected), await ListAllAsync(from, before, descending: true));
-            Assert.Equal(expected.Count, await Store.CountAsync<Sale>("by-shop", "shop1", from, before));
+            Assert.Equal(expected, await ListAllAsync(query));
+            Assert.Equal(Enumerable.Reverse(expected), await ListAllAsync(query.Descending()));
+            Assert.Equal(expected.Count, await query.CountAsync());
             Assert.Equal(expected.Count, byPartition.Sum());
         }
     }
@@ -39,9 +47,11 @@ public abstract class RangeCases : TestHosts
     [InlineData(true, "b a")]
     public async Task Next_page_follows_an_entry_that_was_deleted_or_has_moved(bool descending, string expected)
     {
-        await StartAsync(redis => redis.Record<Sale>(record => record.OrderedIndex("by-day", sale => sale.Day)));
+        await StartAsync(redis => redis.Record<Sale>(record => record.Index(s_byDay)));
         await Store.WriteAsync(tx => Array.ForEach(["a", "b", "c", "d"], id => tx.Set(id, new Sale("shop", 1))));
-        var first = await Store.ListAsync<Sale>("by-day", count: 2, descending: descending, from: 1, before: 2);
+        var ascending = Store.Query(s_byDay).From(1).Before(2);
+        var query = descending ? ascending.Descending() : ascending;
+        var first = await query.ToPageAsync(count: 2);
         var last = first.Items[^1].Key;
 
         await Store.WriteAsync(tx => tx.Set(last, new Sale("shop", 2)));
@@ -51,7 +61,7 @@ public abstract class RangeCases : TestHosts
 
         async Task<string> NextAsync()
         {
-            var page = await Store.ListAsync<Sale>("by-day", cursor: first.Next, descending: descending, from: 1, before: 2);
+            var page = await query.ToPageAsync(cursor: first.Next);
             return string.Join(' ', page.Items.Select(item => item.Key));
         }
     }
@@ -63,43 +73,21 @@ public abstract class RangeCases : TestHosts
         await Task.WhenAll(Enumerable.Range(0, 5).Select(day => Store.WriteAsync(tx => tx.Set($"s{day}", new Sale("shop", day)))));
         var time = s_start.AddDays(3);
 
-        Assert.Equal(3, await Store.CountAsync<Sale>("by-time", before: time));
-        Assert.Equal(3, await Store.CountAsync<Sale>("by-time", before: time.ToOffset(TimeSpan.FromHours(-7))));
-        Assert.Equal(3, await Store.CountAsync<Sale>("by-time", before: time.UtcDateTime));
-        Assert.Equal(3, await Store.CountAsync<Sale>("by-time", before: time.LocalDateTime));
-        Assert.Equal(4, await Store.CountAsync<Sale>("by-time", before: time.AddMilliseconds(1)));
-        Assert.Equal(5, await Store.CountAsync<Sale>("by-time", from: DateTimeOffset.MinValue, before: DateTimeOffset.MaxValue));
-        Assert.Equal(2, await Store.CountAsync<Sale>("by-date", from: new DateOnly(2027, 1, 4)));
-        Assert.Equal(2, await Store.CountAsync<Sale>("by-shop", "shop", from: 3m, before: long.MaxValue));
-        Assert.Equal(0, await Store.CountAsync<Sale>("by-shop", "closed"));
-    }
-
-    [Fact]
-    public async Task Bound_of_another_kind_than_the_stored_key_is_refused()
-    {
-        await StartAsync(Declare);
-        await Store.WriteAsync(tx => tx.Set("s", new Sale("shop", 1)));
-
-        await AssertRefusedAsync("by-time", new DateOnly(2027, 1, 1), "sorted by a DateTimeOffset, but the bound is a DateOnly");
-        await AssertRefusedAsync("by-time", new DateTime(2027, 1, 1, 0, 0, 0, DateTimeKind.Unspecified), "the bound is a DateTime.");
-        await AssertRefusedAsync("by-time", s_start.ToUnixTimeMilliseconds(), "the bound is a number");
-        await AssertRefusedAsync("by-date", s_start, "sorted by a DateOnly");
-        await AssertRefusedAsync("by-date", "2027-01-01", "unlike the String");
-        await AssertRefusedAsync("by-date", double.NaN, "unlike the Double");
-        await AssertRefusedAsync("all", 1, "has no sort key");
-
-        async Task AssertRefusedAsync(string index, object bound, string reason)
-        {
-            var ofList = await Assert.ThrowsAsync<ArgumentException>("from", () => Store.ListAsync<Sale>(index, from: bound));
-            var ofCount = await Assert.ThrowsAsync<ArgumentException>("before", () => Store.CountAsync<Sale>(index, before: bound));
-            Assert.All([ofList, ofCount], refusal => Assert.Contains(reason, refusal.Message, StringComparison.Ordinal));
-        }
+        Assert.Equal(3, await Store.Query(s_byTime).Before(time).CountAsync());
+        Assert.Equal(3, await Store.Query(s_byTime).Before(time.ToOffset(TimeSpan.FromHours(-7))).CountAsync());
+        Assert.Equal(3, await Store.Query(s_byTime).Before(time.UtcDateTime).CountAsync());
+        Assert.Equal(3, await Store.Query(s_byTime).Before(time.LocalDateTime).CountAsync());
+        Assert.Equal(4, await Store.Query(s_byTime).Before(time.AddMilliseconds(1)).CountAsync());
+        Assert.Equal(5, await Store.Query(s_byTime).From(DateTimeOffset.MinValue).Before(DateTimeOffset.MaxValue).CountAsync());
+        Assert.Equal(2, await Store.Query(s_byDate).From(new DateOnly(2027, 1, 4)).CountAsync());
+        Assert.Equal(2, await Store.Query(s_byShop, "shop").From(3).Before(int.MaxValue).CountAsync());
+        Assert.Equal(0, await Store.Query(s_byShop, "closed").CountAsync());
     }
 
     [Fact]
     public async Task Expired_records_do_not_count_before_they_are_swept()
     {
-        await StartAsync(redis => redis.Record<Sale>(record => record.Index("by-shop", sale => sale.Shop, sale => sale.Day)));
+        await StartAsync(redis => redis.Record<Sale>(record => record.Index(s_byShop)));
         await Store.WriteAsync(tx =>
         {
             tx.Set("kept", new Sale("shop", 1), TimeSpan.FromHours(1));
@@ -113,21 +101,21 @@ public abstract class RangeCases : TestHosts
         await Store.WriteAsync(tx => tx.Set("s0", new Sale("shop", 0)));
         await Store.WriteAsync(tx => tx.Set("s1", new Sale("other", 1)));
 
-        Assert.Equal(2, await Store.CountAsync<Sale>("by-shop", "shop"));
-        Assert.Equal(1, await Store.CountAsync<Sale>("by-shop", "shop", from: 1));
-        Assert.Equal(1, await Store.CountAsync<Sale>("by-shop", "other"));
+        Assert.Equal(2, await Store.Query(s_byShop, "shop").CountAsync());
+        Assert.Equal(1, await Store.Query(s_byShop, "shop").From(1).CountAsync());
+        Assert.Equal(1, await Store.Query(s_byShop, "other").CountAsync());
     }
 
     [Fact]
     public async Task Range_leaves_out_a_record_whose_entry_is_outdated()
     {
-        await StartAsync(redis => redis.Record<Sale>(record => record.OrderedIndex("by-day", sale => sale.Day)));
+        await StartAsync(redis => redis.Record<Sale>(record => record.Index(s_byDay)));
         await Store.WriteAsync(tx => tx.Set("new", new Sale("shop", 9)));
 
         // A list sees this if the record changes between the reads of its entry and of its value.
         await Store.WriteAsync(tx => ((Transaction)tx).Index("index:sale:{default}:by-day", "new", score: 1));
 
-        Assert.Empty((await Store.ListAsync<Sale>("by-day", before: 5)).Items);
+        Assert.Empty((await Store.Query(s_byDay).Before(5).ToPageAsync()).Items);
     }
 
     [Fact]
@@ -136,58 +124,61 @@ public abstract class RangeCases : TestHosts
         await StartAsync(redis => redis
             .Record<Account>(record => record.StartsWith<Credited>(credited => new(credited.Amount)))
             .Partition("sales", 4).Record<Sale>(record => record
-                .OrderedIndex("by-time", sale => s_start.AddDays(sale.Day))
+                .Index(s_byTime)
                 .Projects<Account>(new Sale("", 0), account => account.On<Credited>((_, e) => new Sale("shop", (int)e.Event.Amount)))));
-        await Eventually.HoldsAsync(async () => Assert.Equal(0, await Store.CountAsync<Sale>("by-time")), "the rows are built");
+        await Eventually.HoldsAsync(async () => Assert.Equal(0, await Store.Query(s_byTime).CountAsync()), "the rows are built");
         foreach (var day in Enumerable.Range(0, 6))
         {
             await Store.TransactAsync(tx => tx.AppendAsync<Account>($"a{day}", new Credited("ann", day)));
             await Store.CatchUpAsync<Account>($"a{day}");
         }
 
-        var page = await Store.ListAsync<Sale>("by-time", descending: true, from: s_start.AddDays(2), before: s_start.AddDays(5));
+        var page = await Store.Query(s_byTime).From(s_start.AddDays(2)).Before(s_start.AddDays(5)).Descending().ToPageAsync();
 
         Assert.Equal(["a4", "a3", "a2"], page.Items.Select(item => item.Key));
-        Assert.Equal(3, await Store.CountAsync<Sale>("by-time", from: s_start.AddDays(2), before: s_start.AddDays(5)));
+        Assert.Equal(3, await Store.Query(s_byTime).From(s_start.AddDays(2)).Before(s_start.AddDays(5)).CountAsync());
     }
 
     [Fact]
     public async Task Count_is_refused_where_it_could_be_wrong()
     {
-        await StartAsync(redis => redis.Record<Pet>(record => record.OrderedIndex("all")));
+        var pets = new OrderedIndex<Pet>("all");
+        await StartAsync(redis => redis.Record<Pet>(record => record.Index(pets)));
         await Store.WriteAsync(tx => tx.Set("s", new Sale("shop", 1)));
-        var indexer = await StoreAsync(redis => redis.Record<Sale>(record => record.OrderedIndex("new")));
+        var indexer = await StoreAsync(redis => redis.Record<Sale>(record => record.Index(s_all)));
 
-        await Assert.ThrowsAsync<ArgumentException>(() => Store.CountAsync<Dog>("all"));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.TransactAsync(_ => Store.CountAsync<Pet>("all")));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => indexer.CountAsync<Sale>("new"));
+        await Assert.ThrowsAsync<ArgumentException>(() => Store.Query(new OrderedIndex<Dog>("all")).CountAsync());
+        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.TransactAsync(_ => Store.Query(pets).CountAsync()));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => indexer.Query(s_all).CountAsync());
     }
 
     [Fact]
-    public async Task List_takes_a_token_as_its_seventh_argument()
+    public async Task Page_count_and_enumeration_honour_their_token()
     {
         await StartAsync(Declare);
+        var cancelled = new CancellationToken(canceled: true);
 
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(
-            () => Store.ListAsync<Sale>("all", null, null, 10, false, null, new CancellationToken(canceled: true)));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => Store.Query(s_all).ToPageAsync(10, null, cancelled));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => Store.Query(s_all).CountAsync(cancelled));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(async () => await Store.Query(s_all).ToListAsync(cancelled));
     }
 
     /// <summary>Runs assertions once a short time to live has ended.</summary>
     protected abstract Task SoonAsync(Func<Task> assertions);
 
     private static void Declare(RedisCoordinationBuilder redis) => redis.Partition("sales", 4).Record<Sale>(record => record
-        .Index("by-shop", sale => sale.Shop, orderBy: sale => sale.Day)
-        .OrderedIndex("by-time", sale => s_start.AddDays(sale.Day))
-        .OrderedIndex("by-date", sale => new DateOnly(2027, 1, 1).AddDays(sale.Day))
-        .OrderedIndex("all"));
+        .Index(s_byShop)
+        .Index(s_byTime)
+        .Index(s_byDate)
+        .Index(s_all));
 
-    private async Task<List<string>> ListAllAsync(double? from, double? before, bool descending)
+    private static async Task<List<string>> ListAllAsync(RecordQuery<Sale> query)
     {
         List<string> ids = [];
         string? cursor = null;
         do
         {
-            var page = await Store.ListAsync<Sale>("by-shop", "shop1", cursor, count: 3, descending, from: from, before: before);
+            var page = await query.ToPageAsync(count: 3, cursor);
             Assert.True(page.Next is null || page.Items.Count == 3, "Only the last page may be short.");
             ids.AddRange(page.Items.Select(item => item.Key));
             cursor = page.Next;

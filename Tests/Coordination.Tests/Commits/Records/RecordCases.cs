@@ -9,6 +9,9 @@ namespace AspireRedis.Coordination.Tests.Commits.Records;
 /// <summary>Tests the checks of record and event types, and changes to them.</summary>
 public abstract class RecordCases : TestHosts
 {
+    private static readonly OrderedIndex<Account> s_all = new("all");
+    private static readonly OrderedIndex<Renamed> s_allRenamed = new("all");
+
     [Fact]
     public async Task Old_code_keeps_a_record_property_that_it_does_not_know()
     {
@@ -85,7 +88,7 @@ public abstract class RecordCases : TestHosts
         var refusal = await Assert.ThrowsAsync<InvalidOperationException>(async () =>
         {
             var store = await StoreAsync<Renamed>(
-                record => record.Version(2).Upcast<Account>(1, old => new(old.Balance)).OrderedIndex("all"));
+                record => record.Version(2).Upcast<Account>(1, old => new(old.Balance)).Index(s_allRenamed));
             await store.GetAsync<Renamed>("ann");
         });
 
@@ -95,19 +98,20 @@ public abstract class RecordCases : TestHosts
     [Fact]
     public async Task Schema_upgrade_that_changes_an_indexed_value_requires_a_new_index()
     {
-        var old = await StoreAsync<Account>(record => record.Unique("balance", account => account.Balance));
+        var balance = new UniqueIndex<Renamed, long>("balance", account => account.Amount);
+        var cents = new UniqueIndex<Renamed, long>("cents", account => account.Amount);
+        var old = await StoreAsync<Account>(record => record.Index(new UniqueIndex<Account, long>("balance", account => account.Balance)));
         await old.WriteAsync(tx => tx.Set("ann", new Account(1)));
-        var same = await StoreAsync<Renamed>(record => DeclareUpcast(record.Unique("balance", account => account.Amount)));
-        var wrong = await StoreAsync<Renamed>(record => InCents(record).Unique("balance", account => account.Amount));
-        var right = await StoreAsync<Renamed>(
-            record => InCents(record).RemoveIndex("balance").Unique("cents", account => account.Amount));
+        var same = await StoreAsync<Renamed>(record => DeclareUpcast(record.Index(balance)));
+        var wrong = await StoreAsync<Renamed>(record => InCents(record).Index(balance));
+        var right = await StoreAsync<Renamed>(record => InCents(record).RemoveIndex("balance").Index(cents));
 
-        Assert.Equal("ann", (await same.FindAsync<Renamed>("balance", 1L))?.Key);
+        Assert.Equal("ann", (await same.FindAsync(balance, 1L))?.Key);
         await Assert.ThrowsAsync<InvalidDataException>(() => wrong.GetAsync<Renamed>("ann"));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => right.FindAsync<Renamed>("cents", 100L));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => right.FindAsync(cents, 100L));
 
         await right.MigrateAsync<Renamed>();
-        Assert.Equal("ann", (await right.FindAsync<Renamed>("cents", 100L))?.Key);
+        Assert.Equal("ann", (await right.FindAsync(cents, 100L))?.Key);
 
         static RecordBuilder<Renamed> InCents(RecordBuilder<Renamed> record)
             => record.Version(2).Upcast<Account>(1, old => new(old.Balance * 100), keepsIndexes: true);
@@ -274,15 +278,15 @@ public abstract class RecordCases : TestHosts
     [Fact]
     public async Task Unreadable_record_fails_a_list_unless_it_is_skipped_or_replaced()
     {
-        var old = await StoreAsync<Account>(record => record.OrderedIndex("all"));
-        var current = await StoreAsync<Renamed>(record => DeclareUpcast(record.OrderedIndex("all")));
+        var old = await StoreAsync<Account>(record => record.Index(s_all));
+        var current = await StoreAsync<Renamed>(record => DeclareUpcast(record.Index(s_allRenamed)));
         await old.WriteAsync(tx => tx.Set("ann", new Account(1)));
         await current.WriteAsync(tx => tx.Set("bob", new Renamed(2)));
 
-        var failure = await Assert.ThrowsAsync<InvalidDataException>(() => old.ListAsync<Account>("all"));
-        var page = await old.ListAsync<Account>("all", skipUnreadable: true);
+        var failure = await Assert.ThrowsAsync<InvalidDataException>(() => old.Query(s_all).ToPageAsync());
+        var page = await old.Query(s_all).SkipUnreadable().ToPageAsync();
 
-        Assert.Matches("bob.*Upgrade this instance.*skipUnreadable", failure.Message);
+        Assert.Matches("bob.*Upgrade this instance.*SkipUnreadable", failure.Message);
         Assert.Equal([new("ann", new Account(1))], page.Items);
         Assert.Equal(["bob"], page.UnreadableIds);
         await old.WriteAsync(tx =>
@@ -290,7 +294,7 @@ public abstract class RecordCases : TestHosts
             tx.Delete<Account>("bob");
             tx.Set("bob", new Account(3));
         });
-        Assert.Equal(2, (await old.ListAsync<Account>("all")).Items.Count);
+        Assert.Equal(2, (await old.Query(s_all).ToPageAsync()).Items.Count);
     }
 
     [Fact]
@@ -298,14 +302,14 @@ public abstract class RecordCases : TestHosts
     {
         var other = await StoreAsync<Renamed>();
         await other.WriteAsync(tx => tx.Set("bob", new Renamed(2)));
-        var indexed = await StoreAsync<Account>(record => record.OrderedIndex("all"));
+        var indexed = await StoreAsync<Account>(record => record.Index(s_all));
 
         Assert.Equal(["bob"], await indexed.MigrateAsync<Account>());
-        await Assert.ThrowsAsync<InvalidOperationException>(() => indexed.ListAsync<Account>("all"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => indexed.Query(s_all).ToPageAsync());
 
         await indexed.WriteAsync(tx => tx.Delete<Account>("bob"));
         await indexed.MigrateAsync<Account>();
-        Assert.Empty((await indexed.ListAsync<Account>("all")).Items);
+        Assert.Empty((await indexed.Query(s_all).ToPageAsync()).Items);
     }
 
     [Fact]

@@ -8,6 +8,8 @@ namespace AspireRedis.Coordination.Tests.Commits.Records;
 
 public sealed class RedisLargeRecordTests(RedisFixture redis) : LargeRecordCases, IClassFixture<RedisFixture>
 {
+    private static readonly OrderedIndex<Document> s_all = new("all");
+
     public override Task InitializeAsync() => redis.Redis.OnEachPrimaryAsync("FLUSHALL");
 
     [Fact]
@@ -20,11 +22,11 @@ public sealed class RedisLargeRecordTests(RedisFixture redis) : LargeRecordCases
         ConcurrentQueue<long> pendingBytes = [];
         long pending = 0;
         var current = await StartAsync(
-            app => app.Record<Document>(record => record.OrderedIndex("all")).Services.InterceptCommits(MeasureAsync));
+            app => app.Record<Document>(record => record.Index(s_all)).Services.InterceptCommits(MeasureAsync));
 
         Assert.Empty(await current.Store().MigrateAsync<Document>());
 
-        Assert.Equal(30, await current.Store().CountAsync<Document>("all"));
+        Assert.Equal(30, await current.Store().Query(s_all).CountAsync());
         Assert.InRange(pendingBytes.Max(), Megabyte / 2, 5 * Megabyte);
 
         async Task<CommitOutcome> MeasureAsync(Commit commit, IStorage storage)

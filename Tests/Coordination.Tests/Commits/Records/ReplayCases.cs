@@ -12,6 +12,8 @@ public abstract class ReplayCases : TestHosts
     /// <summary>A number of events that no transaction replays itself, and that exceeds a reader's current and next page.</summary>
     protected const int LongHistory = (2 * RecordHistory.EventsPerRead) + 50;
 
+    private static readonly OrderedIndex<CountingAccount> s_all = new("all");
+
     private readonly LogLines _log = new();
 
     /// <summary>Gets or sets the action that each fold of the second version calls with the event's amount.</summary>
@@ -90,7 +92,7 @@ public abstract class ReplayCases : TestHosts
     {
         await StartAsync(DeclareFirstVersion);
         await AppendAsync(Store, count: 2);
-        var indexer = await StoreAsync(redis => redis.Record<CountingAccount>(record => record.Name("account").OrderedIndex("all")));
+        var indexer = await StoreAsync(redis => redis.Record<CountingAccount>(record => record.Name("account").Index(s_all)));
 
         Assert.Empty(await indexer.MigrateAsync<CountingAccount>());
 

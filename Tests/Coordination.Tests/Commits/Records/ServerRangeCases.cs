@@ -11,6 +11,8 @@ namespace AspireRedis.Coordination.Tests.Commits.Records;
 
 public sealed class RedisRangeTests(RedisFixture redis, ITestOutputHelper output) : ServerRangeCases, IClassFixture<RedisFixture>
 {
+    private static readonly OrderedIndex<Sale, int> s_byDay = new("by-day", sale => sale.Day);
+
     protected override LocalDeployment Servers => redis.Redis;
 
     [Fact]
@@ -31,7 +33,7 @@ public sealed class RedisRangeTests(RedisFixture redis, ITestOutputHelper output
         await Servers.OnEachPrimaryAsync("FLUSHALL");
         await using var deployment = await RedisDeployment.ConnectAsync(RedisConnectionString.Parse(redis.ConnectionString));
         await using var services = new ServiceCollection().AddSingleton(deployment).AddRedisCoordinationCore().NamedAfterHost()
-            .Record<Sale>(record => record.OrderedIndex("by-day", sale => sale.Day))
+            .Record<Sale>(record => record.Index(s_byDay))
             .Services.BuildServiceProvider();
         var store = services.GetRequiredService<IRedisStore>();
         await store.WriteAsync(tx => Enumerable.Range(0, 100).ToList().ForEach(number => tx.Set($"a{number}", new Sale("shop", number % 4))));
@@ -41,9 +43,9 @@ public sealed class RedisRangeTests(RedisFixture redis, ITestOutputHelper output
         await deployment.Database.SortedSetAddAsync("index:sale:{default}:by-day", [.. others]);
 
         await Servers.OnEachPrimaryAsync("CONFIG", "RESETSTAT");
-        Assert.Equal(entries / 2, await store.CountAsync<Sale>("by-day", from: 1, before: 3));
-        var first = await store.ListAsync<Sale>("by-day", count: 10, from: 1, before: 3);
-        var second = await store.ListAsync<Sale>("by-day", cursor: first.Next, count: 10, from: 1, before: 3);
+        Assert.Equal(entries / 2, await store.Query(s_byDay).From(1).Before(3).CountAsync());
+        var first = await store.Query(s_byDay).From(1).Before(3).ToPageAsync(count: 10);
+        var second = await store.Query(s_byDay).From(1).Before(3).ToPageAsync(count: 10, first.Next);
         Assert.Equal(20, first.Items.Union(second.Items).Count(item => item.Value.Day == 1));
 
         // The other commands belong to the connection. Whether a script is sent again depends on the server's cache.

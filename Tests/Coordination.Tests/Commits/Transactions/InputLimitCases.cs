@@ -10,6 +10,8 @@ public abstract class InputLimitCases : TestHosts
     private const int MaxValue = 3 * 1024 * 1024;
     private const int MaxCommit = 8 * 1024 * 1024;
 
+    private static readonly RecordIndex<Link, string> s_byUrl = new("url", link => link.Url);
+    private static readonly UniqueIndex<Link, string> s_code = new("code", link => link.Code);
     private static readonly RedisTransactionOptions s_patient = new() { Timeout = TimeSpan.FromMinutes(1) };
 
     [Theory]
@@ -189,8 +191,8 @@ public abstract class InputLimitCases : TestHosts
 
         await Store.WriteAsync(tx => tx.Set("old", old with { Visits = 1 }));
 
-        Assert.Equal(1, (await Store.FindAsync<Link>("code", old.Code))?.Value.Visits);
-        Assert.Single((await Store.ListAsync<Link>("url", old.Url)).Items);
+        Assert.Equal(1, (await Store.FindAsync(s_code, old.Code))?.Value.Visits);
+        Assert.Single((await Store.Query(s_byUrl, old.Url).ToPageAsync()).Items);
         await Assert.ThrowsAsync<ArgumentException>(() => Store.WriteAsync(tx => tx.Set("old", old with { Url = TextOf(5001) })));
     }
 
@@ -243,13 +245,13 @@ public abstract class InputLimitCases : TestHosts
     protected abstract Task SoonAsync(Func<Task> assertions);
 
     private static void Declare(RedisCoordinationBuilder redis) => redis
-        .Record<Link>(record => record.Index("url", link => link.Url).Unique("code", link => link.Code))
+        .Record<Link>(record => record.Index(s_byUrl).Index(s_code))
         .Record<Tally>(record => record.StartsWith<Audited>(audited => new Tally(audited.Note.Length)));
 
     private static void DeclareNames(
         RedisCoordinationBuilder redis, string record, string index, string name, string stream, string channel)
         => redis
-            .Record<Account>(account => account.Name(record).OrderedIndex(index))
+            .Record<Account>(account => account.Name(record).Index(new OrderedIndex<Account>(index)))
             .ConfigureEvent<Credited>(events => (events.Name, events.Stream) = (name, stream))
             .ConfigureChannel<Audited>(options => options.Name = channel);
 

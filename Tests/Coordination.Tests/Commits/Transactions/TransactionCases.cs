@@ -11,7 +11,8 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     [Fact]
     public async Task Records_events_timers_and_indexes_are_committed_together()
     {
-        await using var host = await StartIndexedAsync(account => account.Balance > 1 ? 0 : null);
+        var all = new OrderedIndex<Account, int>("all", account => account.Balance > 1 ? 0 : null);
+        await using var host = await StartIndexedAsync(all);
 
         var balance = await host.Store.TransactAsync(async tx =>
         {
@@ -25,8 +26,8 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
         Assert.Equal((5, 5), (balance, await host.Store.BalanceAsync("a")));
         Assert.Equal("5", Assert.Single(await host.Database.StreamRangeAsync(Stream)).Fields()["amount"]);
         Assert.Equal(1, await host.Database.SortedSetLengthAsync($"{Stream}:schedule"));
-        Assert.Equal([new("a", new Account(5))], (await host.Store.ListAsync<Account>("all")).Items);
-        Assert.Null((await host.Store.ListAsync<Account>("all", count: 1)).Next);
+        Assert.Equal([new("a", new Account(5))], (await host.Store.Query(all).ToPageAsync()).Items);
+        Assert.Null((await host.Store.Query(all).ToPageAsync(count: 1)).Next);
         Assert.InRange((await host.Database.KeyTimeToLiveAsync($"{_name}:{{default}}:brief"))!.Value.TotalMinutes, 50, 60);
 
         await host.Store.WriteAsync(tx =>
@@ -336,16 +337,18 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     [InlineData(true)]
     public async Task Index_is_listed_in_pages_across_partitions_while_it_changes(bool descending)
     {
-        await using var host = await StartIndexedAsync(account => account.Balance % 4 * 0.1, new Partitions("accounts", 3));
+        var all = new OrderedIndex<Account, double>("all", account => account.Balance % 4 * 0.1);
+        await using var host = await StartIndexedAsync(all, new Partitions("accounts", 3));
         var entries = Enumerable.Range(0, 30).Select(i => new IndexEntry(i % 4 * 0.1, $"{"aBé"[i % 3]}{i}")).ToList();
         await Task.WhenAll(entries.Select((entry, i) => host.Store.WriteAsync(tx => tx.Set(entry.Id, new Account(i)))));
         entries.Sort(IndexEntry.Order);
 
+        var query = descending ? host.Store.Query(all).Descending() : host.Store.Query(all);
         List<string> listed = [];
         string? cursor = null;
         for (var pages = 0; pages == 0 || cursor is not null; pages++)
         {
-            (var items, cursor) = await host.Store.ListAsync<Account>("all", null, cursor, 4, descending);
+            (var items, cursor) = await query.ToPageAsync(count: 4, cursor);
             listed.AddRange(items.Select(item => item.Key));
             if (pages % 2 == 0)
             {
@@ -354,7 +357,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
         }
 
         Assert.Equal((descending ? entries.AsEnumerable().Reverse() : entries).Select(entry => entry.Id), listed);
-        await Assert.ThrowsAsync<ArgumentException>("cursor", () => host.Store.ListAsync<Account>("all", cursor: "nonsense"));
+        await Assert.ThrowsAsync<ArgumentException>("cursor", () => host.Store.Query(all).ToPageAsync(cursor: "nonsense"));
     }
 
     [Fact]
@@ -364,11 +367,12 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     [Fact]
     public async Task Expired_record_is_removed_from_its_index()
     {
-        await using var host = await StartIndexedAsync(account => account.Balance);
+        var all = new OrderedIndex<Account, long>("all", account => account.Balance);
+        await using var host = await StartIndexedAsync(all);
         await host.Store.WriteAsync(tx => tx.Set("gone", new Account(0), TimeSpan.FromHours(1)));
         await host.Database.KeyExpireAsync($"{_name}:{{default}}:gone", TimeSpan.Zero);
 
-        Assert.Empty((await host.Store.ListAsync<Account>("all")).Items);
+        Assert.Empty((await host.Store.Query(all).ToPageAsync()).Items);
 
         await IndexSweeper.SweepAsync(host.Get<DeploymentRoot>().Store, DateTimeOffset.UtcNow.AddDays(1), default);
         Assert.Equal(0, await host.Database.KeyExistsAsync([$"index:{_name}:{{default}}:all", $"index:{_name}:{{default}}:@expiring"]));

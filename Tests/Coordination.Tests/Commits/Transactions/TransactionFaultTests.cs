@@ -8,6 +8,9 @@ namespace AspireRedis.Coordination.Tests.Commits.Transactions;
 
 public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
+    private static readonly OrderedIndex<Account> s_all = new("all");
+    private static readonly UniqueIndex<Account, bool> s_positive = new("positive", account => account.Balance > 0);
+
     private readonly string _name = $"t{Guid.NewGuid():N}";
 
     [Fact]
@@ -305,7 +308,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         await Assert.ThrowsAsync<DuplicateValueException>(() => slow.Store.TransactAsync(tx => tx.CreditAsync("new")));
 
         RedisCoordinationBuilder Declare(RedisCoordinationBuilder app)
-            => app.Named(_name).Record<Account>(record => record.Unique("positive", account => account.Balance > 0));
+            => app.Named(_name).Record<Account>(record => record.Index(s_positive));
 
         async Task<CommitOutcome> OvertakeAsync(Commit commit, IStorage storage)
         {
@@ -343,9 +346,9 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         await old.Get<InstanceReporter>().ReportAsync(default);
 
         await using var current = await TestHost.StartAsync(
-            empty.ConnectionString, app => app.Named(_name).Record<Account>(record => record.OrderedIndex("all")));
+            empty.ConnectionString, app => app.Named(_name).Record<Account>(record => record.Index(s_all)));
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => current.Store.ListAsync<Account>("all"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => current.Store.Query(s_all).ToPageAsync());
     }
 
     [Fact]

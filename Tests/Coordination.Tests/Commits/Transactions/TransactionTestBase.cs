@@ -16,9 +16,8 @@ public abstract class TransactionTestBase(IRedisFixture redis)
     private protected Task<TestHost> StartAsync(Partitions? partitions = null)
         => TestHost.StartAsync(redis.ConnectionString, app => app.Named(_name, partitions));
 
-    /// <summary>Starts a host whose accounts have the index <c>all</c>.</summary>
-    private protected Task<TestHost> StartIndexedAsync(Func<Account, object?> orderBy, Partitions? partitions = null)
-        => StartWithAsync(app => app.Named(_name, partitions).Record<Account>(record => record.OrderedIndex("all", orderBy)));
+    private protected Task<TestHost> StartIndexedAsync(RecordIndex<Account> index, Partitions? partitions = null)
+        => StartWithAsync(app => app.Named(_name, partitions).Record<Account>(record => record.Index(index)));
 
     private protected Task<TestHost> StartWithAsync(Action<RedisCoordinationBuilder> configure)
         => TestHost.StartAsync(redis.ConnectionString, configure);

@@ -7,6 +7,8 @@ namespace AspireRedis.Coordination.Tests.Connection.Cluster;
 
 public sealed class MovingSlotTests(ClusterFixture redis) : IClassFixture<ClusterFixture>
 {
+    private static readonly OrderedIndex<Seat> s_all = new("all");
+
     [Fact]
     public async Task Errors_and_health_checks_name_a_slot_that_is_being_migrated()
     {
@@ -85,19 +87,19 @@ public sealed class MovingSlotTests(ClusterFixture redis) : IClassFixture<Cluste
         var move = new Lazy<Task>(() => redis.Cluster.MoveSlotAsync(slot, from, to));
         await using var current = await TestHost.StartAsync(
             redis.ConnectionString,
-            app => app.Record<Seat>(record => record.OrderedIndex("all")).Services.InterceptCommits(MoveAndCommitAsync));
+            app => app.Record<Seat>(record => record.Index(s_all)).Services.InterceptCommits(MoveAndCommitAsync));
         var store = current.Get<DeploymentRoot>().Store;
         var migration = new Migration(store, store.Records.Of<Seat>());
 
         await migration.ContinueAsync(TimeSpan.MaxValue, default);
-        await Assert.ThrowsAsync<InvalidOperationException>(() => store.ListAsync<Seat>("all"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => store.Query(s_all).ToPageAsync());
 
         await Eventually.TrueAsync(async () =>
         {
             await migration.ContinueAsync(TimeSpan.MaxValue, default);
             return await current.Get<IRecordMigrations>().ListAsync() is [];
         }, "the migration has finished");
-        Assert.Equal(500, (await store.ListAsync<Seat>("all", count: 1000)).Items.Count);
+        Assert.Equal(500, (await store.Query(s_all).ToPageAsync(count: 1000)).Items.Count);
 
         async Task<CommitOutcome> MoveAndCommitAsync(Commit commit, IStorage storage)
         {

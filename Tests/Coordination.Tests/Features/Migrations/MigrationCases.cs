@@ -7,6 +7,11 @@ namespace AspireRedis.Coordination.Tests.Features.Migrations;
 /// <summary>Tests when migrations start, and follows each repair that the docs and the error messages recommend.</summary>
 public abstract class MigrationCases : TestHosts
 {
+    private static readonly OrderedIndex<Member> s_all = new("all");
+    private static readonly UniqueIndex<Member, string> s_email = new("email", member => member.Email);
+    private static readonly UniqueIndex<Member, string> s_address = new("address", member => member.Email);
+    private static readonly UniqueIndex<Member, string> s_raw = new("raw", member => member.Email);
+
     public enum Repair
     {
         Change,
@@ -51,7 +56,7 @@ public abstract class MigrationCases : TestHosts
     {
         var old = await DeployAsync<Member>();
         await SetAsync(await DeployAsync<Member>(WithList), "ann");
-        var newest = await DeployAsync<Member>(record => WithList(record.OrderedIndex("recent")));
+        var newest = await DeployAsync<Member>(record => WithList(record.Index(new OrderedIndex<Member>("recent"))));
         await SetAsync(newest, "bob");
         await UntilAsync(newest, MigrationState.Waiting, "Upgrade or stop");
 
@@ -67,7 +72,7 @@ public abstract class MigrationCases : TestHosts
     {
         var other = await DeployAsync<Member>(WithList);
         var current = await DeployAsync<Member>(WithEmail);
-        await (isWrite ? SetAsync(current, "ann") : current.Store().FindAsync<Member>("email", "ann"));
+        await (isWrite ? SetAsync(current, "ann") : current.Store().FindAsync(s_email, "ann"));
 
         var error = await Assert.ThrowsAsync<InvalidDataException>(() => SetAsync(other, "bob", email: "ann"));
 
@@ -204,7 +209,7 @@ public abstract class MigrationCases : TestHosts
 
         await UntilFinishedAsync(current);
         await AssertFoundAsync(current, "cem");
-        Assert.Equal(repairsListedRecord ? other : blocking, (await current.Store().FindAsync<Member>("email", "shared"))?.Key);
+        Assert.Equal(repairsListedRecord ? other : blocking, (await current.Store().FindAsync(s_email, "shared"))?.Key);
     }
 
     [Theory]
@@ -228,7 +233,8 @@ public abstract class MigrationCases : TestHosts
     public async Task Migration_finishes_after_a_value_is_changed_for_which_the_index_throws()
     {
         await StoreAndStopAsync<Member>(tx => tx.Set("ann", new Member(null!)));
-        var current = await DeployAsync<Member>(record => record.Unique("email", member => member.Email.Trim()));
+        var trimmed = new UniqueIndex<Member, string>("email", member => member.Email.Trim());
+        var current = await DeployAsync<Member>(record => record.Index(trimmed));
 
         await SetAsync(current, await UntilBlockedAsync(current, "Object reference"));
 
@@ -250,7 +256,7 @@ public abstract class MigrationCases : TestHosts
             await Task.WhenAll(blocking.Select(id => SetAsync(current, id)));
         }
 
-        Assert.NotNull(await current.Store().FindAsync<Member>("email", "shared"));
+        Assert.NotNull(await current.Store().FindAsync(s_email, "shared"));
     }
 
     [Fact]
@@ -326,7 +332,7 @@ public abstract class MigrationCases : TestHosts
     public async Task Removed_index_is_built_again_under_a_new_name()
     {
         await StoreAndStopAsync<Member>(tx => tx.Set("ann", new Member("ann")), record => record.RemoveIndex("address"));
-        var sameName = await DeployAsync<Member>(record => record.Unique("address", member => member.Email));
+        var sameName = await DeployAsync<Member>(record => record.Index(s_address));
         await UntilAsync(sameName, MigrationState.Outdated, "give it a new name");
         await sameName.StopAsync();
 
@@ -397,8 +403,8 @@ public abstract class MigrationCases : TestHosts
     [Fact]
     public async Task Migration_finishes_after_an_index_that_the_upcast_changes_is_renamed()
     {
-        await StoreAndStopAsync<Member>(tx => tx.Set("ann", new Member(" ann")), record => record.Unique("raw", member => member.Email));
-        var wrong = await DeployAsync<Member>(record => Trimmed(record).Unique("raw", member => member.Email));
+        await StoreAndStopAsync<Member>(tx => tx.Set("ann", new Member(" ann")), record => record.Index(s_raw));
+        var wrong = await DeployAsync<Member>(record => Trimmed(record).Index(s_raw));
         await UntilBlockedAsync(wrong, "Give the index a new name");
         await wrong.StopAsync();
 
@@ -467,11 +473,11 @@ public abstract class MigrationCases : TestHosts
             .Record<Member>(record => record.Version(2).StartsWith<Contact>(contact => new(contact.Address)));
     }
 
-    protected static void WithEmail(RecordBuilder<Member> record) => record.Unique("email", member => member.Email);
+    protected static void WithEmail(RecordBuilder<Member> record) => record.Index(s_email);
 
-    protected static void WithList(RecordBuilder<Member> record) => record.OrderedIndex("all");
+    protected static void WithList(RecordBuilder<Member> record) => record.Index(s_all);
 
-    protected static async Task<int> CountAsync(IHost host) => (await host.Store().ListAsync<Member>("all")).Items.Count;
+    protected static async Task<int> CountAsync(IHost host) => (await host.Store().Query(s_all).ToPageAsync()).Items.Count;
 
     protected static string[] Ids(int count) => [.. Enumerable.Range(0, count).Select(number => $"{number}")];
 
@@ -480,7 +486,7 @@ public abstract class MigrationCases : TestHosts
 
     /// <summary>Checks that the index finds members whose address equals their id.</summary>
     protected static Task AssertFoundAsync(IHost host, params string[] ids)
-        => Task.WhenAll(ids.Select(async id => Assert.Equal(id, (await host.Store().FindAsync<Member>("email", id))?.Key)));
+        => Task.WhenAll(ids.Select(async id => Assert.Equal(id, (await host.Store().FindAsync(s_email, id))?.Key)));
 
     /// <summary>Lets the migration's job run on a host until the assertions hold.</summary>
     protected abstract Task SoonAsync(IHost host, Func<Task> assertions);

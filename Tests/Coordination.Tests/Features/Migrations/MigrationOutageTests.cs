@@ -8,6 +8,7 @@ namespace AspireRedis.Coordination.Tests.Features.Migrations;
 /// <remarks>The hosts never start, so only the test stores their reports.</remarks>
 public sealed class MigrationOutageTests : IAsyncLifetime
 {
+    private static readonly OrderedIndex<Account> s_all = new("all");
     private static readonly string s_reports = new UserKeys("default").Reports;
 
     private readonly List<IHost> _hosts = [];
@@ -133,7 +134,7 @@ public sealed class MigrationOutageTests : IAsyncLifetime
         var app = builder.AddRedisCoordination().NamedAfterHost();
         if (hasIndex)
         {
-            app.Record<Account>(record => record.OrderedIndex("all"));
+            app.Record<Account>(record => record.Index(s_all));
         }
 
         builder.Services.AddSingleton<HealthProbe>(_ => Task.FromResult<IReadOnlyList<FailedCheck>>([]));

@@ -9,6 +9,8 @@ namespace AspireRedis.Coordination.Tests.Features.Migrations;
 
 public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IClassFixture<RedisFixture>
 {
+    private static readonly OrderedIndex<Member> s_all = new("all");
+    private static readonly OrderedIndex<Member> s_newer = new("newer");
     private static readonly Partitions s_partitions = new("clubs", 4);
 
     private string _connectionString = redis.ConnectionString;
@@ -183,12 +185,12 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
     public async Task Idle_old_instance_does_not_disable_a_newer_index_of_a_type_with_empty_partitions()
     {
         var old = await DeployAsync<Member>(WithPartitions);
-        var current = await DeployAsync<Member>(record => WithPartitions(record.OrderedIndex("newer")));
+        var current = await DeployAsync<Member>(record => WithPartitions(record.Index(s_newer)));
         await SetAsync(current, "ann");
 
         await old.CheckRecordsAsync();
 
-        Assert.Equal("ann", Assert.Single((await current.Store().ListAsync<Member>("newer")).Items).Key);
+        Assert.Equal("ann", Assert.Single((await current.Store().Query(s_newer).ToPageAsync()).Items).Key);
     }
 
     [Fact]
@@ -229,12 +231,12 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         var old = await DeployAsync<Member>();
         using var proxy = new FaultyProxy(redis.ConnectionString);
         _connectionString = proxy.ConnectionString;
-        var current = await DeployAsync<Member>(record => record.OrderedIndex("all"));
+        var current = await DeployAsync<Member>(record => record.Index(s_all));
         await SetAsync(current, "ann");
         var network = new TaskCompletionSource();
         var delayed = proxy.Delay("index:member:{default}:all", network.Task);
 
-        var query = current.Store().ListAsync<Member>("all");
+        var query = current.Store().Query(s_all).ToPageAsync();
         await delayed.WaitAsync(TimeSpan.FromSeconds(30));
         await SetAsync(old, "ann");
         network.SetResult();
@@ -316,7 +318,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
         await assertions();
     }, "the assertions hold");
 
-    private static void WithPartitions(RecordBuilder<Member> record) => record.OrderedIndex("all").Options.Partitions = s_partitions;
+    private static void WithPartitions(RecordBuilder<Member> record) => record.Index(s_all).Options.Partitions = s_partitions;
 
     private static async Task SendAsync(string connectionString, string command, params object[] arguments)
     {

@@ -9,6 +9,8 @@ namespace AspireRedis.Coordination.Tests.Features.Projections;
 // Tests which events the functions get, and which rows they select.
 public abstract partial class ProjectionCases
 {
+    private static readonly OrderedIndex<Account> s_all = new("all");
+
     [Fact]
     public async Task Row_that_takes_the_list_of_an_event_has_each_member_once_after_retries()
     {
@@ -53,7 +55,7 @@ public abstract partial class ProjectionCases
         await StartBuiltAsync(redis => redis
             .Record<Survey>(record => record.StartsWith<BasketBought>(_ => new Survey(0)))
             .Partition("products", 4).Record<Account>(record => record
-                .OrderedIndex("all")
+                .Index(s_all)
                 .Projects<Survey>(new Account(0), basket => basket.OnEach<BasketBought>(
                     e => e.Event.Lines?.Select(line => line.Sku),
                     (row, sku, e) => new Account(row.Balance + e.Event.Lines!.Where(line => line.Sku == sku).Sum(line => line.Units))))));
@@ -63,7 +65,7 @@ public abstract partial class ProjectionCases
         await BuyAsync("c", []);
         await BuyAsync("d", null);
 
-        var rows = await Store.ListAsync<Account>("all");
+        var rows = await Store.Query(s_all).ToPageAsync();
         Assert.Equal([("lamp", 2), ("nail", 25), ("sofa", 4)], rows.Items.Select(row => (row.Key, row.Value.Balance)));
 
         async Task BuyAsync(string id, List<BasketLine>? lines)

@@ -12,6 +12,8 @@ namespace AspireRedis.Coordination.Tests.Features.Projections;
 /// <summary>The first host of each test writes the histories, and has no projection.</summary>
 public abstract partial class ProjectionCases : TestHosts
 {
+    private static readonly UniqueIndex<Account, long> s_balance = new("balance", account => account.Balance);
+
     private readonly LogLines _log = new();
 
     [Fact]
@@ -43,7 +45,7 @@ public abstract partial class ProjectionCases : TestHosts
         var reader = await StartAsync(redis => redis.AddSources().AddFigures());
 
         Assert.Equal(new TeamFigures(Opened: 24, Minutes: 240, Stars: 4), await UntilReadableAsync(reader, "sales"));
-        Assert.Equal(5, (await reader.Store().ListAsync<TeamFigures>("all")).Items.Count);
+        Assert.Equal(5, (await reader.Store().Query(HelpDesk.AllFigures).ToPageAsync()).Items.Count);
     }
 
     [Fact]
@@ -91,7 +93,7 @@ public abstract partial class ProjectionCases : TestHosts
     {
         await StartAsync(redis => redis.AddHistories().AddHeaderSource<UserHeader>());
         var reader = await StartAsync(redis => redis.AddSources().Record<Account>(record => record
-            .Unique("balance", account => account.Balance)
+            .Index(s_balance)
             .Projects<Ticket>(new Account(0), ticket => ticket
                 .On<TimeLogged>(e => e.Event.Minutes < 0 ? null : e.Headers["user"], (row, e) => new Account(row.Balance + e.Event.Minutes))
                 .On<TicketAssigned>(e => e.Headers["user"], (_, _) => null))));
@@ -99,7 +101,7 @@ public abstract partial class ProjectionCases : TestHosts
 
         await Store.AppendAsync("t0", new TicketOpened("t0", "sales"), new TimeLogged("t0", "sales", 5), new TimeLogged("t0", "sales", -1));
         await reader.Store().CatchUpAsync<Ticket>("t0");
-        Assert.Equal(KeyValuePair.Create("zoe", new Account(5)), await reader.Store().FindAsync<Account>("balance", 5L));
+        Assert.Equal(KeyValuePair.Create("zoe", new Account(5)), await reader.Store().FindAsync(s_balance, 5L));
 
         await Store.AppendAsync("t0", new TicketAssigned("t0", "ann"));
         await reader.Store().CatchUpAsync<Ticket>("t0");
@@ -226,7 +228,7 @@ public abstract partial class ProjectionCases : TestHosts
         var changed = await StartAsync(redis => redis
             .Configure(options => options.ReleaseCheckOnlyWarns = true)
             .AddSources().Partition("teams", 4).Record<TeamFigures>(record => record
-                .OrderedIndex("all")
+                .Index(HelpDesk.AllFigures)
                 .Projects<Ticket>(new TeamFigures(), ticket => ticket
                     .On<TicketOpened>(e => e.Event.Team, (_, _) => new TeamFigures(Stars: 5)))));
         Assert.Equal(HealthStatus.Degraded, await CheckHealthAsync(changed));
@@ -262,7 +264,7 @@ public abstract partial class ProjectionCases : TestHosts
         await Task.WhenAll(
             ReadAllTheTimeAsync(async store => [await store.GetAsync<TeamFigures>("sales")], count: 1),
             ReadAllTheTimeAsync(async store => [await store.TransactAsync(tx => tx.GetAsync<TeamFigures>("sales"))], count: 1),
-            ReadAllTheTimeAsync(async store => [.. (await store.ListAsync<TeamFigures>("all")).Items.Select(row => row.Value)], count: 5),
+            ReadAllTheTimeAsync(async store => [.. await store.Query(HelpDesk.AllFigures).Select(row => row.Value).ToListAsync()], count: 5),
             rebuilding);
 
         async Task ReadAllTheTimeAsync(Func<IRedisStore, Task<TeamFigures?[]>> readAsync, int count)

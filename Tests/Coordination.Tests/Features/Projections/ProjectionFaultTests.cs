@@ -29,7 +29,7 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
         Task[] reads =
         [
             reader.Store.GetAsync<TeamFigures>("sales"),
-            reader.Store.ListAsync<TeamFigures>("all"),
+            reader.Store.Query(HelpDesk.AllFigures).ToPageAsync(),
             reader.Store.TransactAsync(tx => tx.GetAsync<TeamFigures>("sales")),
         ];
         foreach (var read in reads)
@@ -78,7 +78,7 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
         await using var app = await StartAsync(redis => redis.AddHistories().AddTicketRows(
             assigned => mended.Wait(assigned.Agent == "ann" ? Timeout.Infinite : 0)));
         await app.Store.OpenAsync(10);
-        await app.Store.ListAsync<TicketRow>("by-agent", "ann");
+        await app.Store.Query(HelpDesk.RowsByAgent, "ann").ToPageAsync();
         try
         {
             await app.Store.AppendAsync("t0", new TicketAssigned("t0", "ann"));
@@ -252,7 +252,7 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
             .AddTicketRows(_ => throw new FormatException("a bug")));
         await using (var old = await StartAsync(redis => redis.AddSources().AddFigures()))
         {
-            await old.Store.ListAsync<TeamFigures>("all");
+            await old.Store.Query(HelpDesk.AllFigures).ToPageAsync();
         }
 
         await app.Store.AppendAsync("t7", new TicketOpened("t7", "sales"), new TicketAssigned("t7", "ann"));
@@ -273,7 +273,7 @@ public sealed class ProjectionFaultTests : IAsyncLifetime
         // The gauges belong to the process, so no other test uses these versions.
         await using (var old = await StartAsync(redis => redis.AddSources().AddFigures(version: 71)))
         {
-            await old.Store.ListAsync<TeamFigures>("all");
+            await old.Store.Query(HelpDesk.AllFigures).ToPageAsync();
         }
 
         using var telemetry = new Telemetry();

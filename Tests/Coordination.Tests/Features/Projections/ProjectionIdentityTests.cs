@@ -135,7 +135,7 @@ public sealed class ProjectionIdentityTests(RedisFixture redis) : IClassFixture<
             .Record<Box>(record => record.StartsWith<Sent>(_ => new Box()))
             .Partition("rows", 2).Record<TRow>(record => record
                 .Name("row")
-                .OrderedIndex("all")
+                .Index(new OrderedIndex<TRow>("all"))
                 .Projects<Box>(row, box => box.On<Sent>((same, _) => same))));
 
     private async Task<TestHost> BuildAsync<TRow>(TRow row)

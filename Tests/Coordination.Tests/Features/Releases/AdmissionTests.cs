@@ -12,6 +12,9 @@ namespace AspireRedis.Coordination.Tests.Features.Releases;
 /// <summary>Tests when the release check runs, and what an instance may do before and after its verdict.</summary>
 public sealed class AdmissionTests : ReleaseHosts
 {
+    private static readonly UniqueIndex<Member, string> s_email = new("email", member => member.Email);
+    private static readonly OrderedIndex<Box> s_boxes = new("all");
+
     [Fact]
     public async Task Refused_instance_lists_each_difference_and_neither_writes_nor_starts_a_service()
     {
@@ -125,7 +128,7 @@ public sealed class AdmissionTests : ReleaseHosts
         Assert.Contains(Log.Of(CheckCategory), text => text.Contains("Add ListsKeys()", StringComparison.Ordinal));
 
         static void Declare(RedisCoordinationBuilder redis)
-            => redis.Record<Member>(record => record.Unique("email", member => member.Email)).Record<Box>(box => box.OrderedIndex("all"));
+            => redis.Record<Member>(record => record.Index(s_email)).Record<Box>(box => box.Index(s_boxes));
     }
 
     [Fact]

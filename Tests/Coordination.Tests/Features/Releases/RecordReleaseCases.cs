@@ -20,6 +20,10 @@ public sealed class ClusterRecordReleaseTests(ClusterFixture redis) : RecordRele
 /// <summary>Tests the rules of the release check for records, indexes and projections.</summary>
 public abstract class RecordReleaseCases : ReleaseHosts
 {
+    private static readonly UniqueIndex<Member, string> s_email = new("email", member => member.Email);
+    private static readonly OrderedIndex<Member, int> s_recent = new("recent", member => member.Seen);
+    private static readonly OrderedIndex<Member> s_new = new("new");
+
     private readonly Type _seat = OtherAssembly.Declare<SeatProperties>("Cinema", "Cinema.Seat", "seat");
 
     protected abstract LocalDeployment Servers { get; }
@@ -119,15 +123,15 @@ public abstract class RecordReleaseCases : ReleaseHosts
     [Fact]
     public async Task Changed_index_function_is_refused_until_the_index_has_a_new_name()
     {
-        await RunAsync(1, redis => redis.Record<Member>(record => record.Unique("email", member => member.Email)), AddMembersAsync);
+        await RunAsync(1, redis => redis.Record<Member>(record => record.Index(s_email)), AddMembersAsync);
 
-        var difference = await RefuseAsync(2, redis => redis.Record<Member>(record => record.Unique("email", Normalize)));
-        await RunAsync(3, redis => redis.Record<Member>(record => record.Unique("address", Normalize).RemoveIndex("email")));
+        var difference = await RefuseAsync(2, redis => redis.Record<Member>(record => record.Index(NormalizedAs("email"))));
+        await RunAsync(3, redis => redis.Record<Member>(record => record.Index(NormalizedAs("address")).RemoveIndex("email")));
 
         Assert.Contains("Give the index a new name, and add .RemoveIndex(\"email\")", difference, StringComparison.Ordinal);
         Assert.DoesNotContain("example.com", difference, StringComparison.Ordinal);
 
-        static string Normalize(Member member) => member.Email.ToLowerInvariant();
+        static UniqueIndex<Member, string> NormalizedAs(string name) => new(name, member => member.Email.ToLowerInvariant());
     }
 
     [Fact]
@@ -138,13 +142,13 @@ public abstract class RecordReleaseCases : ReleaseHosts
         await RefuseAsync(2, redis => Declare(redis, member => member.Seen));
         await RefuseAsync(2, redis => Declare(redis, member => member.Joined > 1 ? member.Joined : null));
         await RunAsync(2, redis => Declare(redis, member => member.Joined));
-        await RunAsync(3, redis => Declare(redis, member => member.Joined).Record<Member>(record => record.OrderedIndex("new")));
+        await RunAsync(3, redis => Declare(redis, member => member.Joined).Record<Member>(record => record.Index(s_new)));
 
         Assert.Empty(Warnings);
 
-        static RedisCoordinationBuilder Declare(RedisCoordinationBuilder redis, Func<Member, object?> orderBy)
+        static RedisCoordinationBuilder Declare(RedisCoordinationBuilder redis, Func<Member, int?> orderBy)
         {
-            redis.Partition("members", 3).Record<Member>(record => record.OrderedIndex("all", orderBy));
+            redis.Partition("members", 3).Record<Member>(record => record.Index(new OrderedIndex<Member, int>("all", orderBy)));
             return redis;
         }
     }
@@ -172,7 +176,7 @@ public abstract class RecordReleaseCases : ReleaseHosts
         Assert.Empty(Warnings);
 
         static void Declare(RedisCoordinationBuilder redis) => redis.Record<Member>(
-            record => record.OrderedIndex("recent", member => member.Seen).Unique("email", member => member.Email));
+            record => record.Index(s_recent).Index(s_email));
     }
 
     [Fact]
@@ -196,7 +200,7 @@ public abstract class RecordReleaseCases : ReleaseHosts
     {
         await RunAsync(1, workAsync: AddMembersAsync);
         Service = "Members";
-        await RunAsync(1, redis => redis.Record<Member>(record => record.Unique("email", member => member.Email)), async host =>
+        await RunAsync(1, redis => redis.Record<Member>(record => record.Index(s_email)), async host =>
         {
             var store = host.Services.Deployment().Store;
             await new Migration(store, store.Records.Of<Member>()).RequireChangesAsync(default);

@@ -146,7 +146,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
         await using var host = await StartAsync(new Script((_, _, context) => context.CommitAsync(async tx =>
         {
             tx.Publish(new Audited($"{await tx.CreditAsync("a")}"));
-        })), more: app => app.Record<Account>(record => record.OrderedIndex("all"))
+        })), more: app => app.Record<Account>(record => record.Index(new OrderedIndex<Account>("all")))
             .Services.Configure<ConsumerGroupOptions>("g", group => group.MaxDeliveries = 1000));
         var (index, audits) = ($"index:{_name}:{{default}}:all", $"events:{_name}-audited:{{default}}");
         await host.Database.StringSetAsync(index, "not an index");

@@ -9,8 +9,9 @@ redis.Record<Parcel>(record => record
     .Fold<ParcelDelivered>((_, _) => new Parcel(IsDelivered: true)));
 
 // Each parcel has a row with its own id.
+var byCity = new RecordIndex<ParcelRow, string>("by-city", row => row.City);
 redis.Record<ParcelRow>(record => record
-    .Index("by-city", row => row.City)
+    .Index(byCity)
     .Projects<Parcel>(new ParcelRow(City: null, Status: ""), parcel => parcel
         .On<ParcelSent>((_, e) => new ParcelRow(e.Event.City, "on its way"))
         .On<ParcelDelivered>((row, _) => row with { Status = "delivered" })));
@@ -29,7 +30,7 @@ await store.TransactAsync(tx => tx.AppendAsync<Parcel>(id, new ParcelSent("Oslo"
 await store.TransactAsync(tx => tx.AppendAsync<Parcel>(id, new ParcelDelivered()));
 await store.CatchUpAsync<Parcel>(id);
 
-var page = await store.ListAsync<ParcelRow>("by-city", "Oslo");
+var page = await store.Query(byCity, "Oslo").ToPageAsync();
 Console.WriteLine(page.Items[0].Value);
 Console.WriteLine(await store.GetAsync<CityTotal>("Oslo"));
 await host.StopAsync();

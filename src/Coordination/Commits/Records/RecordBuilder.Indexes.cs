@@ -4,41 +4,25 @@ namespace AspireRedis.Coordination;
 
 public sealed partial class RecordBuilder<T>
 {
-    /// <summary>Declares an index that lists and counts the records with a given value; see <see cref="IRedisStore"/>.</summary>
+    /// <summary>Declares an index, which then stays correct when records change, are deleted or expire.</summary>
     /// <remarks>If records already exist, queries of the index throw until a migration has built it.</remarks>
-    /// <typeparam name="TValue">A string, an integer, a <see cref="bool"/>, an enum, a <see cref="Guid"/> or a date.</typeparam>
-    /// <param name="name">
-    /// The name, of ASCII letters, digits and hyphens. Choose a new name if you change how values or sort keys are
-    /// computed.
+    /// <param name="index">
+    /// The index, such as a <see cref="RecordIndex{T, TValue, TKey}"/>, an <see cref="OrderedIndex{T, TKey}"/> or a
+    /// <see cref="UniqueIndex{T, TValue}"/>.
     /// </param>
-    /// <param name="value">
-    /// Returns the value to index, or null to leave the record out of the index. Values are compared exactly, including
-    /// case.
-    /// </param>
-    /// <param name="orderBy">
-    /// Returns the sort key: a number or a time, or null to leave the record out. Numbers are precise to 15 digits, and
-    /// times to the millisecond. Integers of 2^53 or more, such as ticks, are refused. Without this function, records
-    /// are ordered by id.
-    /// </param>
-    /// <exception cref="ArgumentException">The name is invalid or already declared, or the type of the value is not supported.</exception>
-    public RecordBuilder<T> Index<TValue>(string name, Func<T, TValue> value, Func<T, object?>? orderBy = null)
-        => Add(ByValue(name, value), orderBy);
+    /// <exception cref="ArgumentException">
+    /// The name is invalid or already declared, or the type of the values or of the sort keys is not supported.
+    /// </exception>
+    public RecordBuilder<T> Index(RecordIndex<T> index)
+    {
+        ArgumentNullException.ThrowIfNull(index);
+        ValidateIndexName(index.Name);
 
-    /// <summary>Declares an index that lists all records of the type, sorted by one key.</summary>
-    /// <inheritdoc cref="Index"/>
-    public RecordBuilder<T> OrderedIndex(string name, Func<T, object?>? orderBy = null)
-        => Add(new RecordIndex(name), orderBy);
-
-    /// <summary>Declares a value that only one record may have; see <see cref="IRedisTransaction.FindAsync"/>.</summary>
-    /// <remarks>A type with several partitions needs <see cref="UniquePerPartitionKey"/> instead.</remarks>
-    /// <inheritdoc cref="Index"/>
-    public RecordBuilder<T> Unique<TValue>(string name, Func<T, TValue> value)
-        => Add(ByValue(name, value) with { IsUnique = true }, orderBy: null);
-
-    /// <summary>Declares a value that is unique among the records whose ids are equal up to the first slash, such as a tenant's.</summary>
-    /// <inheritdoc cref="Index"/>
-    public RecordBuilder<T> UniquePerPartitionKey<TValue>(string name, Func<T, TValue> value)
-        => Add(ByValue(name, value) with { IsUnique = true, IsPerPartitionKey = true }, orderBy: null);
+        // In the index's constructor, a static field would hide this exception in a TypeInitializationException.
+        index.Declaration.CheckTypes();
+        Options.Indexes[index.Name] = index.Declaration;
+        return this;
+    }
 
     /// <summary>Removes an index that earlier code has declared. Its name can never be used again.</summary>
     /// <remarks>
@@ -82,26 +66,6 @@ public sealed partial class RecordBuilder<T>
         return this;
     }
 
-    private static RecordIndex ByValue<TValue>(string name, Func<T, TValue> value)
-    {
-        ArgumentNullException.ThrowIfNull(value);
-        var type = Nullable.GetUnderlyingType(typeof(TValue)) ?? typeof(TValue);
-        var isExact = Type.GetTypeCode(type) is (>= TypeCode.Boolean and <= TypeCode.UInt64) or TypeCode.String;
-        if (!isExact && type != typeof(Guid) && type != typeof(DateOnly))
-        {
-            throw new ArgumentException(
-                $"The index '{name}' cannot compare values of type {type}. Return a string, an integer, a bool, "
-                + "an enum, a Guid or a DateOnly. To sort by a number or a time, use OrderedIndex.",
-                nameof(value));
-        }
-
-        return new RecordIndex(name)
-        {
-            ValueType = type,
-            ValueOf = record => value((T)record),
-        };
-    }
-
     private void ValidateIndexName(string name)
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
@@ -113,18 +77,6 @@ public sealed partial class RecordBuilder<T>
                 $"Each declared or removed index of {typeof(T)} needs its own name of letters, digits and hyphens, "
                 + $"unlike '{name}'.");
         }
-    }
-
-    private RecordBuilder<T> Add(RecordIndex index, Func<T, object?>? orderBy)
-    {
-        ValidateIndexName(index.Name);
-        if (orderBy is not null)
-        {
-            index = index with { OrderOf = record => orderBy((T)record) };
-        }
-
-        Options.Indexes[index.Name] = index;
-        return this;
     }
 
     private RecordFold GetFold() => Options.Fold ??= new RecordFold();

@@ -46,8 +46,8 @@ internal sealed class RecordDeclaration
         if (hasGlobalValue && Partitions?.Count > 1)
         {
             throw new InvalidOperationException(
-                $"The record {type} has several partitions, so no transaction can check a Unique index. Use "
-                + "UniquePerPartitionKey, or keep the value in a record type without partitions.");
+                $"The record {type} has several partitions, so no transaction can check a UniqueIndex. Use a "
+                + "UniquePerPartitionKeyIndex, or keep the value in a record type without partitions.");
         }
 
         if (Fold is { Starts.Count: 0 })

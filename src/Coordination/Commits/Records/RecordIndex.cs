@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text.Json;
 
 namespace AspireRedis.Coordination;
@@ -9,7 +8,7 @@ namespace AspireRedis.Coordination;
 /// Normally, it is a sorted set, such as <c>by-status/open</c>. In a unique index, it is a string with one id, such as
 /// <c>=email/ann</c>.
 /// </remarks>
-internal sealed record RecordIndex(string Name)
+internal sealed record RecordIndex(string Name, Type RecordClass)
 {
     // From this value upwards, two integers can have the same score.
     private const double FirstInexactInteger = 1L << 53;
@@ -18,6 +17,9 @@ internal sealed record RecordIndex(string Name)
     public Type? ValueType { get; init; }
 
     public Func<object, object?>? ValueOf { get; init; }
+
+    /// <summary>Gets the type of the sort keys; null if the index is sorted by id.</summary>
+    public Type? KeyType { get; init; }
 
     public Func<object, object?>? OrderOf { get; init; }
 
@@ -45,31 +47,52 @@ internal sealed record RecordIndex(string Name)
     /// <summary>Returns the text of the value at the end of a list's name.</summary>
     public static string ValueIn(string list) => Uri.UnescapeDataString(list.AsSpan(list.LastIndexOf('/') + 1));
 
-    /// <summary>Returns the score of a sort key; NaN if it is neither a number nor a time.</summary>
-    public static double ScoreOf(object order) => order switch
+    public RecordIndex WithValue<T, TValue>(Func<T, TValue> value)
     {
-        DateTimeOffset time => time.ToUnixTimeMilliseconds(),
-        DateTime time => (time - DateTime.UnixEpoch).TotalMilliseconds,
-        DateOnly date => date.DayNumber,
-        IConvertible number and not (string or char) => number.ToDouble(CultureInfo.InvariantCulture),
-        _ => double.NaN,
-    };
+        ArgumentNullException.ThrowIfNull(value);
+        var type = Nullable.GetUnderlyingType(typeof(TValue)) ?? typeof(TValue);
+        return this with { ValueType = type, ValueOf = record => value((T)record) };
+    }
+
+    public RecordIndex WithOrder<T, TKey>(Func<T, TKey?> orderBy)
+        where TKey : struct
+    {
+        ArgumentNullException.ThrowIfNull(orderBy);
+        return this with { KeyType = typeof(TKey), OrderOf = record => orderBy((T)record) };
+    }
+
+    /// <exception cref="ArgumentException">The type of the values or of the sort keys is not supported.</exception>
+    public void CheckTypes()
+    {
+        if (ValueType is not null && !IsComparedExactly(ValueType))
+        {
+            throw new ArgumentException(
+                $"The index '{Name}' cannot compare values of type {ValueType}. Return a string, an integer, a bool, "
+                + "an enum, a Guid or a DateOnly. Join several values in one string. Use a fraction or a time as the sort key instead.");
+        }
+
+        if (KeyType is not null && !SortKey.IsSupported(KeyType))
+        {
+            throw new ArgumentException(
+                $"The index '{Name}' cannot be sorted by a {KeyType}. Return a number of up to 64 bits, a decimal, an enum, "
+                + "a DateTimeOffset, a DateTime, a DateOnly, a TimeOnly or a TimeSpan.");
+        }
+    }
+
+    /// <summary>Returns whether a query for another index can read this one. The functions are not compared.</summary>
+    public bool Matches(RecordIndex other)
+        => Label == other.Label && RecordClass == other.RecordClass && ValueType == other.ValueType && KeyType == other.KeyType;
 
     /// <summary>Returns whether a name, such as <c>by-status/open</c>, belongs to this index.</summary>
     public bool HasList(string list) => list.StartsWith($"{Prefix}/", StringComparison.Ordinal);
 
     /// <summary>Returns the name of the list for a value.</summary>
-    /// <exception cref="ArgumentException">The value has another type than the declaration.</exception>
+    /// <exception cref="ArgumentNullException">The index has values, and this one is null.</exception>
     public string GetListName(object? value, string? id, JsonSerializerOptions json)
     {
-        if (ValueType is null && value is not null)
+        if (ValueType is not null && value is null)
         {
-            throw new ArgumentException($"The index '{Name}' lists all records, so pass no value.", nameof(value));
-        }
-
-        if (value?.GetType() != ValueType)
-        {
-            throw new ArgumentException($"The index '{Name}' needs a value of the type {ValueType?.Name}.", nameof(value));
+            throw new ArgumentNullException(nameof(value), $"The index '{Name}' leaves out the records whose value is null. Pass a value.");
         }
 
         var list = Prefix;
@@ -103,13 +126,19 @@ internal sealed record RecordIndex(string Name)
         return new Placement(this, GetListName(value, id, json), score);
     }
 
+    private static bool IsComparedExactly(Type type)
+    {
+        var isIntegerOrText = Type.GetTypeCode(type) is (>= TypeCode.Boolean and <= TypeCode.UInt64) or TypeCode.String;
+        return isIntegerOrText || type == typeof(Guid) || type == typeof(DateOnly);
+    }
+
     private double CheckedScoreOf(object order)
     {
-        var score = ScoreOf(order);
+        var score = SortKey.ScoreOf(order);
         if (!double.IsFinite(score))
         {
             throw new InvalidOperationException(
-                $"The index '{Name}' must be ordered by a finite number or a time, not by '{order}'.");
+                $"The index '{Name}' must be ordered by a finite number, not by '{order}'.");
         }
 
         if (order is long or ulong or decimal && Math.Abs(score) >= FirstInexactInteger)

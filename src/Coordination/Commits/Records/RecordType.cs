@@ -145,19 +145,19 @@ internal sealed class RecordType
     public string SweepKeyOf(string tag) => IndexKeyOf("@expiring", tag);
 
     /// <exception cref="ArgumentException">The type declares no such index.</exception>
-    public RecordIndex IndexOf(string index, bool isUnique)
+    public RecordIndex IndexOf(RecordIndex index)
     {
-        if (!Options.Indexes.TryGetValue(index, out var declared))
+        if (!Options.Indexes.TryGetValue(index.Name, out var declared))
         {
             throw new ArgumentException(
-                $"The record '{Name}' has no index '{index}'. Declare it with Record<T>(...).",
+                $"The record '{Name}' has no index '{index.Name}'. Declare it with Record<T>(record => record.Index(...)).",
                 nameof(index));
         }
 
-        if (declared.IsUnique != isUnique)
+        if (!declared.Matches(index))
         {
             throw new ArgumentException(
-                $"Use FindAsync if the index '{index}' is unique, and otherwise ListAsync.",
+                $"The record '{Name}' declares another index with the name '{index.Name}'. Pass the index that it declares.",
                 nameof(index));
         }
 

@@ -1,72 +1,65 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>The bounds of a query, as the application has passed them. Null stands for no bound.</summary>
-internal sealed class SortBounds
+/// <summary>The sort keys from a lower bound up to, but not including, an upper bound. Null stands for no bound.</summary>
+internal readonly record struct SortBounds(IComparable? From, IComparable? Before)
 {
-    private readonly RecordIndex _index;
-    private readonly object? _from;
-    private readonly object? _before;
+    public bool IsUnbounded => From is null && Before is null;
 
-    /// <exception cref="ArgumentException">The index has no sort key, or a bound cannot be one.</exception>
-    public SortBounds(RecordIndex index, object? from, object? before)
+    /// <summary>Gets the scores of all keys within the bounds. At its <see cref="Edges"/>, it can also contain other keys.</summary>
+    public ScoreRange Scores
     {
-        _index = index;
-        _from = Check(from, nameof(from));
-        _before = Check(before, nameof(before));
+        get
+        {
+            var from = From is null ? ScoreRange.All.From : SortKey.ScoreOf(From);
+            if (Before is null)
+            {
+                return ScoreRange.All with { From = from };
+            }
+
+            var before = SortKey.ScoreOf(Before);
+            return new ScoreRange(from, SortKey.SharesScoreWithLowerKeys(Before) ? Math.BitIncrement(before) : before);
+        }
     }
 
-    public bool IsEmpty => _from is null && _before is null;
+    /// <summary>Gets the scores that keys on both sides of a bound can have.</summary>
+    public IEnumerable<double> Edges
+        => new[] { From, Before }.OfType<object>().Where(SortKey.SharesScoreWithLowerKeys).Select(SortKey.ScoreOf).Distinct();
 
-    /// <summary>Returns the scores that the bounds select.</summary>
-    /// <param name="key">The sort key of any record in the index; null if there is none.</param>
-    /// <exception cref="ArgumentException">A bound is of another kind than that key.</exception>
-    public ScoreRange ToRange(object? key)
-        => new(ScoreOf(_from, key, "from") ?? ScoreRange.All.From, ScoreOf(_before, key, "before") ?? ScoreRange.All.Before);
-
-    private static string KindOf(object key) => key is DateTimeOffset or DateTime or DateOnly ? key.GetType().Name : "number";
-
-    private object? Check(object? bound, string name)
+    /// <summary>Returns the part of these bounds that begins with a key.</summary>
+    /// <exception cref="ArgumentException">The key is NaN.</exception>
+    public SortBounds NarrowFrom(IComparable key)
     {
-        if (bound is null)
-        {
-            return null;
-        }
-
-        if (_index.OrderOf is null)
-        {
-            throw new ArgumentException($"The index '{_index.Name}' has no sort key, so it takes no bounds. Declare 'orderBy'.", name);
-        }
-
-        if (double.IsNaN(RecordIndex.ScoreOf(bound)))
-        {
-            throw new ArgumentException($"A bound must be a number, a date or a time, unlike the {bound.GetType().Name} '{bound}'.", name);
-        }
-
-        return bound;
+        ThrowIfNaN(key);
+        return From is null || key.CompareTo(From) > 0 ? this with { From = key } : this;
     }
 
-    private double? ScoreOf(object? bound, object? key, string name)
+    /// <summary>Returns the part of these bounds that ends before a key.</summary>
+    /// <exception cref="ArgumentException">The key is NaN.</exception>
+    public SortBounds NarrowBefore(IComparable key)
     {
-        // A DateTime without a time zone is no definite instant.
-        var converted = (key, bound) switch
+        ThrowIfNaN(key);
+        return Before is null || key.CompareTo(Before) < 0 ? this with { Before = key } : this;
+    }
+
+    public bool Contains(object key)
+    {
+        if (From is not null && Precedes(key, From))
         {
-            (DateTimeOffset, DateTime { Kind: not DateTimeKind.Unspecified } time) => new DateTimeOffset(time),
-            (DateTime { Kind: DateTimeKind.Utc }, DateTimeOffset time) => time.UtcDateTime,
-            (DateTime { Kind: DateTimeKind.Utc }, DateTime { Kind: DateTimeKind.Local } time) => time.ToUniversalTime(),
-            _ => bound,
-        };
-        if (converted is null)
-        {
-            return null;
+            return false;
         }
 
-        if (key is not null && KindOf(key) != KindOf(converted))
-        {
-            throw new ArgumentException(
-                $"The index '{_index.Name}' is sorted by a {KindOf(key)}, but the bound is a {KindOf(converted)}. Pass a {KindOf(key)}.",
-                name);
-        }
+        return Before is null || Precedes(key, Before);
+    }
 
-        return RecordIndex.ScoreOf(converted);
+    // Numbers are compared by their scores, so that a list and a count agree beyond 15 digits.
+    private static bool Precedes(object key, IComparable bound)
+        => SortKey.SharesScoreWithLowerKeys(bound) ? bound.CompareTo(key) > 0 : SortKey.ScoreOf(key) < SortKey.ScoreOf(bound);
+
+    private static void ThrowIfNaN(object key)
+    {
+        if (double.IsNaN(SortKey.ScoreOf(key)))
+        {
+            throw new ArgumentException("The bound of a query must be a number, unlike NaN.", nameof(key));
+        }
     }
 }

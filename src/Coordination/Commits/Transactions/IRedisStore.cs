@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 
 namespace AspireRedis.Coordination;
@@ -102,92 +103,53 @@ public interface IRedisStore
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
     ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default);
 
-    /// <summary>
-    /// Returns a page of the records in an index. They are sorted by the index's sort key, and
-    /// then by id.
-    /// </summary>
-    /// <remarks>
-    /// A page is not a snapshot. It ends early when its records have reached 16 MB, so only <see cref="Page{T}.Next"/> shows whether
-    /// more records follow.
-    /// </remarks>
-    /// <param name="index">The name of the index; see <see cref="RecordBuilder{T}.Index"/>.</param>
-    /// <param name="value">The value that the records must have; null for an <see cref="RecordBuilder{T}.OrderedIndex"/>.</param>
-    /// <param name="cursor"><see cref="Page{T}.Next"/> of the previous page; null for the first page.</param>
-    /// <param name="count">The maximum number of records, from 1 to 1,000.</param>
-    /// <param name="descending">true to reverse the order.</param>
-    /// <param name="partition">The number of one partition to read; null to read all, which needs all shards.</param>
-    /// <param name="skipUnreadable">true to leave out unreadable records, and return their ids in <see cref="Page{T}.UnreadableIds"/>.</param>
-    /// <param name="from">The lowest sort key to include; null for no lower bound. Times are compared to the millisecond.</param>
-    /// <param name="before">The lowest sort key to leave out; null for no upper bound. Pass the same bounds for each page.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <returns>The ids and the records.</returns>
-    /// <exception cref="ArgumentException">
-    /// The index is not declared, a bound is of another kind than the stored sort keys, or another argument is invalid.
-    /// </exception>
-    /// <exception cref="InvalidDataException">A record of the page is unreadable, and <paramref name="skipUnreadable"/> is false.</exception>
-    /// <exception cref="InvalidOperationException">The index is not built yet, or the caller is the function of a transaction.</exception>
-    /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
-    Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
-        string index,
-        object? value = null,
-        string? cursor = null,
-        int count = 100,
-        bool descending = false,
-        int? partition = null,
-        bool skipUnreadable = false,
-        object? from = null,
-        object? before = null,
-        CancellationToken cancellationToken = default)
+    /// <summary>Returns a query for the records that have a given value in an index. It reads nothing yet.</summary>
+    /// <param name="index">The index; see <see cref="RecordBuilder{T}.Index"/>.</param>
+    /// <param name="value">The value that the records must have.</param>
+    /// <exception cref="ArgumentException">The record type does not declare the index, or the value is null.</exception>
+    RecordQuery<T> Query<T, TValue>(RecordIndex<T, TValue> index, [DisallowNull] TValue value)
         where T : class;
 
-    /// <summary>Returns a page of the records in an index, without bounds. An unreadable record throws.</summary>
-    /// <inheritdoc cref="ListAsync{T}(string, object?, string?, int, bool, int?, bool, object?, object?, CancellationToken)"/>
-    Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
-        string index,
-        object? value,
-        string? cursor,
-        int count,
-        bool descending,
-        int? partition,
-        CancellationToken cancellationToken)
+    /// <inheritdoc cref="Query{T, TValue}(RecordIndex{T, TValue}, TValue)"/>
+    RecordQuery<T, TKey> Query<T, TValue, TKey>(RecordIndex<T, TValue, TKey> index, [DisallowNull] TValue value)
         where T : class
-        => ListAsync<T>(index, value, cursor, count, descending, partition, skipUnreadable: false, cancellationToken: cancellationToken);
+        where TKey : struct, IComparable;
 
-    /// <summary>Counts the records in an index without reading them. Expired records do not count, but unreadable ones do.</summary>
-    /// <remarks>The cost does not depend on the result. Each partition is counted at its own moment.</remarks>
-    /// <typeparam name="T">The record type. In a hierarchy, this must be the base type.</typeparam>
-    /// <param name="index">The name of the index; see <see cref="RecordBuilder{T}.Index"/>.</param>
-    /// <param name="value">The value that the records must have; null for an <see cref="RecordBuilder{T}.OrderedIndex"/>.</param>
-    /// <param name="from">The lowest sort key to include; null for no lower bound. Times are compared to the millisecond.</param>
-    /// <param name="before">The lowest sort key to leave out; null for no upper bound.</param>
-    /// <param name="partition">The number of one partition to count; null to count all, which needs all shards.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <exception cref="ArgumentException">
-    /// The index is not declared, a bound is of another kind than the stored sort keys, or another argument is invalid.
-    /// </exception>
-    /// <exception cref="InvalidOperationException">The index is not built yet, or the caller is the function of a transaction.</exception>
-    /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
-    Task<long> CountAsync<T>(
-        string index,
-        object? value = null,
-        object? from = null,
-        object? before = null,
-        int? partition = null,
-        CancellationToken cancellationToken = default)
+    /// <summary>Returns a query for all records in an index. It reads nothing yet.</summary>
+    /// <param name="index">The index; see <see cref="RecordBuilder{T}.Index"/>.</param>
+    /// <exception cref="ArgumentException">The record type does not declare the index.</exception>
+    RecordQuery<T> Query<T>(OrderedIndex<T> index)
         where T : class;
+
+    /// <inheritdoc cref="Query{T}(OrderedIndex{T})"/>
+    RecordQuery<T, TKey> Query<T, TKey>(OrderedIndex<T, TKey> index)
+        where T : class
+        where TKey : struct, IComparable;
 
     /// <summary>
     /// Finds a record by its value in a unique index, in a transaction of its own. Returns the id and the record; null
     /// if there is none.
     /// </summary>
-    /// <inheritdoc cref="IRedisTransaction.FindAsync"/>
-    Task<KeyValuePair<string, T>?> FindAsync<T>(
-        string index,
-        object value,
-        string? partitionKey = null,
+    /// <inheritdoc cref="IRedisTransaction.FindAsync{T, TValue}(UniqueIndex{T, TValue}, TValue)"/>
+    Task<KeyValuePair<string, T>?> FindAsync<T, TValue>(
+        UniqueIndex<T, TValue> index,
+        [DisallowNull] TValue value,
         CancellationToken cancellationToken = default)
         where T : class
-        => TransactAsync(tx => tx.FindAsync<T>(index, value, partitionKey), null, cancellationToken);
+        => TransactAsync(tx => tx.FindAsync(index, value), null, cancellationToken);
+
+    /// <summary>
+    /// Finds a record of one partition key by its unique value, in a transaction of its own. Returns the id and the record; null
+    /// if there is none.
+    /// </summary>
+    /// <inheritdoc cref="IRedisTransaction.FindAsync{T, TValue}(UniquePerPartitionKeyIndex{T, TValue}, TValue, string)"/>
+    Task<KeyValuePair<string, T>?> FindAsync<T, TValue>(
+        UniquePerPartitionKeyIndex<T, TValue> index,
+        [DisallowNull] TValue value,
+        string partitionKey,
+        CancellationToken cancellationToken = default)
+        where T : class
+        => TransactAsync(tx => tx.FindAsync(index, value, partitionKey), null, cancellationToken);
 
     /// <summary>Returns the events of a record, oldest first; none if the record does not exist.</summary>
     /// <remarks>An event whose type has no fold in this code is returned as an <see cref="UnknownEvent"/>.</remarks>

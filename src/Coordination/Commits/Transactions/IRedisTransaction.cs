@@ -89,12 +89,21 @@ public interface IRedisTransaction
     /// Finds a record by its value in a unique index, including this transaction's own changes. Returns the id and the
     /// record; null if there is none.
     /// </summary>
-    /// <param name="index">The name of the unique index.</param>
-    /// <param name="value">The value, of the type that the index declares.</param>
-    /// <param name="partitionKey">The partition key, if the index is <c>UniquePerPartitionKey</c>; otherwise, null.</param>
-    /// <exception cref="ArgumentException">The type has no such unique index, or the other arguments do not fit it.</exception>
+    /// <param name="index">The index; see <see cref="RecordBuilder{T}.Index"/>.</param>
+    /// <param name="value">The value.</param>
+    /// <exception cref="ArgumentException">The record type does not declare the index, or the value is null.</exception>
     /// <exception cref="InvalidOperationException">The index has not been built yet.</exception>
-    Task<KeyValuePair<string, T>?> FindAsync<T>(string index, object value, string? partitionKey = null)
+    Task<KeyValuePair<string, T>?> FindAsync<T, TValue>(UniqueIndex<T, TValue> index, [DisallowNull] TValue value)
+        where T : class;
+
+    /// <param name="index">The index; see <see cref="RecordBuilder{T}.Index"/>.</param>
+    /// <param name="value">The value.</param>
+    /// <param name="partitionKey">The text before the first slash in the record's id, such as a tenant.</param>
+    /// <inheritdoc cref="FindAsync{T, TValue}(UniqueIndex{T, TValue}, TValue)"/>
+    Task<KeyValuePair<string, T>?> FindAsync<T, TValue>(
+        UniquePerPartitionKeyIndex<T, TValue> index,
+        [DisallowNull] TValue value,
+        string partitionKey)
         where T : class;
 
     /// <summary>Adds an event to the history of a record, applies it to the record, and publishes it.</summary>

@@ -12,49 +12,41 @@ internal sealed partial class RedisStore
 
     private readonly ConcurrentDictionary<RecordType, bool> _typesWithMissingProperty = new();
 
-    /// <summary>Gets the sort key of one record of each index, which shows the kind of bounds that the index takes.</summary>
-    public ConcurrentDictionary<(RecordType Type, string Index), object> SortKeySamples { get; } = new();
+    public RecordQuery<T> Query<T, TValue>(RecordIndex<T, TValue> index, TValue value)
+        where T : class
+        => new(TermsOf(index, value));
+
+    public RecordQuery<T, TKey> Query<T, TValue, TKey>(RecordIndex<T, TValue, TKey> index, TValue value)
+        where T : class
+        where TKey : struct, IComparable
+        => new(TermsOf(index, value));
+
+    public RecordQuery<T> Query<T>(OrderedIndex<T> index)
+        where T : class
+        => new(TermsOf(index, value: null));
+
+    public RecordQuery<T, TKey> Query<T, TKey>(OrderedIndex<T, TKey> index)
+        where T : class
+        where TKey : struct, IComparable
+        => new(TermsOf(index, value: null));
 
     public async Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
-        string index,
-        object? value = null,
-        string? cursor = null,
-        int count = 100,
-        bool descending = false,
-        int? partition = null,
-        bool skipUnreadable = false,
-        object? from = null,
-        object? before = null,
-        CancellationToken cancellationToken = default)
+        QueryTerms terms,
+        int count,
+        string? cursor,
+        CancellationToken cancellationToken)
         where T : class
     {
         ThrowIfInsideFunction();
         OptionRange.Check(count, 1, MaxPage);
-        var query = new IndexQuery(this, records.Of<T>(), index, value, partition, logger, cancellationToken);
-        var page = new PageRequest(cursor is null ? null : IndexEntry.FromCursor(cursor), count, descending, skipUnreadable);
-        return await query.ListAsync<T>(from, before, page).ConfigureAwait(false);
+        var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
+        return await new IndexQuery(terms, logger, cancellationToken).ListAsync<T>(count, after).ConfigureAwait(false);
     }
 
-    public async Task<long> CountAsync<T>(
-        string index,
-        object? value = null,
-        object? from = null,
-        object? before = null,
-        int? partition = null,
-        CancellationToken cancellationToken = default)
-        where T : class
+    public async Task<long> CountAsync(QueryTerms terms, CancellationToken cancellationToken)
     {
         ThrowIfInsideFunction();
-        var type = records.Of<T>();
-        if (type.Schema.Json.Type != typeof(T))
-        {
-            throw new ArgumentException(
-                $"An index does not know the classes of its records, so it cannot count only each {typeof(T).Name}. "
-                + $"Count {type.Schema.Json.Type.Name}, in an index that leaves the other classes out.");
-        }
-
-        var query = new IndexQuery(this, type, index, value, partition, logger, cancellationToken);
-        return await query.CountAsync(from, before).ConfigureAwait(false);
+        return await new IndexQuery(terms, logger, cancellationToken).CountAsync().ConfigureAwait(false);
     }
 
     public async IAsyncEnumerable<HistoryEntry> ReadHistoryAsync<T>(
@@ -144,6 +136,15 @@ internal sealed partial class RedisStore
         // Outside a transaction, a record that is deleted during the replay would seem to have lost events.
         return await RunAsync(tx => tx.Records.ReadStateAsync(type, id), s_withoutReplicas, cancellationToken)
             .ConfigureAwait(false);
+    }
+
+    private QueryTerms TermsOf<T>(RecordIndex<T> index, object? value)
+        where T : class
+    {
+        ArgumentNullException.ThrowIfNull(index);
+        var type = records.Of<T>();
+        var declared = type.IndexOf(index.Declaration);
+        return new QueryTerms(this, type, declared, declared.GetListName(value, id: null, records.Json));
     }
 
     private RecordHistory HistoryOf<T>(string id, CancellationToken cancellationToken)

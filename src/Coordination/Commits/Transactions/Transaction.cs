@@ -53,9 +53,19 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         where T : class
         => Records.GetAsync<T>(id, isWatched: true);
 
-    public Task<KeyValuePair<string, T>?> FindAsync<T>(string index, object value, string? partitionKey)
+    public Task<KeyValuePair<string, T>?> FindAsync<T, TValue>(UniqueIndex<T, TValue> index, TValue value)
         where T : class
-        => Indexes.FindAsync<T>(index, value, partitionKey);
+        => Indexes.FindAsync(index, value, partitionKey: null);
+
+    public Task<KeyValuePair<string, T>?> FindAsync<T, TValue>(
+        UniquePerPartitionKeyIndex<T, TValue> index,
+        TValue value,
+        string partitionKey)
+        where T : class
+    {
+        ArgumentNullException.ThrowIfNull(partitionKey);
+        return Indexes.FindAsync(index, value, partitionKey);
+    }
 
     public void Set<T>(string id, T value, TimeSpan? timeToLive = null, bool keepTimeToLive = false)
         where T : class

@@ -10,19 +10,13 @@ internal sealed class TransactionIndexes(Transaction tx)
 
     private string Partition => tx.Commit.Partition;
 
-    /// <inheritdoc cref="IRedisTransaction.FindAsync"/>
-    public async Task<KeyValuePair<string, T>?> FindAsync<T>(string index, object value, string? partitionKey)
+    /// <summary>Returns the id and the record that have a value in a unique index; null if there is none.</summary>
+    public async Task<KeyValuePair<string, T>?> FindAsync<T>(RecordIndex<T> index, object? value, string? partitionKey)
         where T : class
     {
+        ArgumentNullException.ThrowIfNull(index);
         var type = tx.Store.Records.Of<T>();
-        var declared = type.IndexOf(index, isUnique: true);
-        if (declared.IsPerPartitionKey == (partitionKey is null))
-        {
-            throw new ArgumentException(
-                "Pass a partition key if, and only if, the index is UniquePerPartitionKey.",
-                nameof(partitionKey));
-        }
-
+        var declared = type.IndexOf(index.Declaration);
         var list = declared.GetListName(value, partitionKey, tx.Store.Records.Json);
         var tag = partitionKey is null ? type.Layout.Tags[0] : type.TagOf(partitionKey);
         tx.Input.AddRead(type.IndexKeyOf(list, tag));

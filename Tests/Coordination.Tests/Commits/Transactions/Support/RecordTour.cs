@@ -8,6 +8,9 @@ namespace AspireRedis.Coordination.Tests.Support;
 /// <summary>Uses histories, a migration, indexes and erasure in several partitions, on a topology or as a Redis user.</summary>
 internal static class RecordTour
 {
+    private static readonly OrderedIndex<Account, long> s_byBalance = new("all", account => account.Balance);
+    private static readonly UniquePerPartitionKeyIndex<Account, long> s_balance = new("balance", account => account.Balance);
+
     public static async Task RunAsync(string name, Func<Action<RedisCoordinationBuilder>, Task<TestHost>> startAsync)
     {
         var tenants = Enumerable.Range(0, 24).Select(i => $"tenant{i}").ToList();
@@ -19,8 +22,8 @@ internal static class RecordTour
         }
         await old.StopAsync();
         await using var current = await startAsync(app => Declare(app, name, factor: 2).Record<Account>(record => record
-            .OrderedIndex("all", account => account.Balance)
-            .UniquePerPartitionKey("balance", account => account.Balance)));
+            .Index(s_byBalance)
+            .Index(s_balance)));
         var store = current.Store;
 
         await Eventually.HoldsAsync(async () =>
@@ -31,8 +34,9 @@ internal static class RecordTour
             Assert.Empty(await current.Get<IRecordMigrations>().ListAsync());
         }, "the migration has finished");
 
-        Assert.Equal(tenants.Select(tenant => $"{tenant}/a"), (await store.ListAsync<Account>("all")).Items.Select(item => item.Key));
-        Assert.Equal("tenant5/a", (await store.FindAsync<Account>("balance", 15L, "tenant5"))?.Key);
+        var page = await store.Query(s_byBalance).ToPageAsync();
+        Assert.Equal(tenants.Select(tenant => $"{tenant}/a"), page.Items.Select(item => item.Key));
+        Assert.Equal("tenant5/a", (await store.FindAsync(s_balance, 15L, "tenant5"))?.Key);
         Assert.Equal(new Account(5), await store.GetAtVersionAsync<Account>("tenant5/a", 1));
         await store.WriteAsync(tx => tx.Delete<Account>("tenant5/a"));
         Assert.Empty(await store.ReadHistoryAsync<Account>("tenant5/a").ToListAsync());

@@ -51,20 +51,27 @@ internal sealed class ReleaseCode<T>(Release release) : IReleaseCode
     public async Task<Item?> GetAsync(IRedisStore store, string id) => (await store.GetAsync<T>(id))?.ToItem();
 
     public async Task<string?> FindAsync(IRedisStore store, string index, Item item)
-        => (await store.FindAsync<T>(index, item.Code, item.Id.Split('/')[0]))?.Key;
+        => (await store.FindAsync(UniqueCode(index), item.Code, item.Id.Split('/')[0]))?.Key;
 
     public async Task<string[]> ListAsync(IRedisStore store, string index, string? group)
     {
-        var page = await store.ListAsync<T>(index, group, skipUnreadable: true);
+        var query = group is null ? store.Query(ByAmount(index)) : store.Query(ByGroup(index), group);
+        var page = await query.SkipUnreadable().ToPageAsync();
         return [.. page.Items.Select(item => item.Key), .. page.UnreadableIds];
     }
 
     private static RecordBuilder<T> DeclareIndex(RecordBuilder<T> record, string name, IndexKind kind) => kind switch
     {
-        IndexKind.UniqueCode => record.UniquePerPartitionKey(name, stored => stored.ToItem().Code),
-        IndexKind.ByGroup => record.Index(name, stored => GroupOf(stored.ToItem())),
-        _ => record.OrderedIndex(name, stored => stored.ToItem().Amount),
+        IndexKind.UniqueCode => record.Index(UniqueCode(name)),
+        IndexKind.ByGroup => record.Index(ByGroup(name)),
+        _ => record.Index(ByAmount(name)),
     };
+
+    private static UniquePerPartitionKeyIndex<T, string> UniqueCode(string name) => new(name, stored => stored.ToItem().Code);
+
+    private static RecordIndex<T, string> ByGroup(string name) => new(name, stored => GroupOf(stored.ToItem()));
+
+    private static OrderedIndex<T, long> ByAmount(string name) => new(name, stored => stored.ToItem().Amount);
 
     private static string GroupOf(Item item) => item.Group == Item.BadGroup ? throw new FormatException() : item.Group;
 

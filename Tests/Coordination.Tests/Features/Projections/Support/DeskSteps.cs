@@ -28,7 +28,7 @@ internal static class DeskSteps
 
     public static async Task<List<string>> TicketsOfAsync(this IRedisStore store, string agent)
     {
-        var page = await store.ListAsync<TicketRow>("by-agent", agent, count: 1000);
+        var page = await store.Query(HelpDesk.RowsByAgent, agent).ToPageAsync(count: 1000);
         return [.. page.Items.Select(item => item.Key).Order(StringComparer.Ordinal)];
     }
 

@@ -7,8 +7,7 @@ namespace AspireRedis.Coordination.Tests.Features.Projections.Support;
 internal sealed class DeskWriters(IRedisStore store, int tickets)
 {
     private const int Count = 3;
-    private const string AllTallies = "all";
-
+    private static readonly OrderedIndex<Tally> s_tallies = new("all");
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(60);
 
     private int _appends;
@@ -16,7 +15,7 @@ internal sealed class DeskWriters(IRedisStore store, int tickets)
     public int Appends => Volatile.Read(ref _appends);
 
     public static void Declare(RedisCoordinationBuilder redis)
-        => redis.AddHistories().Partition("tickets", 3).Record<Tally>(record => record.OrderedIndex(AllTallies));
+        => redis.AddHistories().Partition("tickets", 3).Record<Tally>(record => record.Index(s_tallies));
 
     /// <summary>Writes to all tickets except t0 while a step runs.</summary>
     public async Task RunDuringAsync(Func<Task> stepAsync, bool deletes)
@@ -43,19 +42,7 @@ internal sealed class DeskWriters(IRedisStore store, int tickets)
     }
 
     /// <summary>Returns the tallies of all deleted histories, by their ids.</summary>
-    public async Task<Dictionary<string, Tally>> ReadDeletedAsync()
-    {
-        List<KeyValuePair<string, Tally>> all = [];
-        string? cursor = null;
-        do
-        {
-            var page = await store.ListAsync<Tally>(AllTallies, cursor: cursor, count: 1000);
-            all.AddRange(page.Items);
-            cursor = page.Next;
-        }
-        while (cursor is not null);
-        return all.ToDictionary();
-    }
+    public async Task<Dictionary<string, Tally>> ReadDeletedAsync() => await store.Query(s_tallies).ToDictionaryAsync();
 
     private static string AnyTeam() => HelpDesk.Teams[Random.Shared.Next(HelpDesk.Teams.Count)];
 
