@@ -97,7 +97,10 @@ public sealed class HandlerTimeoutTests(PostgresFixture postgres, RedisFixture r
         _app = await StartAsync(new App
         {
             RedisConnection = redis.ConnectionString,
-            Configure = builder => builder.AddHandler<Numbered, THandler>(_group, Configure).Services.AddSingleton(this),
+
+            // The tests share a server. As one service, each would seem to rename the group of the previous one.
+            Configure = builder => builder.Configure(options => options.ApplicationName = _group)
+                .AddHandler<Numbered, THandler>(_group, Configure).Services.AddSingleton(this),
         });
 
         // EF Core's first query is slow. Run it now, so that it does not use up the HandlerTimeout.
