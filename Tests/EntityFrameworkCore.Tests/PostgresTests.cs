@@ -17,3 +17,6 @@ public sealed class PostgresUnsavedEventTests(PostgresFixture postgres)
 
 public sealed class PostgresStepTests(PostgresFixture postgres)
     : StepCases(TestDatabase.On(postgres)), IClassFixture<PostgresFixture>;
+
+public sealed class CustomSettingsRequestTests(PostgresFixture postgres)
+    : RequestCases(TestDatabase.On(postgres).WithCustomSettings()), IClassFixture<PostgresFixture>;

@@ -29,3 +29,6 @@ public sealed class SqliteInboxTests() : InboxCases(TestDatabase.Sqlite());
 public sealed class SqliteUnsavedEventTests() : UnsavedEventCases(TestDatabase.Sqlite());
 
 public sealed class SqliteStepTests() : StepCases(TestDatabase.Sqlite());
+
+[Trait("Speed", "Fast")]
+public sealed class SqliteRequestTests() : RequestCases(TestDatabase.Sqlite());

@@ -35,15 +35,25 @@ public sealed partial class SqlSampleTests(RedisFixture redis, PostgresFixture p
     public async Task Outbox_sample_invoices_and_counts_each_sale_once()
     {
         await using var sample = Start("outbox");
+        await sample.WaitForOutputAsync("Application started", s_bound);
+        var url = Address().Match(sample.Output).Groups[1].Value;
 
         await Eventually.TrueAsync(async () => await InvoicesAsync() >= 10, "the sample writes invoices", s_bound);
 
         const string Duplicates = """SELECT count(*) - count(DISTINCT "SaleId") FROM "Invoices" """;
         Assert.Equal(0L, await postgres.ExecuteAsync(OutboxDatabase, Duplicates));
 
-        // The inbox has one row for each invoice, and one for each sale that was counted.
+        using var http = new HttpClient { BaseAddress = new Uri(url) };
+        http.DefaultRequestHeaders.Add("Idempotency-Key", Guid.NewGuid().ToString());
+        using var first = await http.PostAsync("/sales?sku=table", content: null);
+        using var repeated = await http.PostAsync("/sales?sku=table", content: null);
+        var id = await postgres.ExecuteAsync(OutboxDatabase, """SELECT string_agg("Id"::text, ',') FROM "Sales" WHERE "Sku" = 'table'""");
+        Assert.Equal($$"""{"id":"{{id}}","sku":"table"}""", await first.Content.ReadAsStringAsync());
+        Assert.Equal(await first.Content.ReadAsStringAsync(), await repeated.Content.ReadAsStringAsync());
+
+        // The inbox has one row for each invoice, one for each sale that was counted, and one for the request.
         const string Miscounted = """
-            SELECT "Sales" + (SELECT count(*) FROM "Invoices") - (SELECT count(*) FROM redis_inbox) FROM "Totals" WHERE "Sales" >= 10
+            SELECT "Sales" + (SELECT count(*) FROM "Invoices") + 1 - (SELECT count(*) FROM redis_inbox) FROM "Totals" WHERE "Sales" >= 10
             """;
         object? miscounted = null;
         await Eventually.TrueAsync(async () =>
@@ -77,6 +87,7 @@ public sealed partial class SqlSampleTests(RedisFixture redis, PostgresFixture p
         {
             ["ConnectionStrings__redis"] = redis.ConnectionString,
             ["ConnectionStrings__postgres"] = postgres.ConnectionString,
+            ["ASPNETCORE_URLS"] = "http://127.0.0.1:0",
         }, [sample]);
 
     /// <summary>Suspends the only running process after it has read the stock, and returns its fencing token.</summary>
@@ -113,4 +124,7 @@ public sealed partial class SqlSampleTests(RedisFixture redis, PostgresFixture p
 
     [GeneratedRegex("In stock: [0-9]+")]
     private static partial Regex Stock();
+
+    [GeneratedRegex(@"Now listening on: (\S+)")]
+    private static partial Regex Address();
 }

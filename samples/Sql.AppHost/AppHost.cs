@@ -17,6 +17,7 @@ foreach (var instance in new[] { 1, 2 })
         .WithReference(redis).WithReference(postgres).WaitFor(redis).WaitFor(postgres);
     builder.AddDotnetProject($"outbox-{instance}", "../Sql/Sql.csproj")
         .WithArgs("outbox")
+        .WithHttpEndpoint()
         .WithReference(redis).WithReference(postgres).WaitFor(redis).WaitFor(postgres);
 }
 builder.Build().Run();

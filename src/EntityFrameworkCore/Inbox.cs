@@ -60,6 +60,20 @@ internal sealed class Inbox(Outbox outbox) : IInbox
             .ToListAsync(token);
     }
 
+    /// <summary>Runs work with a new context.</summary>
+    /// <exception cref="InboxUnavailableException">The work has failed.</exception>
+    public async Task<T> UseAsync<T>(Func<DbContext, CancellationToken, Task<T>> work, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await outbox.UseAsync(work, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new InboxUnavailableException(outbox.Name, e);
+        }
+    }
+
     private static bool IsDatabaseError(Exception? e) => e is DbException || (e is not null && IsDatabaseError(e.InnerException));
 
     private async Task<int> RenewAndDeleteAsync(DbContext database, List<Guid> needed, List<Guid> obsolete, CancellationToken token)
@@ -70,17 +84,5 @@ internal sealed class Inbox(Outbox outbox) : IInbox
             .ExecuteUpdateAsync(set => set.SetProperty(mark => mark.HandledAt, now), token)
             .ConfigureAwait(false);
         return await rows.Where(mark => obsolete.Contains(mark.Id)).ExecuteDeleteAsync(token).ConfigureAwait(false);
-    }
-
-    private async Task<T> UseAsync<T>(Func<DbContext, CancellationToken, Task<T>> work, CancellationToken cancellationToken)
-    {
-        try
-        {
-            return await outbox.UseAsync(work, cancellationToken).ConfigureAwait(false);
-        }
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested)
-        {
-            throw new InboxUnavailableException(outbox.Name, e);
-        }
     }
 }

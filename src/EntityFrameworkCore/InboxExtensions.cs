@@ -105,6 +105,20 @@ public static class InboxExtensions
         CancellationToken cancellationToken = default)
         => CommitUndoAsync(context, database, transaction, isolationLevel, cancellationToken);
 
+    /// <summary>Lets an idempotent request save a context outside its final commit, because repeating these writes does no harm.</summary>
+    /// <remarks>
+    /// The writes take effect in each attempt, and stay if it fails. <c>SaveChanges</c> also saves the changes that the context
+    /// has tracked before. In other code, this method only calls the function.
+    /// </remarks>
+    /// <param name="database">The context that the function may save.</param>
+    /// <param name="write">The function that calls <c>SaveChanges</c>, <c>ExecuteUpdate</c> or a similar method.</param>
+    public static Task RunRepeatableAsync(this DbContext database, Func<Task> write)
+    {
+        ArgumentNullException.ThrowIfNull(database);
+        ArgumentNullException.ThrowIfNull(write);
+        return RequestSaveGuard.AllowAsync(database, write);
+    }
+
     private static Task<bool> CommitAttemptAsync(
         AttemptContext context, DbContext database, Func<Task> function, IsolationLevel? level, CancellationToken token)
     {

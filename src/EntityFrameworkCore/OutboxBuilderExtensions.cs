@@ -55,6 +55,7 @@ public static class OutboxBuilderExtensions
         services.AddSingleton<IOutbox>(OutboxOf);
         services.TryAddSingleton<IWorkObserver, ObservedWork.Observer>();
         services.AddSingleton<IInbox>(provider => new Inbox(OutboxOf(provider)));
+        services.TryAddSingleton<IRequestInbox, RequestInbox>();
         services.ConfigureDbContext<TContext>((provider, database) =>
         {
             var extension = new OutboxOptionsExtension(OutboxOf(provider));

@@ -129,8 +129,8 @@ public static class OutboxExtensions
         if (UnitOfWork.Current is not null && !isDeclared)
         {
             throw Misuse.Create(
-                "This code can run again, and would then publish twice. In a handler, a job or a step, publish inside "
-                + "context.CommitAsync(database, ...). In an idempotent request, pass isRepeatable: true and a fixed eventId.");
+                "This code can run again, and would then publish twice. Publish inside the final commit, CommitAsync(database, ...). "
+                + "If the event may be published in each attempt, pass isRepeatable: true and a fixed eventId.");
         }
 
         events.Add(events.Outbox.CreateRow(write, published, sagaId, isRepeatable));

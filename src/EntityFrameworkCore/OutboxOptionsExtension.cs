@@ -16,6 +16,7 @@ internal sealed class OutboxOptionsExtension(Outbox outbox) : IDbContextOptionsE
         services.AddScoped(QuietLoggerFactory.Create);
         services.AddScoped<PendingEvents>();
         services.AddScoped<IResettableService, PendingEvents>(provider => provider.GetRequiredService<PendingEvents>());
+        services.AddSingleton<IInterceptor, RequestSaveGuard>();
 
         // As a service, it runs before the application's interceptors, which could hide a failure from it by throwing.
         services.AddSingleton<IInterceptor, SaveInterceptor>();

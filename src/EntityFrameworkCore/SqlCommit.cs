@@ -3,11 +3,12 @@ using System.Data.Common;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Common;
 using Microsoft.EntityFrameworkCore;
+using Microsoft.EntityFrameworkCore.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.EntityFrameworkCore;
 
-/// <summary>The final commit of a handler, a job or a step in SQL. Its row in the inbox makes it happen once.</summary>
+/// <summary>The final commit of a handler, a job, a step or a request in SQL. Its row in the inbox makes it happen once.</summary>
 /// <param name="database">The application's context.</param>
 /// <param name="id">The id of the row.</param>
 /// <param name="level">The isolation level; null for the default.</param>
@@ -20,6 +21,7 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
     private static readonly AsyncLocal<SqlCommit?> s_current = new();
 
     private readonly PendingEvents _events = PendingEvents.Of(database);
+    private IDbContextTransaction? _transaction;
     private Stage _stage;
 
     private enum Stage
@@ -37,7 +39,13 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
     public static DbContext? RunningContext => IsRunning ? s_current.Value!.Context : null;
 
     /// <summary>Gets the id by which this call recognizes its own row.</summary>
-    public Guid CommitId { get; } = Guid.NewGuid();
+    public Guid CommitId { get; init; } = Guid.NewGuid();
+
+    /// <summary>Gets how long the row of a request lasts; zero for other rows.</summary>
+    public TimeSpan RetentionPeriod { get; init; }
+
+    /// <summary>Gets the <see cref="InboxMark.CommitId"/> of each row that this commit may replace.</summary>
+    public List<Guid> Replaced { get; init; } = [];
 
     private DbContext Context => database;
 
@@ -108,6 +116,29 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
         // Conflicts are retried inside the strategy. It would wait much longer, and then report a failure.
         var strategy = database.Database.CreateExecutionStrategy();
         return strategy.ExecuteAsync(token => RepeatAfterConflictsAsync(function, token), cancellationToken);
+    }
+
+    /// <summary>Saves the changes in the running transaction.</summary>
+    public async Task SaveAsync(CancellationToken cancellationToken)
+    {
+        ThrowIfEndedByFunction();
+        var facade = database.Database;
+        var usesSavepoints = facade.AutoSavepointsEnabled;
+        try
+        {
+            // Any failure rolls back the whole transaction, so a savepoint would only cost round trips.
+            facade.AutoSavepointsEnabled = false;
+            await database.SaveChangesAsync(cancellationToken).ConfigureAwait(false);
+            if (_events.HasUnsaved)
+            {
+                // An interceptor has published after the save, for example because it needs a generated id.
+                await database.SaveChangesAsync(cancellationToken).ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            facade.AutoSavepointsEnabled = usesSavepoints;
+        }
     }
 
     /// <summary>Returns true if the database has aborted a transaction because of a serialization failure or a deadlock.</summary>
@@ -183,7 +214,8 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
             // The work may be done despite the exception. A duplicate conflicts with the inbox row or the data that
             // the first attempt wrote. Or this commit succeeded, and only its reply was lost.
             _events.DiscardChanges();
-            if (await database.FindMarkAsync(id, cancellationToken).ConfigureAwait(false) is { } winner)
+            var winner = await database.FindMarkAsync(id, cancellationToken).ConfigureAwait(false);
+            if (winner is not null && !Replaced.Contains(winner.CommitId))
             {
                 return winner;
             }
@@ -201,15 +233,18 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
             var transaction = await database.Database.BeginTransactionAsync(Level, cancellationToken).ConfigureAwait(false);
             await using var disposal = transaction.ConfigureAwait(false);
 
+            _transaction = transaction;
             _stage = Stage.Changing;
             var result = await function().ConfigureAwait(false);
-            if (database.Database.CurrentTransaction != transaction)
+            ThrowIfEndedByFunction();
+            if (Replaced.Count > 0)
             {
-                throw CreateEndedByFunctionException();
+                await DeleteReplacedAsync(cancellationToken).ConfigureAwait(false);
             }
 
             // The row is added last, so that the function can neither clear it nor roll it back to a savepoint.
-            var mark = new InboxMark { Id = id, CommitId = CommitId, HandledAt = _events.Outbox.Now, Result = result };
+            var handledAt = _events.Outbox.Now + (long)RetentionPeriod.TotalMilliseconds;
+            var mark = new InboxMark { Id = id, CommitId = CommitId, HandledAt = handledAt, Result = result };
             database.Add(mark);
             await SaveAsync(cancellationToken).ConfigureAwait(false);
 
@@ -225,24 +260,20 @@ internal sealed class SqlCommit(DbContext database, Guid id, IsolationLevel? lev
         }
     }
 
-    private async Task SaveAsync(CancellationToken cancellationToken)
+    private Task<int> DeleteReplacedAsync(CancellationToken cancellationToken)
     {
-        var facade = database.Database;
-        var usesSavepoints = facade.AutoSavepointsEnabled;
-        try
+        var rowId = id;
+        var replaced = Replaced;
+        return database.AllRows<InboxMark>()
+            .Where(mark => mark.Id == rowId && replaced.Contains(mark.CommitId))
+            .ExecuteDeleteAsync(cancellationToken);
+    }
+
+    private void ThrowIfEndedByFunction()
+    {
+        if (database.Database.CurrentTransaction != _transaction)
         {
-            // Any failure rolls back the whole transaction, so a savepoint would only cost round trips.
-            facade.AutoSavepointsEnabled = false;
-            await database.SaveChangesAsync(cancellationToken).ConfigureAwait(false);
-            if (_events.HasUnsaved)
-            {
-                // An interceptor has published after the save, for example because it needs a generated id.
-                await database.SaveChangesAsync(cancellationToken).ConfigureAwait(false);
-            }
-        }
-        finally
-        {
-            facade.AutoSavepointsEnabled = usesSavepoints;
+            throw CreateEndedByFunctionException();
         }
     }
 }

@@ -48,23 +48,23 @@ public class OutboxLock
 }
 
 /// <summary>
-/// A row of the inbox, which records the final commit of a handler, a job or a step. Not safe for concurrent use.
+/// A row of the inbox, which records the final commit of a handler, a job, a step or a request. Not safe for concurrent use.
 /// </summary>
 public class InboxMark
 {
     /// <summary>
-    /// Gets a hash that identifies the work: an event in one generation of a group, an occurrence of a job, or one visit
-    /// of a step or its undo. A restart of a group begins a new generation.
+    /// Gets a hash that identifies the work: an event in one generation of a group, an occurrence of a job, one visit
+    /// of a step or its undo, or a caller's idempotency key. A restart of a group begins a new generation.
     /// </summary>
     public Guid Id { get; internal set; }
 
     /// <summary>Gets a random id by which a caller recognizes its own commit after a lost reply.</summary>
     public Guid CommitId { get; internal set; }
 
-    /// <summary>Gets the time from which the retention period counts, in Unix milliseconds.</summary>
+    /// <summary>Gets the time from which the retention period counts, in Unix milliseconds. A request expires then.</summary>
     public long HandledAt { get; internal set; }
 
-    /// <summary>Gets the result of a step, including its state; null for other rows. Its format is not a public contract.</summary>
+    /// <summary>Gets the result of a step or a request; null for other rows. Its format is not a public contract.</summary>
     public string? Result { get; internal set; }
 
     // The commit of an IGiveUpHandler gets a different id. Otherwise, the event would look handled if an operator later

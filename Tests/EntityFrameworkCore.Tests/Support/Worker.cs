@@ -26,6 +26,12 @@ internal sealed class Worker(IDbContextFactory<Ledger> ledgers, IConfiguration s
             return;
         }
 
+        if (builder.Configuration.GetConnectionString("sales") is { } sales)
+        {
+            SalesService.RunAsync(builder.Configuration.GetConnectionString("redis")!, sales).GetAwaiter().GetResult();
+            return;
+        }
+
         builder.Services.AddPooledDbContextFactory<Ledger>(options => options.UseNpgsql(
             builder.Configuration.GetConnectionString("ledger"),
             npgsql => npgsql.EnableRetryOnFailure(3, TimeSpan.FromSeconds(1), null)));

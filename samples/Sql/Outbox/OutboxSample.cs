@@ -11,7 +11,7 @@ namespace Sql.Outbox;
 /// </summary>
 internal static class OutboxSample
 {
-    public static void AddTo(HostApplicationBuilder builder)
+    public static void AddTo(IHostApplicationBuilder builder)
     {
         builder.Services.AddPooledDbContextFactory<Shop>(options => options.UseNpgsql(
             $"{builder.Configuration.GetConnectionString("postgres")};Database=sample_outbox",

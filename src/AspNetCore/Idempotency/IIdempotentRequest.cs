@@ -1,3 +1,5 @@
+using System.Data;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>The current request of an endpoint with <c>RequireIdempotencyKey</c>. This is a scoped service.</summary>
@@ -41,5 +43,40 @@ public interface IIdempotentRequest
     Task<CommitResult<TResult>> CommitAsync<TResult>(
         Func<IRedisTransaction, Task<TResult>> transaction,
         RedisTransactionOptions? options = null,
+        CancellationToken cancellationToken = default);
+
+    /// <summary>
+    /// Makes the request's final commit as one SQL transaction. It runs the function, calls <c>SaveChanges</c>, and stores the
+    /// response in the inbox, all or nothing. See docs/guides/sql.md.
+    /// </summary>
+    /// <remarks>
+    /// The client gets this response, whatever its status, and so does each repeated request. The function runs again after
+    /// a conflict, without tracked entities. After eight conflicts, the client gets status 503. The isolation level is
+    /// <see cref="IsolationLevel.RepeatableRead"/> on PostgreSQL, and otherwise <see cref="IsolationLevel.Serializable"/>.
+    /// </remarks>
+    /// <param name="database">The <c>DbContext</c> of EF Core. It must have an inbox, no tracked entities and no transaction.</param>
+    /// <param name="transaction">
+    /// The function that makes the changes, and returns the response. If it throws, nothing is committed.
+    /// </param>
+    /// <param name="cancellationToken">
+    /// The token to monitor for cancellation requests. The commit may still take effect.
+    /// </param>
+    /// <returns>The result that the endpoint should return.</returns>
+    /// <exception cref="ArgumentException"><paramref name="database"/> is not a <c>DbContext</c>.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The endpoint lacks <c>RequireIdempotencyKey</c>, or has already made its final commit. Or the database has no inbox,
+    /// tracks entities, or has a transaction. Or the response cannot be stored. Nothing was committed.
+    /// </exception>
+    Task<CommitResult<TResult>> CommitAsync<TResult>(
+        IAsyncDisposable database,
+        Func<Task<TResult>> transaction,
+        CancellationToken cancellationToken = default);
+
+    /// <summary>Makes the request's final commit in SQL, at the given isolation level.</summary>
+    /// <inheritdoc cref="CommitAsync{TResult}(IAsyncDisposable, Func{Task{TResult}}, CancellationToken)"/>
+    Task<CommitResult<TResult>> CommitAsync<TResult>(
+        IAsyncDisposable database,
+        Func<Task<TResult>> transaction,
+        IsolationLevel isolationLevel,
         CancellationToken cancellationToken = default);
 }

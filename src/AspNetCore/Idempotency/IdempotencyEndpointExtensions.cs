@@ -11,7 +11,7 @@ public static class IdempotencyEndpointExtensions
     /// </summary>
     /// <remarks>
     /// This follows the IETF draft "The Idempotency-Key HTTP Header Field"; see docs/guides/requests.md. The endpoint makes
-    /// its changes with <see cref="IIdempotentRequest.CommitAsync"/>. GET, HEAD and OPTIONS requests are not affected.
+    /// its changes in the final commit of <see cref="IIdempotentRequest"/>. GET, HEAD and OPTIONS requests are not affected.
     /// </remarks>
     /// <param name="builder">
     /// The endpoint or group. It uses the first deployment that <c>AddRedisCoordination</c> has added.

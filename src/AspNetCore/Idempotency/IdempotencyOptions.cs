@@ -38,7 +38,7 @@ public sealed class IdempotencyOptions
 
     /// <summary>
     /// Gets or sets how long a refusal (status 400 to 499) is stored if its first attempt has changed nothing. After
-    /// that, the key counts as new. The default is null, which uses <see cref="RetentionPeriod"/>.
+    /// that, the key counts as new. It does not apply to a commit in SQL. The default is null, which uses <see cref="RetentionPeriod"/>.
     /// </summary>
     public TimeSpan? ErrorRetentionPeriod { get; set; }
 

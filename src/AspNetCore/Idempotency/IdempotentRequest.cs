@@ -1,6 +1,8 @@
+using System.Data;
 using System.Security.Cryptography;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Common;
+using AspireRedis.Coordination.Queue;
 using Microsoft.AspNetCore.Antiforgery;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
@@ -17,7 +19,8 @@ namespace AspireRedis.AspNetCore.Idempotency;
 internal sealed class IdempotentRequest(
     DeploymentRoot root,
     RequestIds ids,
-    ILogger<IdempotentRequest> logger)
+    ILogger<IdempotentRequest> logger,
+    IRequestInbox? inbox = null)
     : IIdempotentRequest
 {
     public const string Header = "Idempotency-Key";
@@ -25,6 +28,7 @@ internal sealed class IdempotentRequest(
 
     private RequestAttempt? _attempt;
     private KeyClaim? _claim;
+    private SqlKey? _sql;
     private Durability? _durability;
     private string _id = Guid.NewGuid().ToString("N");
 
@@ -66,6 +70,19 @@ internal sealed class IdempotentRequest(
         return new CommitResult<TResult>(response);
     }
 
+    public Task<CommitResult<TResult>> CommitAsync<TResult>(
+        IAsyncDisposable database,
+        Func<Task<TResult>> transaction,
+        CancellationToken cancellationToken = default)
+        => CommitInSqlAsync(database, transaction, level: null, cancellationToken);
+
+    public Task<CommitResult<TResult>> CommitAsync<TResult>(
+        IAsyncDisposable database,
+        Func<Task<TResult>> transaction,
+        IsolationLevel isolationLevel,
+        CancellationToken cancellationToken = default)
+        => CommitInSqlAsync(database, transaction, isolationLevel, cancellationToken);
+
     public async Task RunAsync(HttpContext context, RequestDelegate endpoint, IdempotencyOptions options)
     {
         var result = await GetResponseAsync(context, endpoint, options).ConfigureAwait(false);
@@ -91,6 +108,18 @@ internal sealed class IdempotentRequest(
         return partitionKey;
     }
 
+    private async Task<CommitResult<TResult>> CommitInSqlAsync<TResult>(
+        IAsyncDisposable database,
+        Func<Task<TResult>> transaction,
+        IsolationLevel? level,
+        CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(database);
+        ArgumentNullException.ThrowIfNull(transaction);
+        var response = await Attempt.CommitAsync(database, transaction, level, cancellationToken).ConfigureAwait(false);
+        return new CommitResult<TResult>(response);
+    }
+
     private async Task<IResult> GetResponseAsync(
         HttpContext context,
         RequestDelegate endpoint,
@@ -103,6 +132,7 @@ internal sealed class IdempotentRequest(
             var partitionKey = await FindPartitionKeyAsync(context, options).ConfigureAwait(false);
             var partition = options.PartitionOf(partitionKey ?? _id);
             _id = RequestIds.InPartition(RandomNumberGenerator.GetBytes(16), partition, options);
+            _sql = inbox is null ? null : SqlKey.OfKeyless(inbox, _id);
             return await AttemptAsync(context, endpoint, partition, options).ConfigureAwait(false);
         }
 
@@ -167,12 +197,14 @@ internal sealed class IdempotentRequest(
             return earlier;
         }
 
+        // The request's id cannot identify the entry, because it depends on a secret that Redis can lose.
+        _sql = inbox is null ? null : new SqlKey(inbox, $"request:{application}:{hash}", claim, options.RetentionPeriod);
         return await AttemptAsync(context, endpoint, partition, options).ConfigureAwait(false);
     }
 
     private Task<IResult> AttemptAsync(HttpContext context, RequestDelegate endpoint, string partition, IdempotencyOptions options)
     {
-        _attempt = new RequestAttempt(context, root.Store, partition, _claim, logger);
+        _attempt = new RequestAttempt(context, root.Store, partition, _claim, _sql, logger);
         return _attempt.RespondAsync(_durability is null ? endpoint : RunBetweenWaitsAsync);
 
         async Task RunBetweenWaitsAsync(HttpContext _)

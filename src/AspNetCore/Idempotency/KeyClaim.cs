@@ -38,14 +38,22 @@ internal sealed class KeyClaim(
     private Task _renewal = Task.CompletedTask;
     private ITimer? _timer;
     private bool _mayBeHeld;
-    private bool _isFirstAttempt;
+    private (StoredRequest Request, TimeSpan TimeToLive)? _endedInSql;
+
+    public StoredRequest Request => _request;
 
     public string RequestId => _request.Id;
+
+    /// <summary>Gets a value indicating whether Redis knew no earlier attempt.</summary>
+    public bool IsFirstAttempt { get; private set; }
+
+    /// <summary>Gets or sets a value indicating whether a commit needs the claim, because a later holder may commit in SQL.</summary>
+    public bool MustBeHeld { get; set; }
 
     /// <summary>Gets or sets a value indicating whether another system may know the id, so that the key must stay in use.</summary>
     public bool IsIdExposed { get; set; }
 
-    private bool MayFreeKey => _isFirstAttempt && !IsIdExposed;
+    private bool MayFreeKey => IsFirstAttempt && !IsIdExposed;
 
     /// <summary>Returns true for a status that asks the client to try again.</summary>
     public static bool IsTransient(int status) => status is 408 or 429 or >= 500;
@@ -109,7 +117,8 @@ internal sealed class KeyClaim(
 
             // If the key is missing, a duplicate may have been refused in the meantime. That refusal must stay true.
             stored = await ReadAsync(tx).ConfigureAwait(false);
-            if (stored?.Id != RequestId || stored.Response is not null)
+            var isOvertaken = MustBeHeld && !await IsHeldAsync(tx).ConfigureAwait(false);
+            if (stored?.Id != RequestId || stored.Response is not null || isOvertaken)
             {
                 tx.DiscardChanges();
                 return null;
@@ -123,13 +132,37 @@ internal sealed class KeyClaim(
         }
     }
 
+    /// <summary>Makes the release store a copy of a request that has ended in SQL.</summary>
+    public void Adopt(StoredRequest ended, TimeSpan timeToLive)
+    {
+        if (timeToLive > TimeSpan.Zero)
+        {
+            _endedInSql = (ended, timeToLive);
+        }
+    }
+
+    /// <summary>Asks Redis whether this attempt still holds the claim.</summary>
+    public Task<bool> IsHeldAsync() => store.RunSystemAsync<bool>(IsHeldAsync, s_withoutReplicas, CancellationToken.None);
+
+    /// <summary>Returns true if a stored request has used the key for other content.</summary>
+    public bool IsOtherRequest(StoredRequest? stored)
+    {
+        if (stored is null)
+        {
+            return false;
+        }
+
+        var isOtherHost = !options.IgnoreHost && stored.Host != _request.Host;
+        return isOtherHost || stored.Fingerprint != _request.Fingerprint;
+    }
+
     /// <summary>Releases the claim, unless the final commit has done so. If this fails, the claim expires.</summary>
     public async ValueTask DisposeAsync()
     {
         _timer?.Dispose();
         if (_mayBeHeld)
         {
-            Task releasing = ChangeIfHeldAsync(Release);
+            Task releasing = _endedInSql is { } ended ? CopyAsync(ended.Request, ended.TimeToLive) : ChangeIfHeldAsync(Release);
             await releasing.WaitAsync(s_releaseTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -160,7 +193,7 @@ internal sealed class KeyClaim(
             _mayBeHeld = claim is null && stored?.Response is null && !IsOtherRequest(stored);
             if (_mayBeHeld)
             {
-                _isFirstAttempt = stored is null;
+                IsFirstAttempt = stored is null;
                 _request = stored ?? _request;
                 tx.Write(key, _request.ToJson(), options.RetentionPeriod);
                 tx.Write(_claimKey, _attempt, s_timeToLive);
@@ -185,15 +218,23 @@ internal sealed class KeyClaim(
         return claim?.Span.SequenceEqual(_attempt) == true;
     }
 
-    private bool IsOtherRequest(StoredRequest? stored)
+    /// <summary>Stores a request that has ended in SQL. It replaces the claim, which may be that of a request with other content.</summary>
+    private Task<bool> CopyAsync(StoredRequest ended, TimeSpan timeToLive)
     {
-        if (stored is null)
-        {
-            return false;
-        }
+        return store.RunSystemAsync(RunAsync, s_withoutReplicas, CancellationToken.None).Observed();
 
-        var isOtherHost = !options.IgnoreHost && stored.Host != _request.Host;
-        return isOtherHost || stored.Fingerprint != _request.Fingerprint;
+        async Task<bool> RunAsync(Transaction tx)
+        {
+            var stored = await ReadAsync(tx).ConfigureAwait(false);
+            if (stored?.Response is not null)
+            {
+                return false;
+            }
+
+            tx.Write(key, ended.ToJson(), timeToLive);
+            tx.Write(_claimKey, value: null, timeToLive: null);
+            return true;
+        }
     }
 
     /// <summary>
@@ -245,7 +286,7 @@ internal sealed class KeyClaim(
             return;
         }
 
-        var isOnlyAttempt = isHeld && _isFirstAttempt;
+        var isOnlyAttempt = isHeld && IsFirstAttempt;
         var shortPeriod = isRefusal && isOnlyAttempt ? options.ErrorRetentionPeriod : null;
         var ended = _request with { Response = response };
         tx.Write(key, ended.ToJson(), shortPeriod ?? options.RetentionPeriod);

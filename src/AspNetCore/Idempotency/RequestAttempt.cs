@@ -1,3 +1,4 @@
+using System.Data;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Common;
 using AspireRedis.Coordination.Queue;
@@ -16,13 +17,15 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <param name="store">The store.</param>
 /// <param name="partition">The partition of the final commit.</param>
 /// <param name="claim">The claim on the key; null if the request has no key, so that no response is stored.</param>
+/// <param name="sql">The key's entry in SQL; null if the service has no inbox.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class RequestAttempt(
     HttpContext context,
     RedisStore store,
     string partition,
     KeyClaim? claim,
-    ILogger logger) : UnitOfWork(RemedyForWrite)
+    SqlKey? sql,
+    ILogger logger) : UnitOfWork(RemedyForWrite), IRequestAttempt
 {
     private const string RemedyForWrite = "A request can be repeated, so it ends with one commit: "
         + "IIdempotentRequest.CommitAsync. Move this write there, or set IsRepeatable in its options if it may happen "
@@ -47,6 +50,37 @@ internal sealed class RequestAttempt(
 
     /// <summary>Runs the endpoint, and returns the response that has yet to be sent.</summary>
     public async Task<IResult> RespondAsync(RequestDelegate endpoint)
+    {
+        try
+        {
+            if (sql is not null && await sql.FindResponseAsync().ConfigureAwait(false) is { } committed)
+            {
+                return committed;
+            }
+
+            return await RunAndStoreAsync(endpoint).ConfigureAwait(false);
+        }
+        catch (Exception e) when (e is InboxUnavailableException || (e is RetryLaterException && e == CommitFailure?.SourceException))
+        {
+            logger.LogWarning(e, "The request could not finish in SQL, so its client must repeat it.");
+            return IdempotencyProblems.Interrupted;
+        }
+    }
+
+    public Task<IResult> CommitAsync<T>(
+        Func<IRedisTransaction, Task<T>> function,
+        RedisTransactionOptions? transaction,
+        CancellationToken cancellationToken)
+    {
+        return RunFinalCommitAsync(() => RenderAndCommitAsync(function, transaction, cancellationToken));
+    }
+
+    public Task<IResult> CommitAsync<T>(object database, Func<Task<T>> function, IsolationLevel? level, CancellationToken cancellationToken)
+    {
+        return RunFinalCommitAsync(() => CommitInSqlAsync(database, function, level, cancellationToken));
+    }
+
+    private async Task<IResult> RunAndStoreAsync(RequestDelegate endpoint)
     {
         Enter();
         StoredResponse response;
@@ -84,11 +118,17 @@ internal sealed class RequestAttempt(
 
         try
         {
+            // A refusal such as "sold out" may be the effect of an earlier attempt, or of one that is about to commit.
+            if (sql is not null && await sql.CloseAsync().ConfigureAwait(false) is { } committed)
+            {
+                return committed;
+            }
+
             return await claim
                 .CommitAsync(this, _ => Task.FromResult(response), transaction: null, CancellationToken.None)
                 .ConfigureAwait(false);
         }
-        catch (Exception e) when (response.Status < 400 && e.IsRedisError())
+        catch (Exception e) when (response.Status < 400 && (e.IsRedisError() || e is InboxUnavailableException))
         {
             // A refusal must be stored before it is sent. Otherwise, another attempt could still commit.
             logger.LogWarning(
@@ -98,20 +138,20 @@ internal sealed class RequestAttempt(
         }
     }
 
-    public Task<IResult> CommitAsync<T>(
-        Func<IRedisTransaction, Task<T>> function,
-        RedisTransactionOptions? transaction,
-        CancellationToken cancellationToken)
-    {
-        return RunFinalCommitAsync(() => RenderAndCommitAsync(function, transaction, cancellationToken));
-    }
-
     private async Task<IResult> RenderAndCommitAsync<T>(
         Func<IRedisTransaction, Task<T>> function,
         RedisTransactionOptions? transaction,
         CancellationToken cancellationToken)
     {
         TransactionFunction.Validate(function);
+
+        // An earlier attempt may have run other code, which commits in SQL.
+        if (sql is not null && claim is { IsFirstAttempt: false } && await sql.CloseAsync().ConfigureAwait(false) is { } committed)
+        {
+            _final = committed;
+            return committed;
+        }
+
         using var rendering = new CancellationTokenSource();
         var renderingEnded = rendering.Token;
         try
@@ -133,6 +173,31 @@ internal sealed class RequestAttempt(
             var result = await function(tx).ConfigureAwait(false);
             var response = await ResultRenderer.RenderAsync(result, context, renderingEnded).ConfigureAwait(false);
             return response.Without(_inheritedHeaders) with { Durability = transaction?.Durability };
+        }
+    }
+
+    private async Task<IResult> CommitInSqlAsync<T>(
+        object database,
+        Func<Task<T>> function,
+        IsolationLevel? level,
+        CancellationToken cancellationToken)
+    {
+        TransactionFunction.Validate<T>(_ => function());
+        if (sql is null)
+        {
+            throw Misuse.Create($"{database.GetType().Name} has no inbox. Call AddOutboxAndInbox after AddRedisCoordination.");
+        }
+
+        T? result = default;
+        _final = await sql.CommitAsync(database, level, ChangeAsync, RenderAsync, cancellationToken).ConfigureAwait(false);
+        return _final;
+
+        async Task ChangeAsync() => result = await function().ConfigureAwait(false);
+
+        async Task<StoredResponse> RenderAsync()
+        {
+            var response = await ResultRenderer.RenderAsync(result, context, context.RequestAborted).ConfigureAwait(false);
+            return response.Without(_inheritedHeaders);
         }
     }
 
