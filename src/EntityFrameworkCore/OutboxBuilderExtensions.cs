@@ -50,7 +50,12 @@ public static class OutboxBuilderExtensions
             // Each commit of the relay checks the lease, so the lease itself need not wait for the replicas.
             lease.Durability = Durability.Memory;
         });
-        redis.Configure(coordination => coordination.Release.AddOutbox(name, relay));
+        redis.Configure(coordination =>
+        {
+            coordination.Release.AddOutbox(name, relay);
+            coordination.Release.Comparisons.Add(provider
+                => new Comparison($"the outbox '{name}'", token => RowSecurity.FindProblemsAsync(OutboxOf(provider), token)));
+        });
         services.AddSingleton(provider => new Outbox<TContext>(name, options, redis.ConnectionName, provider));
         services.AddSingleton<IOutbox>(OutboxOf);
         services.TryAddSingleton<IWorkObserver, ObservedWork.Observer>();

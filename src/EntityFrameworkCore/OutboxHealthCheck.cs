@@ -4,7 +4,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.EntityFrameworkCore;
 
-/// <summary>Reports events that have failed, are late, or were lost because the application did not save them.</summary>
+/// <summary>Reports events that have failed, are late or hidden, or were lost because the application did not save them.</summary>
 internal sealed class OutboxHealthCheck(Outbox outbox) : IHealthCheck
 {
     /// <summary>
@@ -26,6 +26,12 @@ internal sealed class OutboxHealthCheck(Outbox outbox) : IHealthCheck
         if (outbox.LostEvents.Problem is { } loss)
         {
             return HealthCheckResult.Degraded(loss);
+        }
+
+        var hiddenTables = await RowSecurity.FindProblemsAsync(outbox, cancellationToken).ConfigureAwait(false);
+        if (hiddenTables.Any())
+        {
+            return HealthCheckResult.Degraded(string.Join(' ', hiddenTables));
         }
 
         var status = await ReadStatusAsync(cancellationToken).ConfigureAwait(false);

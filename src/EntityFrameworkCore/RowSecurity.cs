@@ -1,0 +1,53 @@
+using System.Data.Common;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Common;
+using Microsoft.EntityFrameworkCore;
+using Microsoft.EntityFrameworkCore.Infrastructure;
+using Microsoft.EntityFrameworkCore.Storage;
+
+namespace AspireRedis.EntityFrameworkCore;
+
+/// <summary>Finds the tables in which PostgreSQL's row-level security can hide rows from the relay.</summary>
+internal static class RowSecurity
+{
+    private const string MissingDatabase = "3D000";
+
+    private static readonly Type[] s_entities = [typeof(OutboxEvent), typeof(OutboxLock), typeof(InboxMark)];
+
+    /// <summary>Returns a problem with its remedy for each such table. A table that does not exist yet has none.</summary>
+    public static async Task<IEnumerable<string>> FindProblemsAsync(Outbox outbox, CancellationToken cancellationToken)
+    {
+        // The relay has none of the caller's ambient data, such as its tenant.
+        var tables = await Background.Start(() => outbox.UseAsync(FindTablesAsync, cancellationToken)).ConfigureAwait(false);
+        return tables.Select(table
+            => $"Row-level security can hide rows of {table} from the relay of the outbox '{outbox.Name}', which has no tenant. "
+            + $"Turn it off for this table: ALTER TABLE {table} DISABLE ROW LEVEL SECURITY;");
+    }
+
+    private static async Task<List<string>> FindTablesAsync(DbContext database, CancellationToken token)
+    {
+        if (!database.IsPostgreSql())
+        {
+            return [];
+        }
+
+        try
+        {
+            // This bypasses the execution strategy, whose retries would delay the start while the database is down.
+            await database.GetService<IRelationalConnection>().OpenAsync(token, errorsExpected: true).ConfigureAwait(false);
+        }
+        catch (DbException e) when (e.SqlState == MissingDatabase)
+        {
+            return [];
+        }
+
+        var sql = database.GetService<ISqlGenerationHelper>();
+        var tables = s_entities.Select(database.Model.FindEntityType)
+            .Select(entity => sql.DelimitIdentifier(entity!.GetTableName()!, entity!.GetSchema()))
+            .ToArray();
+        return await database.Database
+            .SqlQuery<string>($"""SELECT name AS "Value" FROM unnest({tables}) AS name WHERE row_security_active(to_regclass(name)::oid)""")
+            .ToListAsync(token)
+            .ConfigureAwait(false);
+    }
+}
