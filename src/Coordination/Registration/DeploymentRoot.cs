@@ -172,7 +172,9 @@ internal sealed class DeploymentRoot
         var check = new ReleaseCheck(Service, release, ReleaseId.Of(Types, JobStore.Jobs), Store, redis.Deployment, Logger<ReleaseCheck>())
         {
             Groups = new GroupRules(Service, release, GroupWatcher, redis.GroupDirectory, redis.Instances),
-            Projections = new ProjectionRules(Service, Projections.All, redis.Instances),
+            Events = new EventRule(options.Handlers, Store, redis.Deployment),
+            Jobs = new JobRule(Service, release.Build, Store, JobStore, redis.Instances),
+            Projections = new ProjectionRules(Service, Projections.All, redis.Instances, redis.Deployment),
             Servers = new ServerRules(redis.Deployment, RequiresAppendOnlyFile()),
             OfOtherPackages = [.. release.Comparisons.Select(create => create(_application))],
             DeclaresData = options.Records.Count > 0 || options.Handlers.Count > 0 || JobStore.Jobs.Count > 0 || hasOutbox,

@@ -238,9 +238,12 @@ public sealed class RedisCoordinationBuilder
         return this;
     }
 
-    /// <summary>Confirms to the release check that this service no longer has a record type, a group or a stream.</summary>
+    /// <summary>Confirms to the release check that this service no longer has a record type, a group, a job or a stream.</summary>
     /// <remarks>This deletes no data. Delete the call once each environment has run the release. See docs/guides/releases.md.</remarks>
-    /// <param name="name">The name of the record type, such as <c>seat</c>, of the group, or of a stream that it handled.</param>
+    /// <param name="name">
+    /// The name of the record type, such as <c>seat</c>, of the group, of the job, or of a stream that it handled. If the service has
+    /// dropped a group or a job, its name means nothing else. For a job or records of the same name, prefix <c>job:</c> or <c>record:</c>.
+    /// </param>
     /// <exception cref="ArgumentException">The name is empty.</exception>
     public RedisCoordinationBuilder Removed(string name)
     {

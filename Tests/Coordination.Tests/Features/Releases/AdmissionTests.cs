@@ -170,13 +170,18 @@ public sealed class AdmissionTests : ReleaseHosts
         string[] expected =
         [
             "build\t1",
+            "event\tcredited\t1 1455d5a79b0f9c31\tevents%3Acredited",
             $"group\tbilling\t{typeof(Counting).FullName}, Coordination.Tests\tevents%3Acredited",
+            "job\treport\t\t",
+            "paths\thall-seat\t1\t%24.holder",
             "properties\thall-seat\t1 b2a7c10526881346\t",
-            $"record\thall-seat\t{typeof(HallSeat).FullName}, Coordination.Tests\t",
+            $"record\thall-seat\t{typeof(HallSeat).FullName}, Coordination.Tests\t%7Bdeclared%7D",
         ];
         Assert.Equal(expected, facts.Select(fact => $"{fact}").Order(StringComparer.Ordinal));
-        var builds = (object?[])(await servers.Server.ExecuteAsync(default, "HKEYS", key))!;
-        Assert.Equivalent(Enumerable.Range(3, 21).Select(build => $"build\t{build}"), builds.Select(build => $"{build}"), strict: true);
+        var later = (object?[])(await servers.Server.ExecuteAsync(default, "HKEYS", key))!;
+        var builds = Enumerable.Range(3, 21).Select(build => $"build\t{build}");
+        string[] kept = [.. builds, expected[1], "job\treport\t\t", "removal\tbilling\tgroup\t"];
+        Assert.Equivalent(kept, later.Select(fact => $"{fact}"), strict: true);
     }
 
     private static void AddWork(RedisCoordinationBuilder redis, string group) => redis

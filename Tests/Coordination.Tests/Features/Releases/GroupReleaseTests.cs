@@ -55,7 +55,7 @@ public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, ICla
         var difference = await RefuseAsync(2, redis => Handle(NameEvent(redis, "paid-in"), "billing"));
         await RunAsync(3, redis => Handle(NameEvent(redis, "credited"), "billing"));
 
-        Assert.Contains("set its old Name with redis.ConfigureEvent", difference, StringComparison.Ordinal);
+        Assert.Contains("If the event's name was changed, restore it", difference, StringComparison.Ordinal);
         Assert.Contains($"redis.Removed(\"{Stream}\")", difference, StringComparison.Ordinal);
     }
 
@@ -95,16 +95,43 @@ public sealed class GroupReleaseTests(RedisFixture servers) : ReleaseHosts, ICla
     }
 
     [Fact]
-    public async Task Conditional_handlers_and_a_moved_or_dropped_handler_are_no_difference()
+    public async Task Moved_or_dropped_handler_is_no_difference()
     {
         await RunAsync(1, redis => Handle(redis, "by-mail"));
 
-        await RunAsync(2, redis => AddHandler(redis, _ofBilling, "by-phone"));
-        await RunAsync(3, redis => Handle(redis, "by-mail"));
-        await RunAsync(4, redis => AddHandler(redis, _ofShipping, "by-mail"));
-        await RunAsync(5);
+        await RunAsync(2, redis => AddHandler(redis, _ofShipping, "by-mail"));
+        await RunAsync(3);
 
         Assert.Empty(Warnings);
+    }
+
+    [Fact]
+    public async Task Flag_that_swaps_two_handlers_is_refused_unless_they_have_one_group()
+    {
+        await RunAsync(1, redis => Handle(redis, "billing"), async host =>
+        {
+            await PublishAsync(host, 100);
+            await UntilCountedAsync(host, "billing", 100);
+        });
+
+        var difference = await RefuseAsync(1, redis => AddHandler(redis, _ofBilling, "billing-v2"));
+        await RefuseAsync(2, redis => AddHandler(redis, _ofBilling, "billing-v2"));
+        await RunAsync(1, redis => AddHandler(redis, _ofBilling, "billing"), host => PublishAsync(host, 20));
+
+        await UntilCountedAsync(await DeployAsync(1, redis => Handle(redis, "billing")), "billing", 120);
+        Assert.Contains("pass \"billing\" to AddHandler again", difference, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Roles_with_different_groups_of_one_stream_need_different_application_names()
+    {
+        await RunAsync(1, redis => Handle(redis, "by-mail"));
+        var difference = await RefuseAsync(1, redis => AddHandler(redis, _ofBilling, "by-phone"));
+
+        Service = "Cinema-Phone";
+        await RunAsync(1, redis => AddHandler(redis, _ofBilling, "by-phone"));
+
+        Assert.Contains("its own Redis:ApplicationName", difference, StringComparison.Ordinal);
     }
 
     [Theory]

@@ -7,7 +7,27 @@ namespace AspireRedis.Coordination;
 /// <summary>Finds the keys of a record type on one primary after another. Any instance can continue from a cursor.</summary>
 internal sealed class KeyScan(RedisDeployment deployment, PartitionLayout layout)
 {
+    /// <summary>The cursor with which a SCAN begins and ends.</summary>
+    public const string Start = "0";
+
     private readonly RedisPrimary[] _primaries = [.. layout.Tags.Select(tag => deployment.PrimaryOf(tag)).Distinct()];
+
+    /// <summary>Examines about <paramref name="count"/> keys of a primary, and returns the strings that match a pattern.</summary>
+    public static async Task<Page<string>> ScanAsync(
+        RedisPrimary primary, string pattern, string cursor, int count, CancellationToken cancellationToken)
+    {
+        object[] arguments = [cursor, "MATCH", pattern, "COUNT", count, "TYPE", "string"];
+        try
+        {
+            var reply = await primary.QueryAsync("SCAN", arguments, cancellationToken).ConfigureAwait(false);
+            var next = (string)reply[0]!;
+            return new((string[])reply[1]!, next == Start ? null : next);
+        }
+        catch (RedisServerException e) when (e.Kind == RedisErrorKind.NoPermission)
+        {
+            throw new InvalidOperationException("The Redis user may not run SCAN. Add ListsKeys() to its rules.", e);
+        }
+    }
 
     /// <inheritdoc cref="IStorage.ScanAsync"/>
     public async Task<Page<string>> ReadPageAsync(string? cursor, int count, CancellationToken cancellationToken)
@@ -21,17 +41,9 @@ internal sealed class KeyScan(RedisDeployment deployment, PartitionLayout layout
         }
 
         var escaped = layout.Name.Select(character => char.IsAscii(character) ? $"\\{character}" : $"{character}");
-        object[] arguments = [parts[1], "MATCH", string.Concat(escaped) + ":{*", "COUNT", count, "TYPE", "string"];
-        try
-        {
-            var reply = await _primaries[number].QueryAsync("SCAN", arguments, cancellationToken).ConfigureAwait(false);
-            var next = (string)reply[0]!;
-            return new((string[])reply[1]!, next == "0" ? $"{number + 1} 0" : $"{number} {next}");
-        }
-        catch (RedisServerException e) when (e.Kind == RedisErrorKind.NoPermission)
-        {
-            throw new InvalidOperationException("The Redis user may not run SCAN. Add ListsKeys() to its rules.", e);
-        }
+        var page = await ScanAsync(_primaries[number], string.Concat(escaped) + ":{*", parts[1], count, cancellationToken)
+            .ConfigureAwait(false);
+        return new(page.Items, page.Next is null ? $"{number + 1} {Start}" : $"{number} {page.Next}");
     }
 
     /// <inheritdoc cref="IStorage.IdentifyServersAsync"/>

@@ -19,10 +19,10 @@ internal sealed class RecordMigrations(
 {
     public const string JobArgument = "all";
 
-    // Runs are short, so that an operator's pause, a shutdown or a rollback takes effect soon.
     // A stored format, which must not follow the name of this class. Instances with another text would not share the job.
-    private const string JobOwner = "AspireRedis.Coordination.RecordMigrations, AspireRedis.Coordination";
+    public const string JobOwner = "AspireRedis.Coordination.RecordMigrations, AspireRedis.Coordination";
 
+    // Runs are short, so that an operator's pause, a shutdown or a rollback takes effect soon.
     private const string EveryFiveSeconds = "*/5 * * * * *";
     private static readonly TimeSpan s_runPeriod = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan s_checkInterval = TimeSpan.FromSeconds(10);

@@ -53,6 +53,9 @@ internal sealed class Projection
 
     public ProjectionIdentity Identity { get; }
 
+    /// <summary>Gets or sets the unfinished build that other code has left, and that this instance replaces; null for none.</summary>
+    public BuildState? AbandonedBuild { get; set; }
+
     /// <inheritdoc cref="ProjectionIdentity.IsOutdated"/>
     public bool IsOutdated(BuildState? build) => Identity.IsOutdated(build);
 

@@ -31,14 +31,18 @@ internal sealed class GroupRules(
             return false;
         }
 
+        if (added.Group.Stream == dropped.Stream)
+        {
+            return true;
+        }
+
         // A group often loses one event, and gains another in a later release. Only both at once may be a renamed event.
-        var hasOtherEvent = isRecent && added.Group.Group == dropped.Group;
-        if (added.Group.Stream != dropped.Stream && !hasOtherEvent)
+        if (!isRecent || added.Group.Group != dropped.Group)
         {
             return false;
         }
 
-        // If a handler is still in the code, and has no new group, a condition has only left it out.
+        // If a handler is still in the code, and has no new event, a condition has only left it out.
         return droppedClasses.Intersect(added.Classes).Any() || droppedClasses.All(name => ClassName.Find(name) is null);
     }
 
@@ -47,13 +51,14 @@ internal sealed class GroupRules(
         if (added.Group.Stream != dropped.Stream)
         {
             return $"The group '{dropped.Group}' now handles {added.Group.Stream}, and no longer {dropped.Stream}, whose waiting events "
-                + "and timers would be stranded. If the event's class was renamed, set its old Name with redis.ConfigureEvent, in each "
-                + $"service that uses it. If it is another event, add redis.Removed(\"{dropped.Stream}\").";
+                + "and timers would be stranded. If the event's name was changed, restore it. "
+                + $"If it is another event, add redis.Removed(\"{dropped.Stream}\").";
         }
 
         return $"The group '{added.Group.Group}' of {dropped.Stream} is new, and '{dropped.Group}' is gone. "
-            + $"A new group handles all retained events again. If it was renamed, pass \"{dropped.Group}\" to AddHandler again. "
-            + $"If it does other work, add redis.Removed(\"{dropped.Group}\").";
+            + $"A new group handles all retained events again. If it does the same work, pass \"{dropped.Group}\" to AddHandler again. "
+            + $"If it does other work, add redis.Removed(\"{dropped.Group}\"). "
+            + "If the groups belong to different roles of one program, give each role its own Redis:ApplicationName.";
     }
 
     private async Task<IEnumerable<string>> CompareAsync(List<Fact> facts, CancellationToken cancellationToken)

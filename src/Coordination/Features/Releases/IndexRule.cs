@@ -5,21 +5,18 @@ namespace AspireRedis.Coordination;
 /// <summary>Finds the indexes of one type whose functions now place a stored record differently. It compares only a sample.</summary>
 internal sealed class IndexRule(RecordType type, RedisStore store, RedisDeployment deployment)
 {
-    public static IEnumerable<Comparison> List(RedisStore store, RedisDeployment deployment) => store.Records.All
-        .Where(type => type.Options.Indexes.Count > 0 && !type.Options.IsOfLibrary)
-        .Select(type => new Comparison($"the indexes of '{type.Name}'", new IndexRule(type, store, deployment).CompareAsync));
+    private const int RecordsAtOnce = 50;
 
-    private async Task<IEnumerable<string>> CompareAsync(CancellationToken cancellationToken)
+    /// <summary>Lists the comparisons of the application's records. <see cref="ProjectionRules"/> compares those of rows.</summary>
+    public static IEnumerable<Comparison> List(RedisStore store, RedisDeployment deployment, RecordSample sample) => store.Records.All
+        .Where(type => type.Options.Indexes.Count > 0 && !type.Options.IsOfLibrary && !type.IsProjection)
+        .Select(type => new Comparison(
+            $"the indexes of '{type.Name}'", token => new IndexRule(type, store, deployment).CompareAsync(sample, token)));
+
+    public async Task<IEnumerable<string>> CompareAsync(RecordSample sample, CancellationToken cancellationToken)
     {
-        var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
-        if (!type.IsProjection && !catalogs.Exists(catalog => catalog.IsStored))
-        {
-            return [];
-        }
-
-        var catalogOf = type.Layout.Tags.Zip(catalogs).ToDictionary();
-        var changed = await RecordSample
-            .ExamineAsync(store, type, id => FindChangedAsync(id, catalogOf[type.TagOf(id)], cancellationToken), cancellationToken)
+        var changed = await sample
+            .ExamineAsync(type, RecordsAtOnce, record => FindChangedAsync(record, cancellationToken), cancellationToken)
             .ConfigureAwait(false);
         return changed.SelectMany(indexes => indexes).Distinct().Select(Describe);
     }
@@ -33,22 +30,20 @@ internal sealed class IndexRule(RecordType type, RedisStore store, RedisDeployme
             : $"{problem} Give the index a new name, and add .RemoveIndex(\"{index.Name}\").";
     }
 
-    private async Task<List<RecordIndex>> FindChangedAsync(string id, TypeCatalog catalog, CancellationToken cancellationToken)
+    private async Task<List<RecordIndex>> FindChangedAsync(SampledRecord record, CancellationToken cancellationToken)
     {
-        var key = type.KeyOf(id);
-        var stored = await store.Storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
-        if (TryPlace(id, stored) is not var (lists, places))
+        if (TryPlace(record) is not { } places)
         {
             return [];
         }
 
-        // Until its migration has finished, an index lacks records.
+        var lists = Memberships.Of(record.Stored).Lists;
         List<RecordIndex> changed = [];
-        foreach (var index in type.Options.Indexes.Values.Where(catalog.IsComplete))
+        foreach (var index in type.Options.Indexes.Values.Where(index => HasPlaced(index, record)))
         {
             var list = Array.Find(lists, name => name == index.Name || index.HasList(name));
             var place = places.Find(candidate => candidate.Index == index);
-            if (list != place?.List || await HasOtherScoreAsync(id, place, cancellationToken).ConfigureAwait(false))
+            if (list != place?.List || await HasOtherScoreAsync(record.Id, place, cancellationToken).ConfigureAwait(false))
             {
                 changed.Add(index);
             }
@@ -60,28 +55,31 @@ internal sealed class IndexRule(RecordType type, RedisStore store, RedisDeployme
         }
 
         // A running instance may have written the record meanwhile, even with code that lacks the index.
-        var record = await store.Storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
-        var current = await store.Storage.ReadAsync(TypeCatalog.KeyOf(type, type.TagOf(id)), cancellationToken).ConfigureAwait(false);
-        return record.Version == stored.Version && current.Version == catalog.Version ? changed : [];
+        var isUnchanged = await record.IsUnchangedAsync(store.Storage, cancellationToken).ConfigureAwait(false);
+        var catalogKey = TypeCatalog.KeyOf(type, type.TagOf(record.Id));
+        var catalog = await store.Storage.ReadAsync(catalogKey, cancellationToken).ConfigureAwait(false);
+        return isUnchanged && catalog.Version == record.Catalog.Version ? changed : [];
     }
 
-    /// <summary>Returns the stored lists of a record, and its places in this release; null if this release cannot compute them.</summary>
-    private (string[] Lists, List<Placement> Places)? TryPlace(string id, StoredValue stored)
+    // Until its migration has finished, an index lacks records. But a migration skips those that seem up to date.
+    private bool HasPlaced(RecordIndex index, SampledRecord record)
+        => record.Catalog.IsComplete(index) || (type.IsCurrent(record.Stored) && !record.Catalog.IsRemoved(index.Name));
+
+    /// <summary>Returns the places of a record in this release; null if this release cannot compute them.</summary>
+    private List<Placement>? TryPlace(SampledRecord record)
     {
         try
         {
-            var key = type.KeyOf(id);
-            var record = StoredRecord.Parse(key, stored.Value);
-            if (record is null || type.NeedsReplay(record))
+            if (type.NeedsReplay(record.Stored))
             {
                 return null;
             }
 
-            var value = type.Read(key, record);
-            var places = type.Options.Indexes.Values.Select(index => index.Place(value, id, store.Records.Json));
-            return (Memberships.Of(record).Lists, [.. places.OfType<Placement>()]);
+            var value = type.Read(record.Key, record.Stored);
+            var places = type.Options.Indexes.Values.Select(index => index.Place(value, record.Id, store.Records.Json));
+            return [.. places.OfType<Placement>()];
         }
-        catch (Exception)
+        catch (Exception e) when (RecordSample.IsCausedByRecord(e))
         {
             // One damaged record must not stop a release. The functions of the application can throw any exception.
             return null;

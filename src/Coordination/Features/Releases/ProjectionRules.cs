@@ -1,10 +1,11 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>Finds the projections that have changed without a new version, and those whose new version is not ready yet.</summary>
-internal sealed class ProjectionRules(string service, IReadOnlyList<Projection> projections, InstanceReports instances)
+internal sealed class ProjectionRules(
+    string service, IReadOnlyList<Projection> projections, InstanceReports instances, RedisDeployment deployment)
 {
-    public IEnumerable<Comparison> List() => projections.Select(
-        projection => new Comparison($"the projection '{projection.Rows.Name}'", token => CompareAsync(projection, token)));
+    public IEnumerable<Comparison> List(ReleaseContext context) => projections.Select(
+        projection => new Comparison($"the projection '{projection.Rows.Name}'", token => CompareAsync(projection, context, token)));
 
     /// <summary>Describes a projection that is not ready, while the service also runs without it; null if there is none.</summary>
     public async Task<string?> FindHoldAsync(CancellationToken cancellationToken)
@@ -30,7 +31,7 @@ internal sealed class ProjectionRules(string service, IReadOnlyList<Projection> 
         return null;
     }
 
-    private static async Task<IEnumerable<string>> CompareAsync(Projection projection, CancellationToken cancellationToken)
+    private async Task<IEnumerable<string>> CompareAsync(Projection projection, ReleaseContext context, CancellationToken cancellationToken)
     {
         var rows = projection.Rows;
         if (await RecordRules.FindOtherLayoutAsync(projection.Store, rows, cancellationToken).ConfigureAwait(false) is not null)
@@ -39,11 +40,50 @@ internal sealed class ProjectionRules(string service, IReadOnlyList<Projection> 
         }
 
         var build = await projection.Builds.ReadAsync(cancellationToken).ConfigureAwait(false);
-        if (!projection.IsOutdated(build))
+        if (build is null or { Phase: BuildPhase.Removing })
         {
             return [];
         }
 
-        return [await projection.Identity.DescribeDifferenceAsync(build!, cancellationToken).ConfigureAwait(false)];
+        var differences = await CompareRowsAsync(projection, build, context, cancellationToken).ConfigureAwait(false);
+        if (differences is [] || !await IsAbandonedAsync(projection, build, cancellationToken).ConfigureAwait(false))
+        {
+            return differences;
+        }
+
+        projection.AbandonedBuild = build;
+        return [];
+    }
+
+    private async Task<List<string>> CompareRowsAsync(
+        Projection projection, BuildState build, ReleaseContext context, CancellationToken cancellationToken)
+    {
+        if (projection.IsOutdated(build))
+        {
+            return [await projection.Identity.DescribeDifferenceAsync(build, cancellationToken).ConfigureAwait(false)];
+        }
+
+        // A build that is clearing still has the rows of the earlier one.
+        if (!context.IsNewRelease || !build.AcceptsChanges || projection.Rows.Options.Indexes.Count == 0)
+        {
+            return [];
+        }
+
+        var indexes = new IndexRule(projection.Rows, projection.Store, deployment);
+        return [.. await indexes.CompareAsync(context.Sample, cancellationToken).ConfigureAwait(false)];
+    }
+
+    /// <summary>Returns true if nobody has read the rows of a build, and no other instance runs their version.</summary>
+    private async Task<bool> IsAbandonedAsync(Projection projection, BuildState build, CancellationToken cancellationToken)
+    {
+        if (build.Phase == BuildPhase.Ready)
+        {
+            return false;
+        }
+
+        var reports = await instances.ReadAllAsync(cancellationToken).ConfigureAwait(false);
+        var others = reports.Where(report => !report.Id.StartsWith(instances.OwnIdPrefix, StringComparison.Ordinal));
+        var groups = others.Where(report => report.IsRunning && report.IsRecent).SelectMany(report => report.Groups);
+        return groups.All(group => group.Group != projection.Rows.Name);
     }
 }

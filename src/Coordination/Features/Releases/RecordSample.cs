@@ -1,46 +1,123 @@
+using System.Diagnostics.CodeAnalysis;
+using AspireRedis.Coordination.Connection;
+using Microsoft.Extensions.Logging;
+
 namespace AspireRedis.Coordination;
 
-/// <summary>Examines some of the stored records of a type.</summary>
-internal static class RecordSample
+/// <summary>Examines some of the stored records, for all rules of one release check. Safe for concurrent use.</summary>
+/// <remarks>The types take turns, so that the memory does not grow with their number.</remarks>
+[SuppressMessage("Design", "CA1001", Justification = "The semaphore has no wait handle.")]
+internal sealed class RecordSample(RedisStore store, SampleScan scan, ILogger logger)
 {
-    private const int MaxRecords = 1000;
-    private const int KeysPerPage = 1000;
-
     // Limits the delay of the start if Redis has many other keys.
-    private const int MaxPages = 100;
+    private const int MaxPages = 500;
 
-    // Limits the memory that large records need.
-    private const int RecordsAtOnce = 16;
+    // A short scan still finds the records that an index leaves out, unless they are rare.
+    private const int MaxPagesBesideIndex = 5;
 
-    /// <summary>Calls a function with the id of each record in the sample, and returns its results.</summary>
-    public static async Task<List<T>> ExamineAsync<T>(
-        RedisStore store, RecordType type, Func<string, Task<T>> examineAsync, CancellationToken cancellationToken)
+    private readonly SemaphoreSlim _turn = new(1);
+
+    /// <summary>Returns false for a lack of memory, which says nothing about the record that was being read.</summary>
+    public static bool IsCausedByRecord(Exception failure) => failure.GetBaseException() is not OutOfMemoryException;
+
+    /// <summary>Calls a function with each record in the sample of a type, and returns its results.</summary>
+    /// <exception cref="InsufficientMemoryException">The process has too little memory.</exception>
+    public async Task<List<T>> ExamineAsync<T>(
+        RecordType type, int recordsAtOnce, Func<SampledRecord, Task<T>> examineAsync, CancellationToken cancellationToken)
     {
-        List<T> results = [];
-        var ids = await ListIdsAsync(store, type, cancellationToken).ConfigureAwait(false);
-        foreach (var chunk in ids.Chunk(RecordsAtOnce))
+        // This precedes the turn. Otherwise, each type would wait for the timeouts of all others whose shard is down.
+        var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
+        if (!type.IsProjection && !catalogs.Exists(catalog => catalog.IsStored))
         {
-            results.AddRange(await Task.WhenAll(chunk.Select(examineAsync)).ConfigureAwait(false));
+            return [];
         }
 
-        return results;
-    }
-
-    private static async Task<IEnumerable<string>> ListIdsAsync(RedisStore store, RecordType type, CancellationToken cancellationToken)
-    {
-        HashSet<string> ids = [];
-        string? cursor = null;
-        for (var number = 0; number < MaxPages && ids.Count < MaxRecords; number++)
+        await _turn.WaitAsync(cancellationToken).ConfigureAwait(false);
+        try
         {
-            var page = await store.Storage.ScanAsync(type.Layout, cursor, KeysPerPage, cancellationToken).ConfigureAwait(false);
-            ids.UnionWith(page.Items.Select(type.IdIn).OfType<string>());
-            cursor = page.Next;
-            if (cursor is null)
+            return await ExamineInTurnAsync().ConfigureAwait(false);
+        }
+        catch (Exception e) when (!IsCausedByRecord(e))
+        {
+            throw new InsufficientMemoryException(
+                $"The release check ran out of memory while it read records of '{type.Name}'. Give the process more memory.",
+                e.GetBaseException());
+        }
+        finally
+        {
+            _turn.Release();
+        }
+
+        async Task<List<T>> ExamineInTurnAsync()
+        {
+            var ids = await ListIdsAsync(type, catalogs, cancellationToken).ConfigureAwait(false);
+            var catalogOf = type.Layout.Tags.Zip(catalogs).ToDictionary();
+            var budget = new SampleBudget();
+            var batches = new RecordBatches(store.Storage, type, cancellationToken);
+            List<T> results = [];
+            await foreach (var batch in batches.ReadAsync(ids, recordsAtOnce).ConfigureAwait(false))
             {
-                break;
+                var records = batch.Select(read => SampledRecord.From(read, catalogOf[type.TagOf(read.Id)], budget));
+                results.AddRange(await Task.WhenAll(records.OfType<SampledRecord>().Select(examineAsync)).ConfigureAwait(false));
+                if (!budget.TrySpend(batch.Sum(read => read.Bytes)))
+                {
+                    break;
+                }
             }
+
+            if (budget.HasRefused)
+            {
+                LogEarlyEnd(type, $"it has reached {SampleBudget.MaxBytes / (1024 * 1024)} MB");
+            }
+
+            return results;
+        }
+    }
+
+    private async Task<List<string>> ListIdsAsync(RecordType type, List<TypeCatalog> catalogs, CancellationToken cancellationToken)
+    {
+        var indexed = await ListIndexedIdsAsync(type, catalogs, cancellationToken).ConfigureAwait(false);
+        if (indexed.Count > 0)
+        {
+            await TryScanBesideIndexAsync(type, cancellationToken).ConfigureAwait(false);
+        }
+        else if (!await scan.ContinueAsync(type, MaxPages, cancellationToken).ConfigureAwait(false))
+        {
+            LogEarlyEnd(type, $"the scan has passed about {MaxPages * SampleScan.KeysPerPage} keys");
         }
 
-        return ids.Take(MaxRecords);
+        return [.. scan.IdsOf(type).Union(indexed).Take(SampleScan.MaxRecords)];
     }
+
+    /// <summary>Returns ids from an index that has only one list. The lists of the others have names that only a scan can find.</summary>
+    private async Task<List<string>> ListIndexedIdsAsync(RecordType type, List<TypeCatalog> catalogs, CancellationToken cancellationToken)
+    {
+        var usable = type.Options.Indexes.Values.Where(index => catalogs.TrueForAll(catalog => catalog.IsComplete(index)));
+        if (usable.FirstOrDefault(index => index is { ValueOf: null, IsUnique: false }) is not { } ordered)
+        {
+            return [];
+        }
+
+        var list = ordered.GetListName(value: null, id: null, store.Records.Json);
+        var count = 1 + (SampleScan.MaxRecords / type.Layout.Tags.Count);
+        var reads = type.Layout.Tags.Select(
+            tag => store.Storage.ListAsync(type.IndexKeyOf(list, tag), after: null, count, descending: true, cancellationToken));
+        var partitions = await Task.WhenAll(reads).ConfigureAwait(false);
+        return [.. partitions.SelectMany(entries => entries).Select(entry => entry.Id)];
+    }
+
+    private async Task TryScanBesideIndexAsync(RecordType type, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await scan.ContinueAsync(type, MaxPagesBesideIndex, cancellationToken).ConfigureAwait(false);
+        }
+        catch (InvalidOperationException e) when (PermissionDenied.Is(e.GetBaseException()))
+        {
+            // The ids of the index are enough.
+        }
+    }
+
+    private void LogEarlyEnd(RecordType type, string reason) => logger.LogInformation(
+        "The sample of '{Record}' has ended early, because {Reason}. The release check may have missed a difference.", type.Name, reason);
 }

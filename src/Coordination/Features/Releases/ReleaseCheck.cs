@@ -25,13 +25,18 @@ internal sealed class ReleaseCheck(
     string service, ReleaseDeclaration release, ReleaseId id, RedisStore store, RedisDeployment deployment, ILogger<ReleaseCheck> logger)
 {
     private readonly ServiceFacts _facts = new(service, release, id, deployment);
-    private readonly RecordRules _records = new(release, store);
+    private readonly RecordRules _records = new(store);
+    private readonly FoldRule _folds = new(store, logger);
     private readonly ConcurrentQueue<Comparison> _skipped = new();
 
     // The facts from before this instance has added its own, with which it would only compare itself.
     private List<Fact>? _earlier;
 
     public required GroupRules Groups { get; init; }
+
+    public required EventRule Events { get; init; }
+
+    public required JobRule Jobs { get; init; }
 
     public required ProjectionRules Projections { get; init; }
 
@@ -46,7 +51,8 @@ internal sealed class ReleaseCheck(
     public string Service => service;
 
     /// <summary>Gets the facts of this instance. They grow when it first writes a record type.</summary>
-    public List<Fact> OwnFacts => [.. _records.Facts.Select(_facts.WithDeclaration), .. Groups.Facts];
+    public List<Fact> OwnFacts
+        => [.. _records.Facts.Select(_facts.WithDeclaration), .. _folds.Facts, .. Groups.Facts, .. Events.Facts, .. Jobs.Facts];
 
     /// <summary>Gets a value indicating whether a node of a cluster has replied. One unavailable shard must not stop a release.</summary>
     public bool KnowsShards => deployment.IsCluster && deployment.Primaries.Count > 0;
@@ -142,12 +148,18 @@ internal sealed class ReleaseCheck(
 
     private List<Comparison> ListComparisons(List<Fact> facts, bool isNewRelease)
     {
-        var ofRecords = _records.List(_facts.WithoutOtherRoles(facts), isNewRelease);
-        List<Comparison> comparisons = [.. Servers.ListRegion(), .. ofRecords, .. Projections.List()];
+        var written = facts.Where(fact => fact.Kind == Fact.Record).Select(fact => fact.Name);
+        var scan = new SampleScan(deployment, written.Concat(store.Records.All.Select(type => type.Name)));
+        var removals = new Removals(release.Removed, facts, OwnFacts);
+        var context = new ReleaseContext(_facts.WithoutOtherRoles(facts), isNewRelease, removals, new RecordSample(store, scan, logger));
+        List<Comparison> comparisons = [.. Servers.ListRegion(), .. _records.List(context), .. Projections.List(context)];
         if (isNewRelease)
         {
             comparisons.AddRange(Groups.List(facts));
-            comparisons.AddRange(IndexRule.List(store, deployment));
+            comparisons.AddRange(Events.List(facts));
+            comparisons.AddRange(Jobs.List(context));
+            comparisons.AddRange(IndexRule.List(store, deployment, context.Sample));
+            comparisons.AddRange(_folds.List(context));
             comparisons.AddRange(OfOtherPackages);
         }
 

@@ -5,14 +5,19 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Something that an admitted release of a service has done. Its text is a stored format.</summary>
 /// <param name="Kind">One of the constants.</param>
-/// <param name="Name">The name of the record type or the group, or the <see cref="ReleaseDeclaration.Build"/>.</param>
-/// <param name="Value">The class of the records or of a handler, a checksum of properties, or the time of the build's admission.</param>
-/// <param name="Stream">The stream of a group, the admitted declarations of a build, or <see cref="Declared"/> for records.</param>
+/// <param name="Name">The name of the record type, the event, the group or the job, or the <see cref="ReleaseDeclaration.Build"/>.</param>
+/// <param name="Value">A class, a version, a checksum of properties, the kind of a removal, or the time of a build's admission.</param>
+/// <param name="Stream">A stream, the paths of properties, a build's declarations, or <see cref="Declared"/> for records.</param>
 internal sealed record Fact(string Kind, string Name, string Value, string Stream = "")
 {
     public const string Record = "record";
     public const string Properties = "properties";
+    public const string Paths = "paths";
+    public const string Fold = "fold";
+    public const string Event = "event";
     public const string Group = "group";
+    public const string Job = "job";
+    public const string Removal = "removal";
     public const string Build = "build";
 
     /// <summary>Marks the records that a release has written with a declaration.</summary>
@@ -77,13 +82,14 @@ internal sealed class ServiceFacts(string service, ReleaseDeclaration release, R
         var stored = await ReadAsync(cancellationToken).ConfigureAwait(false);
         var now = DateTime.UtcNow.ToString("O", CultureInfo.InvariantCulture);
         var build = WithTheseDeclarations(stored.Find(IsThisBuild) ?? new Fact(Fact.Build, id.Build, now));
+        var removals = new Removals(release.Removed, stored, own);
         var added = addsRelease ? own.Append(build) : own;
-        foreach (var fact in added.Except(stored))
+        foreach (var fact in added.Concat(removals.Facts).Except(stored))
         {
             await ChangeAsync(fact.Field, fact.Text, cancellationToken).ConfigureAwait(false);
         }
 
-        var removed = stored.Where(IsRemoved).Except(own);
+        var removed = stored.Where(removals.Covers).Except(own);
         var oldestBuilds = stored
             .Where(fact => fact.Kind == Fact.Build && !IsThisBuild(fact))
             .OrderByDescending(fact => fact.Value, StringComparer.Ordinal)
@@ -110,8 +116,6 @@ internal sealed class ServiceFacts(string service, ReleaseDeclaration release, R
         var hasOthers = fact.Kind == Fact.Build && DeclarationsOf(fact).Any(declarations => declarations != id.Declarations);
         return hasOthers && (IsThisBuild(fact) || HasTheseDeclarations(fact));
     }
-
-    private bool IsRemoved(Fact fact) => fact.Kind != Fact.Build && release.Removed.Overlaps([fact.Name, fact.Stream]);
 
     private bool IsThisBuild(Fact fact) => fact.Kind == Fact.Build && fact.Name == id.Build;
 

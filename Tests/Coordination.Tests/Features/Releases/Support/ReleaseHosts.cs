@@ -24,6 +24,7 @@ public sealed record Box(bool HasArrived);
 [RedisName("sent")]
 public sealed record Sent(string City);
 
+[RedisName("tally")]
 public sealed record Tally(int Count);
 
 public sealed record NotedTally(int Count, string Note);

@@ -149,8 +149,14 @@ internal sealed class ProjectionKeeper(Projection projection, IBackendGroups gro
     private async Task WorkAsync(CancellationToken cancellationToken)
     {
         await projection.Store.Storage.EnsureAsync(projection.Rows.Layout, store: true, cancellationToken).ConfigureAwait(false);
+        if (projection.AbandonedBuild is not null)
+        {
+            await BuildLease.TryRunAsync(projection.Store, projection.Keys.Lease, DeleteAbandonedAsync, cancellationToken)
+                .ConfigureAwait(false);
+        }
+
         var build = await projection.Builds.ReadAsync(cancellationToken).ConfigureAwait(false);
-        var isOutdated = projection.IsOutdated(build);
+        var isOutdated = projection.IsOutdated(build) || (build is not null && build == projection.AbandonedBuild);
         foreach (var group in Groups)
         {
             // The instances whose code has built the rows need all changes.
@@ -178,6 +184,17 @@ internal sealed class ProjectionKeeper(Projection projection, IBackendGroups gro
         }
 
         await _versions.DeleteUnusedAsync(projection, cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task DeleteAbandonedAsync(CancellationToken cancellationToken)
+    {
+        var build = await projection.Builds.ReadAsync(cancellationToken).ConfigureAwait(false);
+        if (build == projection.AbandonedBuild)
+        {
+            await _versions.DeleteOwnAsync(projection, cancellationToken).ConfigureAwait(false);
+        }
+
+        projection.AbandonedBuild = null;
     }
 
     private async Task BuildAsync(CancellationToken cancellationToken)

@@ -48,6 +48,14 @@ internal sealed class ProjectionVersions(RedisStore store, IConsumerGroups group
         }
     }
 
+    /// <summary>Deletes what other code has stored under the version of this instance. That code may have had other sources.</summary>
+    public async Task DeleteOwnAsync(Projection own, CancellationToken cancellationToken)
+    {
+        var versions = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        var version = versions.Find(other => other.Name == own.Rows.Name) ?? new(own.Rows.Name, own.Rows.Options.Partitions, []);
+        await DeleteAsync(version, cancellationToken).ConfigureAwait(false);
+    }
+
     /// <inheritdoc cref="IProjections.DeleteAsync"/>
     public async Task<bool> DeleteAllAsync(CancellationToken cancellationToken)
     {
