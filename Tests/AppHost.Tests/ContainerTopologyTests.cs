@@ -9,7 +9,7 @@ public sealed class ContainerTopologyTests
 {
     [ContainerFact]
     public Task Container_of_AddRedis_has_status_rows() => StatusRowTests.AssertRowsAsync(
-        builder => builder.AddRedis("redis").WithArgs("--appendonly", "yes").WithStatusRows(),
+        builder => builder.AddRedis("redis").WithArgs("--appendonly", "yes", "--appendfsync", "always").WithStatusRows(),
         app => app.ShowsAsync("redis-failovers", "failovers 0"));
 
     [ContainerFact]

@@ -14,8 +14,7 @@ public class ClusterFixture : IRedisFixture, IAsyncLifetime
 
     public string ConnectionString => Cluster.Topology.ConnectionString;
 
-    // Disables fsync, which would slow down other tests. Data in the page cache survives a killed process anyway.
-    public static RedisClusterOptions QuickOptions => new() { NodeTimeout = TimeSpan.FromSeconds(1), ServerSettings = ["appendfsync no"] };
+    public static RedisClusterOptions QuickOptions => new() { NodeTimeout = TimeSpan.FromSeconds(1) };
 
     protected virtual RedisClusterOptions Options => QuickOptions;
 

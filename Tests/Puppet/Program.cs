@@ -1,3 +1,4 @@
+using AspireRedis.Puppet;
 using AspireRedis.Puppet.Banking;
 using AspireRedis.Puppet.Contending;
 using AspireRedis.Puppet.Counting;
@@ -63,6 +64,9 @@ switch (args)
     case ["plain", .. var rest]:
         await PlainWorkerCommand.RunAsync(rest);
         break;
+    case ["ask", .. var rest]:
+        await AskCommand.RunAsync(rest);
+        break;
     case ["job", .. var rest]:
         await JobCommand.RunAsync(rest);
         break;
@@ -75,7 +79,7 @@ switch (args)
         break;
     default:
         Console.Error.WriteLine("lease | queue | permits | consume | child | port | bank | contend | stream-worker | partitions | job | "
-            + "largest-inputs | "
+            + "ask | largest-inputs | "
             + "starve | faulty-telemetry | count | project | tenants | plain | region-operator | region-stalling-switch | region-agent");
         return 2;
 }

@@ -25,7 +25,7 @@ internal static class SampleServer
         {
             var address = connectionString.Split(',')[0];
             await Console.Error.WriteLineAsync(
-                $"Redis does not answer at {address}. Start redis-server --appendonly yes, or pass a connection string.");
+                $"Redis does not answer at {address}. Start redis-server --appendonly yes --appendfsync always, or pass a connection string.");
             Environment.Exit(1);
         }
 

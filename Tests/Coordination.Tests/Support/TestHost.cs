@@ -47,7 +47,7 @@ internal sealed class TestHost(IHost host, LogLines log) : IAsyncDisposable
         }
     }
 
-    /// <summary>Lets a host commit to a server that has neither an append-only file nor a replica.</summary>
+    /// <summary>Lets a host commit to a server that has no append-only file.</summary>
     public static RedisCoordinationBuilder AcceptDataLoss(RedisCoordinationBuilder redis)
     {
         redis.Services.Configure<ServerHealthOptions>(health => health.RequireAppendOnlyFile = false);

@@ -18,7 +18,8 @@ public sealed class ManagedRedis : IAsyncDisposable
     private ManagedRedis(string profile)
     {
         var ports = Enumerable.Range(0, 12).Select(_ => PortAllocator.Next().ToString(CultureInfo.InvariantCulture)).ToList();
-        ConnectionString = profile is "amr-oss-tls" or "heroku" ? $"localhost:{ports[0]},sslCaFile={CreateCertificate()}" : $"127.0.0.1:{ports[0]}";
+        var hasTls = profile.Split(':')[0] is "amr-oss-tls" or "heroku";
+        ConnectionString = hasTls ? $"localhost:{ports[0]},sslCaFile={CreateCertificate()}" : $"127.0.0.1:{ports[0]}";
         var script = Path.Combine(Repository.Root, "Tests", "Harness", "Managed", "standin.py");
         _process = Process.Start(new ProcessStartInfo("python3", [script, profile, _directory.Path, .. ports])
         {

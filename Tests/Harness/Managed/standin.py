@@ -10,7 +10,7 @@ FOLDER receives the data. For TLS, it must contain server.crt and server.key. RE
 The profiles follow the vendors' documentation. Their own engines and their error texts are not imitated.
 """
 import asyncio, binascii, logging, os, re, signal, ssl, subprocess, sys, time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace as changed
 
 HOST = "127.0.0.1"
 
@@ -27,6 +27,7 @@ class Profile:
     idle_timeout: int = 0
     max_clients: int = 0
     tls: bool = False           # the certificate is valid only for "localhost", but nodes announce 127.0.0.1
+    has_file: bool = False      # an append-only file that is synced every second
     tokens: bool = False        # the password is "token-<expiry in Unix ms>"; the connection is closed at that time
 
 
@@ -58,7 +59,11 @@ PROFILES = {
     "tokens-cluster": Profile(shards=2, replicas=0, blocked=AWS, tokens=True),
     "no-streams": Profile(blocked=("XADD",)),
     "noeviction": Profile(blocked=AWS, policy="noeviction"),
-    "amr-noeviction": Profile(shards=2, blocked=ENTERPRISE, info="enterprise", policy="noeviction"),
+}
+# NAME:configured has the settings that the guide asks for, as far as its vendor offers them.
+PROFILES |= {
+    f"{name}:configured": changed(p, policy=p.policy if p.info == "serverless" else "noeviction", has_file=p.info == "enterprise")
+    for name, p in PROFILES.items()
 }
 
 
@@ -133,6 +138,7 @@ class StandIn:
         for port in self.nodes:
             command = [os.environ.get("REDIS_SERVER") or "redis-server", "--port", port, "--bind", HOST, "--save", "",
                        "--dbfilename", f"{port}.rdb", "--maxmemory", "200mb", "--maxmemory-policy", p.policy, "--repl-diskless-sync-delay", 0]
+            command += ["--appendonly", "yes", "--appenddirname", f"{port}-aof"] if p.has_file else []
             command += ["--requirepass", "inner", "--masterauth", "inner"] if p.tokens else []
             command += ["--cluster-enabled", "yes", "--cluster-port", self.bus[port], "--cluster-config-file", f"{port}.conf"] if p.shards else []
             self.processes.append(subprocess.Popen([str(c) for c in command], cwd=self.folder, stdout=subprocess.DEVNULL))
@@ -175,7 +181,7 @@ class StandIn:
             return refusal("ERR too many arguments")
         if p.info == "enterprise" and full == "CONFIG GET":
             return ["CONFIG", "GET", "no-such-setting"]
-        if p.one_slot and name in ("EVAL", "EVALSHA") and len({slot_of(k) for k in arguments[3:3 + int(arguments[2])]}) > 1:
+        if p.one_slot and name in ("EVAL", "EVALSHA") and arguments[2:] and len({slot_of(k) for k in arguments[3:3 + int(arguments[2])]}) > 1:
             return refusal("CROSSSLOT Keys in request don't hash to the same slot")
         if p.tokens and name in ("AUTH", "HELLO"):
             for i, word in enumerate(arguments):

@@ -20,14 +20,22 @@ public sealed class ManagedServiceTests
         => TryAsync(profile, missing);
 
     [ProgramTheory(RequiredProgram.Python)]
-    [InlineData("noeviction", "")]
-    [InlineData("amr-noeviction", "")]
-    [InlineData("amr-enterprise", "eviction")]
-    public async Task Doctor_tool_reports_only_problems_that_the_user_can_fix(string profile, string findings)
+    [InlineData("noeviction", false, "no-append-only-file")]
+    [InlineData("amr-oss:configured", false, "")]
+    [InlineData("amr-enterprise", false, "no-append-only-file eviction")]
+    [InlineData("amr-enterprise", true, "")]
+    [InlineData("no-streams", true, "missing-command")]
+    public async Task Doctor_tool_applies_the_rules_and_waivers_of_the_release_check(string profile, bool isWaived, string findings)
     {
         await using var redis = await ManagedRedis.StartAsync(profile);
+        Dictionary<string, string> variables = new()
+        {
+            ["Redis__Health__RequireAppendOnlyFile"] = $"{!isWaived}",
+            ["Redis__AllowEviction"] = $"{isWaived}",
+        };
+        var choice = ConnectionChoice.Make(redis.ConnectionString, file: null, variables.GetValueOrDefault);
 
-        var deployment = await new DeploymentReader(new(RedisConnectionString.Parse(redis.ConnectionString), null)).ReadAsync(default);
+        var deployment = await new DeploymentReader(choice).ReadAsync(default);
 
         Assert.Equal(findings, string.Join(' ', ServerRule.Examine(deployment.Facts).Select(finding => finding.Rule.Id)));
     }
@@ -49,8 +57,8 @@ public sealed class ManagedServiceTests
     [InlineData("few-connections", "")]
     [InlineData("tokens", "")]
     [InlineData("tokens-cluster", "durability Replica: .*0 of 1.*")]
-    [InlineData("redis-6", "start: The server runs Redis 6.0.14, .*")]
-    [InlineData("no-streams", "start: This library needs streams, .*unknown command.*")]
+    [InlineData("redis-6", "start: .* runs Redis 6.0.14. The library needs .*")]
+    [InlineData("no-streams", "start: .* does not offer XADD. The library needs streams .*")]
     public Task Each_feature_works_on_other_managed_services_or_reports_what_is_missing(string profile, string missing)
         => TryAsync(profile, missing);
 

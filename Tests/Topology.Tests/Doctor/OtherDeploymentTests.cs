@@ -51,7 +51,7 @@ public sealed class OtherDeploymentTests
         DiskLimit.Fill(own.Server.ProcessId);
         await own.Server.ExecuteAsync(default, "SET", "a", new string('a', 100_000));
 
-        await Eventually.HoldsAsync(async () => Assert.Equal(["disk-failure"], await Examination.OfAsync(own.ConnectionString)),
+        await Eventually.HoldsAsync(async () => Assert.Equal(["disk-failure", "no-fsync"], await Examination.OfAsync(own.ConnectionString)),
             "the server cannot write its append-only file");
         DiskLimit.Free(own.Server.ProcessId);
     }

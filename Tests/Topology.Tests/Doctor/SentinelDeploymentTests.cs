@@ -51,8 +51,8 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     [Theory]
     [InlineData("eviction", "maxmemory-policy", "volatile-lru")]
     [InlineData("no-append-only-file", "appendonly", "no")]
-    [InlineData("quick-restart", "appendfsync", "everysec")]
-    [InlineData("", "appendfsync", "no")]
+    [InlineData("no-fsync", "appendfsync", "everysec")]
+    [InlineData("no-fsync", "appendfsync", "no")]
     [InlineData("min-replicas", "min-replicas-to-write", "2")]
     [InlineData("former-primary", "replica-priority", "100")]
     [InlineData("no-candidate", "replica-priority", "0")]
@@ -129,20 +129,6 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
         var deployment = await Examination.ReadAsync(Redis.Topology.ConnectionStringOf(Redis.Topology.Replicas[0]));
 
         Assert.StartsWith("1 primary, 2 replicas without Sentinels", deployment.Describe(), StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public async Task Doctor_tool_reports_appendfsync_no_in_a_region()
-    {
-        var primary = Redis[Redis.Topology.Primary];
-        await primary.ExecuteAsync(default, "SET", "redis:region", "permit");
-        await SetAsync("appendfsync", "no");
-
-        var findings = await Examination.OfAsync(fixture.ConnectionString);
-
-        await primary.ExecuteAsync(default, "DEL", "redis:region");
-        await SetAsync("appendfsync", "always");
-        Assert.Equal(["no-fsync"], findings);
     }
 
     [Fact]

@@ -120,7 +120,7 @@ internal sealed class DeploymentHealthCheck(DeploymentRoot root, IServiceProvide
         Connection or "redis-server" when root.Backend.IsInMemory => HealthCheckResult.Healthy("The data is in memory."),
         Connection when Redis.Deployment.IsCluster => await ClusterHealthCheck.CheckAsync(Redis, deadline).ConfigureAwait(false),
         Connection => await RedisHealthCheck.CheckAsync(Redis.Deployment.Primaries[0], deadline).ConfigureAwait(false),
-        "redis-server" => new ServerHealthCheck(Redis, root.Clock, ServerLimits).Check(),
+        "redis-server" => new ServerHealthCheck(Redis, root.Clock, ServerLimits, root.ServerNeeds).Check(),
         "consumers" => await new ConsumerHealthCheck(root, ConsumerLimits).CheckAsync(deadline).ConfigureAwait(false),
         "sagas" => await new SagaHealthCheck(root.Store, root.Clock).CheckAsync(deadline).ConfigureAwait(false),
         "jobs" => HealthFindings.ResultOf(root.JobService.Findings),

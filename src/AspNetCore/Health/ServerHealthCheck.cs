@@ -8,7 +8,7 @@ namespace AspireRedis.AspNetCore;
 /// is unhealthy only if the library cannot work with a server at all. If Redis fails, <c>redis-coordination</c>
 /// reports it. This check sends no commands, but uses the latest readings from <see cref="ServerMonitor"/>.
 /// </summary>
-internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, ServerHealthOptions options)
+internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, ServerHealthOptions options, ServerNeeds needs)
 {
     // The monitor queries the servers every 5 s, so an older reading means that several queries have failed.
     private static readonly TimeSpan s_maxReadingAge = TimeSpan.FromSeconds(30);
@@ -21,11 +21,6 @@ internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, 
         if (servers.Count == 0 && problems.Count == 0)
         {
             return HealthCheckResult.Healthy("No primary has been checked yet.");
-        }
-
-        if (servers.Find(s => s.UnsupportedReason is not null) is { } unsupported)
-        {
-            return HealthCheckResult.Unhealthy($"{unsupported.Node} is not supported. {unsupported.UnsupportedReason}");
         }
 
         List<ServerReading> recent = [];
@@ -43,6 +38,11 @@ internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, 
         }
 
         var findings = ServerRule.Examine(CollectFacts(recent));
+        if (findings.Find(finding => finding.Rule.Level == RuleLevel.RefusesStart) is { } unsupported)
+        {
+            return HealthCheckResult.Unhealthy(unsupported.ToString());
+        }
+
         problems.AddRange(findings.Select(finding => finding.ToString()));
         return DeploymentHealthCheck.ResultOf(problems.Union(FindFailedWrites()));
     }
@@ -53,10 +53,10 @@ internal sealed class ServerHealthCheck(RedisBackend redis, TimeProvider clock, 
         var sentinels = deployment.IsCluster ? null : deployment.Primaries[0].Follower;
         return new DeploymentFacts(servers, options)
         {
+            Needs = needs,
             HasSentinels = sentinels is not null,
             Sentinels = [.. sentinels?.RecentViews() ?? []],
             Cluster = deployment.IsCluster ? deployment.Cluster.Replicas.FindNewestView() : null,
-            IsRegion = deployment.Guard is not null,
         };
     }
 

@@ -122,6 +122,13 @@ internal sealed class DeploymentRoot
     /// <summary>Gets the service that trims the streams; null in memory, and before the host has started.</summary>
     public StreamMaintenance? Maintenance { get; private set; }
 
+    public ServerNeeds ServerNeeds => new()
+    {
+        Durability = Types.Options.Durability ?? Durability.Memory,
+        ListsKeys = Projections.All.Count > 0 || JobStore.Jobs.Any(job => job.Class == typeof(RecordMigrations)),
+        AllowEviction = FindFlag(nameof(RedisCoordinationOptions.AllowEviction)) ?? Types.Options.AllowEviction,
+    };
+
     private string Service => Store.Service.Value;
 
     /// <summary>Creates the background work that monitors and maintains the servers.</summary>
@@ -143,8 +150,7 @@ internal sealed class DeploymentRoot
 
         return
         [
-            new ServerMonitor(deployment, redis.Readings, redis.Durability, Clock, Logger<ServerMonitor>(), Id.ServiceKey),
-            new ServerRequirements(deployment, Types.Options.Durability ?? Durability.Memory, Logger<ServerRequirements>()),
+            new ServerMonitor(deployment, redis.Readings, CreateExaminer(), redis.Durability, Clock, Logger<ServerMonitor>(), Id.ServiceKey),
             Maintenance,
             new BareNameMonitor(deployment, Types.Events, Clock, Logger<BareNameMonitor>()),
             new IndexSweeper(deployment, Store, Logger<IndexSweeper>()),
@@ -175,7 +181,7 @@ internal sealed class DeploymentRoot
             Events = new EventRule(options.Handlers, Store, redis.Deployment),
             Jobs = new JobRule(Service, release.Build, Store, JobStore, redis.Instances),
             Projections = new ProjectionRules(Service, Projections.All, redis.Instances, redis.Deployment),
-            Servers = new ServerRules(redis.Deployment, RequiresAppendOnlyFile()),
+            Servers = CreateExaminer(),
             OfOtherPackages = [.. release.Comparisons.Select(create => create(_application))],
             DeclaresData = options.Records.Count > 0 || options.Handlers.Count > 0 || JobStore.Jobs.Count > 0 || hasOutbox,
         };
@@ -187,10 +193,14 @@ internal sealed class DeploymentRoot
         var connection = new ConnectionMonitor(redis.Deployment, Logger<ConnectionMonitor>());
         var isDevelopment = _application.GetService<IHostEnvironment>()?.IsDevelopment() == true;
         var host = _application.GetService<IHostApplicationLifetime>();
+        var exits = FindFlag(nameof(options.ExitAfterReleaseCheck)) ?? options.ExitAfterReleaseCheck;
         return new ReleaseGate(check, redis.Deployment, connection, host, Logger<ReleaseCheck>())
         {
             IsTool = release.IsTool,
             OnlyWarns = options.ReleaseCheckOnlyWarns ?? isDevelopment,
+            ConnectionName = Id.Name,
+            ExitWith = exits ? release.Exit : null,
+            ListGates = () => _application.GetServices<IHostedService>().OfType<ReleaseGate>(),
         };
     }
 
@@ -235,20 +245,24 @@ internal sealed class DeploymentRoot
         _pipeline,
         _application.GetService<IHostApplicationLifetime>());
 
-    private bool RequiresAppendOnlyFile()
+    private ServerExaminer CreateExaminer()
     {
-        var writer = Id.OptionsIn<DurableWriterOptions>(_application).Value;
-        var namesReplicas = Types.Options.Durability > Durability.Memory || writer.Replicas > 1;
-        if (namesReplicas || !Id.OptionsIn<ServerHealthOptions>(_application).Value.RequireAppendOnlyFile)
+        var limits = Id.OptionsIn<ServerHealthOptions>(_application).Value;
+        var isWaived = FindFlag($"Health:{nameof(limits.RequireAppendOnlyFile)}") == false;
+        return new ServerExaminer(ServerNeeds, isWaived ? new() { RequireAppendOnlyFile = false } : limits);
+    }
+
+    // AddRedisCoordinationCore binds no settings, but refusals name some as remedies, and a pipeline must never start the service.
+    private bool? FindFlag(string key)
+    {
+        var configuration = _application.GetService<IConfiguration>();
+        var setting = configuration?[$"Redis:{Id.Name}:{key}"] ?? configuration?[$"Redis:{key}"];
+        if (string.IsNullOrWhiteSpace(setting))
         {
-            return false;
+            return null;
         }
 
-        // AddRedisCoordinationCore binds no settings, but the refusal names this one as a remedy.
-        const string Key = $"Health:{nameof(ServerHealthOptions.RequireAppendOnlyFile)}";
-        var configuration = _application.GetService<IConfiguration>();
-        var setting = configuration?[$"Redis:{Id.Name}:{Key}"] ?? configuration?[$"Redis:{Key}"];
-        return !bool.TryParse(setting, out var isRequired) || isRequired;
+        return bool.TryParse(setting, out var flag) ? flag : throw new InvalidOperationException($"Redis:{key} must be true or false.");
     }
 
     private ConsumerGroupOptions OptionsOf(string group)

@@ -22,7 +22,7 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
     {
         var audit = new ReceiptAudit(deployment, id.ServiceKey, clock, loggers.CreateSafeLogger<ReceiptAudit>());
         Writer = new DurableWriter(deployment, writerOptions) { Audit = audit };
-        Durability = new DefaultDurability(deployment, types.Options.Durability);
+        Durability = new DefaultDurability(deployment, types.Options.Durability) { LeavesNoMark = types.Options.Release.IsTool };
         var leaseWriter = new LeaseWriter(Writer, Durability);
         _leases = new RedisLeaseProvider(deployment, leaseWriter, clock, loggers.CreateSafeLogger<RedisLeaseProvider>());
         _sharedLeases = new SharedLeaseProvider(deployment, leaseWriter, clock, loggers.CreateSafeLogger<SharedLeaseProvider>());

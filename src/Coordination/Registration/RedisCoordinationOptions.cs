@@ -26,8 +26,8 @@ public sealed class RedisCoordinationOptions
     /// otherwise <see cref="Coordination.Durability.Memory"/>.
     /// </summary>
     /// <remarks>
-    /// Behind a single address, set it in production. An instance that starts while all replicas are down cannot know
-    /// of them.
+    /// Behind a single address, set it in production. Redis remembers that its primary has had a replica only until that
+    /// primary restarts or is replaced.
     /// </remarks>
     public Durability? Durability { get; set; }
 
@@ -56,6 +56,18 @@ public sealed class RedisCoordinationOptions
     /// The default is null, which means true only in the environment Development.
     /// </summary>
     public bool? ReleaseCheckOnlyWarns { get; set; }
+
+    /// <summary>
+    /// Gets or sets a value indicating whether the host runs only the release check. It then prints the verdict, writes nothing, and
+    /// ends the process with exit code 0 if the release would be admitted, and otherwise with 1. Default false.
+    /// </summary>
+    public bool ExitAfterReleaseCheck { get; set; }
+
+    /// <summary>
+    /// Gets or sets a value indicating whether Redis may have another eviction policy than noeviction. Default false. Set it only if
+    /// your vendor cannot turn eviction off, and keep the data well below the limit of the memory.
+    /// </summary>
+    public bool AllowEviction { get; set; }
 
     internal ReleaseDeclaration Release { get; } = new();
 

@@ -21,6 +21,12 @@ internal sealed record ConnectionChoice(ConfigurationOptions Options, EndpointMa
     /// <summary>Gets the standby of the deployment, whose servers are not examined; null if none is known.</summary>
     public RegionDefinition? Standby { get; private init; }
 
+    /// <summary>Gets the setting <c>Redis:Health:RequireAppendOnlyFile</c> of the services, from the environment.</summary>
+    public bool RequireAppendOnlyFile { get; private init; } = true;
+
+    /// <summary>Gets the setting <c>Redis:AllowEviction</c> of the services, from the environment.</summary>
+    public bool AllowEviction { get; private init; }
+
     /// <summary>Gets the file with the regions of <c>./run --regions</c>; null for any other deployment.</summary>
     private string? RegionsFile { get; init; }
 
@@ -45,7 +51,12 @@ internal sealed record ConnectionChoice(ConfigurationOptions Options, EndpointMa
                 throw new ArgumentException("The connection string has no endpoint.");
             }
 
-            return new ConnectionChoice(options, map) { RegionsFile = File.Exists(regionsFile) ? regionsFile : null };
+            return new ConnectionChoice(options, map)
+            {
+                RegionsFile = File.Exists(regionsFile) ? regionsFile : null,
+                RequireAppendOnlyFile = FindFlag("Redis__Health__RequireAppendOnlyFile") ?? true,
+                AllowEviction = FindFlag("Redis__AllowEviction") ?? false,
+            };
         }
         catch (ArgumentException e) when (e.InnerException is AuthenticationException)
         {
@@ -56,6 +67,8 @@ internal sealed record ConnectionChoice(ConfigurationOptions Options, EndpointMa
         {
             throw new ArgumentException("The connection string or the endpoint map is invalid.", e);
         }
+
+        bool? FindFlag(string name) => bool.TryParse(environment(name), out var value) ? value : null;
 
         string Choose()
         {

@@ -65,9 +65,12 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
     private static async Task StartAsync(RedisDeployment deployment, IHost host, CancellationToken token)
     {
         await deployment.WaitUntilStartedAsync(token);
+        var examiner = new ServerExaminer(new ServerNeeds(), new ServerHealthOptions());
         foreach (var primary in deployment.Primaries)
         {
-            await ServerRequirements.CheckAsync(primary, Durability.Memory, token);
+            var findings = await examiner.ExamineAsync(primary, token);
+            var obstacles = findings.FindAll(finding => finding.Rule.Level == RuleLevel.RefusesStart);
+            Expect(obstacles is [], string.Join(' ', obstacles));
         }
 
         await host.StartAsync(token);

@@ -13,7 +13,7 @@ internal static class Report
         {
             lines.Add(rule.Id);
             lines.AddRange(problems.Select(problem => $"  {problem}"));
-            lines.Add($"  -> {rule.Advice}\n");
+            lines.Add($"  -> {rule.Advice}{EffectOf(rule)}\n");
         }
 
         lines.AddRange(advice.Select(text => $"Advice: {text}"));
@@ -28,7 +28,14 @@ internal static class Report
     {
         foreach (var rule in ServerRule.All)
         {
-            to.WriteLine($"{rule.Id}\n  {rule.Advice}");
+            to.WriteLine($"{rule.Id}\n  {rule.Advice}{EffectOf(rule)}");
         }
     }
+
+    private static string EffectOf(ServerRule rule) => rule.Level switch
+    {
+        RuleLevel.RefusesRelease => " New releases are refused on such a server.",
+        RuleLevel.RefusesStart => " Services that need this do not start on such a server.",
+        _ => "",
+    };
 }

@@ -61,35 +61,35 @@ public sealed class UnsuitableServerTests
     }
 
     [Fact]
-    public async Task Appendfsync_no_is_accepted_only_with_a_failover()
+    public async Task Appendfsync_no_is_reported_even_with_a_failover_unless_it_is_waived()
     {
         await using var own = await OwnServers.StartAsync(new() { Persistence = RedisPersistence.AofNoFsync });
         await own.Redis.UpdatePrioritiesAsync();
 
-        await using var withSentinels = await TestHost.StartAsync(own.ConnectionString);
-        await using var direct = await TestHost.StartAsync(await own.Redis.DirectConnectionStringAsync());
+        await using var strict = await TestHost.StartAsync(own.ConnectionString);
+        await using var waived = await TestHost.StartAsync(own.ConnectionString, redis => TestHost.AcceptDataLoss(redis));
 
-        await direct.UntilHealthAsync("redis-server", HealthStatus.Degraded, "appendfsync");
-        await Eventually.TrueAsync(() => !withSentinels.Get<RedisBackend>().Readings.IsEmpty, "the primary has been read");
-        await withSentinels.UntilHealthAsync("redis-server", HealthStatus.Healthy);
+        await strict.UntilHealthAsync("redis-server", HealthStatus.Degraded, "has appendfsync no");
+        await Eventually.TrueAsync(() => !waived.Get<RedisBackend>().Readings.IsEmpty, "the primary has been read");
+        await waived.UntilHealthAsync("redis-server", HealthStatus.Healthy);
     }
 
     [ProgramFact(RequiredProgram.Python)]
     public async Task Server_without_stream_support_is_unhealthy_even_if_it_starts_late()
     {
         await using var redis = await ManagedRedis.StartAsync("no-streams");
-        // The health check expects as many replicas as the first server had.
+        // The health check expects as many replicas as the imitation has.
         await using var placeholder = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
-        placeholder.Server.Kill();
         using var proxy = new FaultyProxy(placeholder.ConnectionString);
         await using var host = await TestHost.StartAsync(proxy.ConnectionString);
+        await Eventually.TrueAsync(() => !host.Get<RedisBackend>().Readings.IsEmpty, "the primary has been read");
 
         proxy.Redirect(redis.ConnectionString);
+        proxy.DisconnectClients();
 
         await host.UntilHealthAsync("redis-server", HealthStatus.Unhealthy, "needs streams");
         Assert.Single(MonitorLog(host, LogLevel.Error), text => text.Contains("XADD", StringComparison.Ordinal));
 
-        await placeholder.Server.StartAsync();
         proxy.Redirect(placeholder.ConnectionString);
         proxy.DisconnectClients();
 

@@ -1,4 +1,5 @@
 using AspireRedis.Harness;
+using AspireRedis.Hosting.Executables;
 using AspireRedis.LocalServers;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
@@ -71,11 +72,12 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
+        var hasWaitAof = RedisServerBinary.Find().Version >= new Version(7, 2);
         foreach (var tag in Tags.OfAll(redis.Cluster))
         {
-            // These servers do not use the setting "appendfsync always".
-            await Assert.ThrowsAsync<DurabilityNotSupportedException>(
-                () => writer.EvaluateAsync(s_count, [$"disk:{tag}"], [], Durability.Fsync, default));
+            var thrown = await Record.ExceptionAsync(() => writer.EvaluateAsync(s_count, [$"disk:{tag}"], [], Durability.Fsync, default));
+
+            Assert.Equal(hasWaitAof ? null : typeof(DurabilityNotSupportedException), thrown?.GetType());
         }
     }
 

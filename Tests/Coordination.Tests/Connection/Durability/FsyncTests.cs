@@ -69,7 +69,7 @@ public sealed class FsyncTests
         await using var own = await OwnServers.StartAsync(
             new() { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.AofEverySecond });
         using var host = Host(own.ConnectionString, Durability.Fsync);
-        var thrown = await Assert.ThrowsAsync<DurabilityNotSupportedException>(() => host.StartAsync());
+        var thrown = await Assert.ThrowsAsync<ReleaseRefusedException>(() => host.StartAsync());
         Assert.Contains(s_supported ? "appendfsync always" : "Redis 7.2", thrown.Message, StringComparison.Ordinal);
         using var modest = Host(own.ConnectionString, Durability.Replica);
         await modest.StartAsync();
@@ -80,7 +80,8 @@ public sealed class FsyncTests
     {
         var builder = Microsoft.Extensions.Hosting.Host.CreateApplicationBuilder();
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
-        builder.Services.AddRedisCoordinationCore().NamedAfterHost().Configure(options => options.Durability = durability);
+        TestHost.AcceptDataLoss(builder.Services.AddRedisCoordinationCore().NamedAfterHost())
+            .Configure(options => options.Durability = durability);
         return builder.Build();
     }
 }

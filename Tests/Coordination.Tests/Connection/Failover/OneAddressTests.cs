@@ -69,15 +69,20 @@ public sealed class OneAddressTests(ITestOutputHelper output)
     public async Task Health_check_works_without_the_ROLE_command_and_reports_the_eviction_policy()
     {
         await using var redis = await ManagedRedis.StartAsync("redis-cloud-essentials");
-        await using var app = await StartAsync(redis);
+        await using var app = await StartAsync(redis, builder =>
+        {
+            builder.Configuration["Redis:AllowEviction"] = "false";
+            builder.Configuration["Redis:ReleaseCheckOnlyWarns"] = "true";
+        });
 
         await Eventually.HoldsAsync(async () =>
         {
             var health = (await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync()).Entries;
             Assert.Equal((HealthStatus.Healthy, HealthStatus.Degraded), (health["redis-coordination"].Status, health["redis-server"].Status));
-            Assert.EndsWith(
-                "volatile-lru. When its memory is full, Redis deletes locks and data. Set maxmemory-policy to noeviction.",
-                health["redis-server"].Description);
+            Assert.Contains(
+                "volatile-lru. When its memory is full, Redis deletes locks and data. Set maxmemory-policy to noeviction",
+                health["redis-server"].Description,
+                StringComparison.Ordinal);
         }, "the server has been checked");
         var store = app.Services.GetRequiredService<IRedisStore>();
         await Assert.ThrowsAsync<DurabilityNotSupportedException>(
@@ -94,8 +99,6 @@ public sealed class OneAddressTests(ITestOutputHelper output)
         var tokens = new TokenProvider();
         await using var app = await StartAsync(redis, builder =>
         {
-            // The imitation of the cluster has neither an append-only file nor replicas.
-            builder.Configuration["Redis:Health:RequireAppendOnlyFile"] = "false";
             if (throughAspire)
             {
                 builder.AddRedisClient("redis", settings => settings.DisableHealthChecks = true);
@@ -176,6 +179,10 @@ public sealed class OneAddressTests(ITestOutputHelper output)
         var builder = WebApplication.CreateBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
         builder.Configuration["urls"] = "http://127.0.0.1:0";
+
+        // The imitations have their vendors' defaults.
+        builder.Configuration["Redis:Health:RequireAppendOnlyFile"] = "false";
+        builder.Configuration["Redis:AllowEviction"] = "true";
         configure?.Invoke(builder);
         builder.Services.AddSingleton(_listener);
         builder.AddRedisCoordination().NamedAfterHost().AddHandler<Numbered, Listener>("g");

@@ -19,7 +19,7 @@ public sealed class TlsTests
     public async Task Cluster_discovery_and_key_migration_work_over_TLS()
     {
         await using var cluster = await LocalCluster.StartAsync(
-            RedisClusterTopology.Create(new() { Tls = TestRunTls.Certificates, ServerSettings = ["appendfsync no"] }));
+            RedisClusterTopology.Create(new() { Tls = TestRunTls.Certificates }));
         await using var client = await TestClient.ConnectAsync(cluster.Topology.ConnectionString);
         await using var writer = client.CreateWriter();
         foreach (var tag in Tags.OfAll(cluster))
@@ -41,7 +41,7 @@ public sealed class TlsTests
         await using var cluster = await LocalCluster.StartAsync(
             RedisClusterTopology.Create(new()
             {
-                Tls = tls, ReplicasPerPrimary = 0, ServerSettings = ["appendfsync no", "cluster-announce-hostname localhost"],
+                Tls = tls, ReplicasPerPrimary = 0, ServerSettings = ["cluster-announce-hostname localhost"],
             }));
         // Replaces the certificate after the cluster was formed, because the tools that form the cluster connect by IP address.
         TestRunTls.Authority.Write(directory.Path, ["localhost"]);

@@ -99,10 +99,14 @@ public sealed class ReleaseIdentityTests(RedisFixture servers) : ReleaseHosts, I
         Assert.Equal(3, attempts);
     }
 
-    [Theory]
-    [InlineData(UserKeys.Reporters)]
-    [InlineData("{accounts:0}")]
-    public async Task Difference_that_an_unavailable_shard_has_hidden_degrades_the_health_and_allows_a_restart(string key)
+    [Fact]
+    public Task Difference_that_an_unavailable_shard_has_hidden_degrades_the_health() => HideDifferenceAsync("{accounts:0}");
+
+    [Fact]
+    [Trait("Speed", "Long")]
+    public Task All_comparisons_are_repeated_if_the_earlier_releases_were_unavailable() => HideDifferenceAsync(UserKeys.Reporters);
+
+    private async Task HideDifferenceAsync(string key)
     {
         var options = ClusterFixture.QuickOptions with { ReplicasPerPrimary = 0 };
         await using var cluster = await LocalCluster.StartAsync(RedisClusterTopology.Create(options));

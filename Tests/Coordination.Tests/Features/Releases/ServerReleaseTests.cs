@@ -1,8 +1,6 @@
-using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Tests.Features.Releases.Support;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
-using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -12,10 +10,13 @@ namespace AspireRedis.Coordination.Tests.Features.Releases;
 /// <summary>Tests the rule that commits go only to a server that keeps them.</summary>
 public sealed class ServerReleaseTests : ReleaseHosts
 {
-    private static readonly RedisTopologyOptions s_withoutFile = new() { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.Rdb };
+    private const string FileSetting = "Redis:Health:RequireAppendOnlyFile";
+
+    private static readonly RedisTopologyOptions s_safe = new() { Replicas = 0, Sentinels = 0 };
+    private static readonly RedisTopologyOptions s_withoutFile = s_safe with { Persistence = RedisPersistence.Rdb };
 
     [Fact]
-    public async Task Service_that_declares_data_or_work_does_not_start_without_a_file_or_a_replica()
+    public async Task Service_that_declares_data_or_work_does_not_start_without_a_file()
     {
         await using var servers = await StartServersAsync(s_withoutFile);
         Action<RedisCoordinationBuilder>[] declarations =
@@ -27,21 +28,23 @@ public sealed class ServerReleaseTests : ReleaseHosts
 
         foreach (var declare in declarations)
         {
-            Assert.Contains("neither an append-only file nor a replica", await RefuseAsync(1, declare), StringComparison.Ordinal);
+            Assert.Contains("has no append-only file", await RefuseAsync(1, declare), StringComparison.Ordinal);
         }
 
         Assert.Equal(0L, await servers.Server.ExecuteAsync(default, "DBSIZE"));
     }
 
     [Theory]
-    [InlineData("Redis:Health:RequireAppendOnlyFile")]
-    [InlineData("Redis:redis:Health:RequireAppendOnlyFile")]
-    public async Task Waiver_also_works_without_the_package_for_web_hosts(string key)
+    [InlineData(FileSetting, "Redis:AllowEviction")]
+    [InlineData("Redis:redis:Health:RequireAppendOnlyFile", "Redis:redis:AllowEviction")]
+    public async Task Waiver_also_works_without_the_package_for_web_hosts(string key, string evictionKey)
     {
         await using var servers = await StartServersAsync(s_withoutFile);
+        await servers.Server.ExecuteAsync(default, "CONFIG", "SET", "maxmemory-policy", "volatile-lru");
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = ConnectionString;
         builder.Configuration[key] = "false";
+        builder.Configuration[evictionKey] = "true";
         DeclareRecord(builder.Services.AddRedisCoordinationCore().NamedAfterHost());
         using var host = builder.Build();
 
@@ -54,17 +57,21 @@ public sealed class ServerReleaseTests : ReleaseHosts
 
     [Theory]
     [InlineData("allkeys-lru", "64mb", true)]
+    [InlineData("volatile-lru", "64mb", true)]
     [InlineData("allkeys-lru", "0", false)]
-    [InlineData("volatile-lru", "64mb", false)]
-    public async Task Server_that_evicts_any_key_is_refused_despite_the_waiver(string policy, string limit, bool isRefused)
+    [InlineData("noeviction", "64mb", false)]
+    public async Task Server_that_can_evict_keys_is_refused_unless_that_is_allowed(string policy, string limit, bool isRefused)
     {
         await using var servers = await StartServersAsync(s_withoutFile with { ServerSettings = [$"maxmemory {limit}"] });
         await servers.Server.ExecuteAsync(default, "CONFIG", "SET", "maxmemory-policy", policy);
-        Settings["Redis:Health:RequireAppendOnlyFile"] = "false";
+        Settings[FileSetting] = "false";
 
         var refusal = await Record.ExceptionAsync(() => RunAsync(1, DeclareRecord, host => CreditAsync(host.Store())));
+        Settings["Redis:AllowEviction"] = "true";
+        await RunAsync(2, DeclareRecord, host => CreditAsync(host.Store()));
 
         Assert.Equal(isRefused ? typeof(ReleaseRefusedException) : null, refusal?.GetType());
+        Assert.Empty(Warnings);
     }
 
     [Fact]
@@ -76,7 +83,7 @@ public sealed class ServerReleaseTests : ReleaseHosts
         var restarted = await DeployAsync(1);
 
         var refusal = await Assert.ThrowsAsync<ReleaseRefusedException>(() => CreditAsync(restarted.Store()));
-        Assert.Contains("Set appendonly to yes", refusal.Message, StringComparison.Ordinal);
+        Assert.Contains("CONFIG SET appendonly yes", refusal.Message, StringComparison.Ordinal);
         await Assert.ThrowsAsync<ReleaseRefusedException>(() => PublishAsync(restarted, 1));
         Assert.Null(await restarted.Store().TransactAsync(tx => tx.GetAsync<Account>("ann")));
         await using (var lease = await restarted.Services.GetRequiredService<ILeaseProvider>().AcquireAsync("stock"))
@@ -84,7 +91,7 @@ public sealed class ServerReleaseTests : ReleaseHosts
             Assert.True(lease.IsHeld);
         }
 
-        await servers.Server.ExecuteAsync(default, "CONFIG", "SET", "appendonly", "yes");
+        await servers.Server.ExecuteAsync(default, "CONFIG", "SET", "appendonly", "yes", "appendfsync", "always");
         await Eventually.HoldsAsync(() => CreditAsync(restarted.Store()), "the service commits");
         await restarted.StopAsync();
     }
@@ -110,81 +117,133 @@ public sealed class ServerReleaseTests : ReleaseHosts
         await host.StopAsync();
     }
 
-    [Fact]
-    public async Task Admitted_build_restarts_on_a_server_that_has_lost_its_file_and_Development_warns()
+    [Theory]
+    [InlineData("appendonly", "no", "has no append-only file")]
+    [InlineData("appendfsync", "everysec", "has appendfsync everysec")]
+    [InlineData("appendfsync", "no", "has appendfsync no")]
+    [InlineData("maxmemory-policy", "volatile-ttl", "has maxmemory-policy volatile-ttl")]
+    public async Task Unsafe_setting_refuses_only_a_new_release_and_Development_warns(string setting, string value, string problem)
     {
-        await using var servers = await StartServersAsync(s_withoutFile with { Persistence = RedisPersistence.AofEverySecond });
+        await using var servers = await StartServersAsync(s_safe);
         await RunAsync(1, DeclareRecord);
-        await servers.Server.ExecuteAsync(default, "CONFIG", "SET", "appendonly", "no");
+        await RunAsync(2, DeclareRecord);
+        await servers.Server.ExecuteAsync(default, "CONFIG", "SET", setting, value);
 
-        await RunAsync(1, DeclareRecord, host => CreditAsync(host.Store()));
-        await RefuseAsync(2, DeclareRecord);
-        EnvironmentName = Environments.Development;
         await RunAsync(2, DeclareRecord, host => CreditAsync(host.Store()));
+        await RunAsync(1, DeclareRecord, host => CreditAsync(host.Store()));
+        var difference = await RefuseAsync(3, DeclareRecord);
+        EnvironmentName = Environments.Development;
+        await RunAsync(3, DeclareRecord, host => CreditAsync(host.Store()));
 
-        Assert.Contains("neither an append-only file nor a replica", Assert.Single(Warnings), StringComparison.Ordinal);
+        Assert.Contains(problem, difference, StringComparison.Ordinal);
+        Assert.Equal([difference, difference, $"The release check only warns. {difference}"], Warnings);
     }
 
     [Theory]
-    [InlineData(0, null, null)]
-    [InlineData(0, "Redis:Durability", "Replica")]
-    [InlineData(0, "Redis:DurableWriter:Replicas", "2")]
-    [InlineData(3, "Redis:Durability", "Memory")]
-    public async Task Replica_counts_and_even_while_it_is_down_if_Sentinel_or_a_setting_names_it(int sentinels, string? key, string? value)
+    [InlineData(0, RedisPersistence.Rdb)]
+    [InlineData(3, RedisPersistence.AofNoFsync)]
+    public async Task Replica_does_not_excuse_a_server_that_can_lose_commits_in_a_restart(int sentinels, RedisPersistence persistence)
     {
-        await using var servers = await StartServersAsync(s_withoutFile with { Replicas = 1, Sentinels = sentinels });
-        ConnectionString = sentinels > 0 ? ConnectionString : await servers.Redis.DirectConnectionStringAsync();
-        if (key is not null)
-        {
-            Settings[key] = value!;
-            await KillReplicaAsync(servers.Server, servers.Redis[servers.Redis.Topology.Replicas[0]]);
-        }
+        await using var servers = await StartServersAsync(new() { Replicas = 1, Sentinels = sentinels, Persistence = persistence });
+        Settings["Redis:Durability"] = "Replica";
 
-        await RunAsync(1, DeclareRecord);
+        var difference = await RefuseAsync(1, DeclareRecord);
+        Settings[FileSetting] = "false";
+        await RunAsync(1, DeclareRecord, host => CreditAsync(host.Store()));
 
+        Assert.Contains($"set {FileSetting} to false", difference, StringComparison.Ordinal);
         Assert.Empty(Warnings);
     }
 
-    [Fact]
-    public async Task Replica_that_the_cluster_names_counts_while_it_is_down()
+    [Theory]
+    [InlineData("EVAL", 0)]
+    [InlineData("EVALSHA", 0)]
+    [InlineData("XADD", 3)]
+    public async Task Server_without_a_necessary_command_is_refused_even_if_the_service_declares_nothing(string command, int sentinels)
     {
-        var options = ClusterFixture.QuickOptions with { Persistence = RedisPersistence.Rdb };
-        await using var cluster = await LocalCluster.StartAsync(RedisClusterTopology.Create(options));
-        ConnectionString = cluster.ConnectionString;
-        var primary = await cluster.PrimaryOfAsync(KeySlot.Of("{default}"));
-        var replica = cluster.Topology.Nodes.Single(
-            node => node != primary && RedisClusterTopology.ShardOf(node) == RedisClusterTopology.ShardOf(primary));
-        await KillReplicaAsync(cluster[primary], cluster[replica]);
+        var options = s_safe with { Replicas = Math.Min(sentinels, 1), Sentinels = sentinels };
+        await using var servers = await StartServersAsync(options with { ServerSettings = [$"rename-command {command} hidden"] });
 
-        await RunAsync(1, DeclareRecord);
+        Assert.Contains($"does not offer {command}.", await RefuseAsync(1), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Server_without_SCAN_is_refused_at_each_start_of_a_service_that_needs_it()
+    {
+        await using var servers = await StartServersAsync(s_safe with { ServerSettings = ["rename-command SCAN hidden"] });
+        await RunAsync(1, DeclareRecord, host => CreditAsync(host.Store()));
+        EnvironmentName = Environments.Development;
+        await RunAsync(2, redis => AddBoxes(redis, version: 2));
+        EnvironmentName = Environments.Production;
+
+        var difference = await RefuseAsync(2, redis => AddBoxes(redis, version: 2));
+
+        Assert.Contains("does not offer SCAN.", difference, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Redis_user_that_only_locks_starts_without_a_warning_or_a_denied_command()
+    {
+        await using var servers = await StartServersAsync(s_safe);
+        ConnectionString = $"{servers.ConnectionString},{await servers.Redis.AddUserAsync(new RedisAccessRules("cinema").Locks("stock"))}";
+
+        await RunAsync(1, workAsync: LockAsync);
+        await RunAsync(1, workAsync: LockAsync);
+
+        Assert.Empty(Warnings);
+        var denied = (object?[])(await servers.Server.ExecuteAsync(default, "ACL", "LOG"))!;
+        string[] probes = ["eval", "evalsha", "xadd", "scan", "hvals", "hset"];
+        Assert.Empty(denied.SelectMany(entry => (object?[])entry!).Select(field => $"{field}").Intersect(probes));
+
+        static async Task LockAsync(IHost host)
+        {
+            await using var lease = await host.Services.GetRequiredService<ILeaseProvider>().AcquireAsync("stock");
+            Assert.True(lease.IsHeld);
+        }
+    }
+
+    [ProgramFact(RequiredProgram.Python)]
+    public async Task Managed_service_that_hides_its_limit_and_always_lists_a_replica_is_refused_with_its_defaults()
+    {
+        await using var redis = await ManagedRedis.StartAsync("amr-enterprise");
+        ConnectionString = redis.ConnectionString;
+
+        var refusal = await Assert.ThrowsAsync<ReleaseRefusedException>(() => DeployAsync(1, DeclareRecord));
+
+        Assert.Collection(
+            refusal.Differences,
+            text => Assert.Contains("has no append-only file", text, StringComparison.Ordinal),
+            text => Assert.Contains("has maxmemory-policy volatile-lru", text, StringComparison.Ordinal));
+    }
+
+    [ProgramTheory(RequiredProgram.Python)]
+    [InlineData("elasticache", false)]
+    [InlineData("amr-enterprise", true)]
+    [InlineData("upstash", true)]
+    public async Task Managed_service_with_the_settings_of_the_guide_accepts_commits(string profile, bool needsNoWaiver)
+    {
+        await using var redis = await ManagedRedis.StartAsync($"{profile}:configured");
+        ConnectionString = redis.ConnectionString;
+        Settings[FileSetting] = $"{needsNoWaiver}";
+
+        await RunAsync(1, DeclareRecord, host => CreditAsync(host.Store()));
 
         Assert.Empty(Warnings);
     }
 
     [ProgramTheory(RequiredProgram.Python)]
-    [InlineData("elasticache")]
-    [InlineData("elasticache-serverless")]
-    [InlineData("amr-enterprise")]
-    [InlineData("upstash")]
-    public async Task Managed_service_with_a_replica_or_with_hidden_facts_accepts_commits(string profile)
-    {
-        await using var redis = await ManagedRedis.StartAsync(profile);
-        ConnectionString = redis.ConnectionString;
-
-        await RunAsync(1, DeclareRecord, host => CreditAsync(host.Store()));
-
-        Assert.Empty(Warnings);
-    }
+    [Trait("Speed", "Long")]
+    [InlineData("elasticache-cluster", false)]
+    [InlineData("elasticache-serverless", true)]
+    [InlineData("memorystore", false)]
+    [InlineData("heroku", false)]
+    [InlineData("amr-oss", true)]
+    [InlineData("amr-nonclustered", true)]
+    [InlineData("redis-cloud-essentials", true)]
+    public Task Other_managed_service_with_the_settings_of_the_guide_accepts_commits(string profile, bool needsNoWaiver)
+        => Managed_service_with_the_settings_of_the_guide_accepts_commits(profile, needsNoWaiver);
 
     private static void DeclareRecord(RedisCoordinationBuilder redis) => redis.Record<Account>(record => record.Name("account"));
-
-    private static Task KillReplicaAsync(RedisProcess primary, RedisProcess replica)
-    {
-        replica.Kill();
-        return Eventually.HoldsAsync(
-            async () => Assert.Contains("connected_slaves:0", $"{await primary.ExecuteAsync(default, "INFO")}", StringComparison.Ordinal),
-            "the primary has no replica");
-    }
 
     private async Task<OwnServers> StartServersAsync(RedisTopologyOptions options)
     {

@@ -7,36 +7,51 @@ namespace AspireRedis.Coordination;
 /// </summary>
 /// <param name="HasRole">Whether the server has <c>ROLE</c>, which lists the replicas.</param>
 /// <param name="HasWait">Whether the server has <c>WAIT</c>, which durable writes need.</param>
-/// <param name="StreamsError">The error with which the server rejects <c>XADD</c>; null if it has streams.</param>
-internal sealed record ServerCapabilities(bool HasRole, bool HasWait, string? StreamsError)
+internal sealed record ServerCapabilities(bool HasRole, bool HasWait)
 {
     /// <summary>The reason why a server without <c>WAIT</c> supports only <see cref="Durability.Memory"/>.</summary>
     public const string NoWait = "the server does not offer the command WAIT. Use the level Memory.";
 
     /// <summary>Gets the capabilities of a server that the user operates.</summary>
-    public static ServerCapabilities All { get; } = new(true, true, null);
+    public static ServerCapabilities All { get; } = new(true, true);
 
     /// <summary>Tries each command in a way that changes nothing.</summary>
     /// <exception cref="RedisUnavailableException">The primary did not reply.</exception>
     public static async Task<ServerCapabilities> ReadAsync(RedisPrimary primary)
     {
-        var errors = await Task.WhenAll(
-            ErrorOfAsync(primary, "ROLE"),
-            ErrorOfAsync(primary, "WAIT", 0, 1),
-            ErrorOfAsync(primary, "XADD")).ConfigureAwait(false);
-        return new ServerCapabilities(HasRole: errors[0] is null, HasWait: errors[1] is null, StreamsError: errors[2]);
+        var offers = await Task.WhenAll(
+            OffersAsync(primary.QueryAsync("ROLE", []).AsReadAsync()),
+            OffersAsync(primary.QueryAsync("WAIT", [0, 1]).AsReadAsync())).ConfigureAwait(false);
+        return new ServerCapabilities(HasRole: offers[0], HasWait: offers[1]);
     }
 
-    private static async Task<string?> ErrorOfAsync(RedisPrimary primary, string command, params object[] arguments)
+    /// <summary>Returns the commands that a server lacks.</summary>
+    /// <param name="commands">The commands. Each must need arguments, so that the server rejects it and changes nothing.</param>
+    /// <param name="sendAsync">Sends a command without arguments.</param>
+    public static async Task<List<string>> ListMissingAsync(IEnumerable<string> commands, Func<string, Task> sendAsync)
+    {
+        List<string> missing = [];
+        foreach (var command in commands)
+        {
+            if (!await OffersAsync(sendAsync(command)).ConfigureAwait(false))
+            {
+                missing.Add(command);
+            }
+        }
+
+        return missing;
+    }
+
+    private static async Task<bool> OffersAsync(Task attempt)
     {
         try
         {
-            await primary.QueryAsync(command, arguments).AsReadAsync().ConfigureAwait(false);
-            return null;
+            await attempt.ConfigureAwait(false);
+            return true;
         }
         catch (Exception e) when (e is RedisServerException or RedisCommandException)
         {
-            return ProvesThatCommandExists(e) ? null : e.Message;
+            return ProvesThatCommandExists(e);
         }
     }
 

@@ -18,11 +18,14 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
 
     private readonly ConcurrentDictionary<RedisPrimary, Task<bool>> _hiddenReplicaChecks = new();
 
+    private readonly ReplicaMark _mark = new(deployment);
+
     // Never reset. Otherwise, writes would silently become less durable while a replica is down.
     private volatile bool _hasReplicas;
+    private volatile bool _hasReadMark;
 
-    /// <summary>Gets the level that the application has configured; null if there is none.</summary>
-    public Durability? Configured => configured;
+    /// <summary>Gets a value indicating whether the <see cref="ReplicaMark"/> is only read. A tool must leave no keys.</summary>
+    public bool LeavesNoMark { get; init; }
 
     /// <summary>Returns the level for a write to a key.</summary>
     /// <exception cref="RedisUnavailableException">The primary did not reply.</exception>
@@ -60,6 +63,22 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
         return _hasReplicas ? Durability.Replica : Durability.Memory;
     }
 
+    /// <summary>Marks a primary that has a replica, also after a failover, and even if this instance does not write.</summary>
+    public Task NoteReplicasAsync(RedisPrimary primary, IReadOnlyList<ReplicaInfo> replicas, string? runId)
+    {
+        if (configured is not null || primary.Source.ImpliesReplication || deployment.IsCluster || _mark.HasStored(runId))
+        {
+            return Task.CompletedTask;
+        }
+
+        var hasReplica = IsPlaceholder(replicas) ? _hasReplicas : replicas.Count > 0;
+        return hasReplica ? CheckAsync(primary) : Task.CompletedTask;
+    }
+
+    // Redis Enterprise always lists this replica, so only WAIT shows whether there is one.
+    private static bool IsPlaceholder(IReadOnlyList<ReplicaInfo> replicas)
+        => replicas is [{ Node: IPEndPoint listed }] && listed.Address.Equals(IPAddress.Any);
+
     private Task CurrentCheckOf(RedisPrimary primary)
     {
         if (!_checks.TryGetValue(primary, out var last)
@@ -88,15 +107,13 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
             return;
         }
 
-        var (_, info) = await primary.InfoAsync("replication", CancellationToken.None).AsReadAsync()
-            .ConfigureAwait(false);
+        var (_, text) = await primary.InfoAsync("default", CancellationToken.None).AsReadAsync().ConfigureAwait(false);
+        var info = NodeFields.OfInfo(text);
         var replicas = ReplicationInfo.Parse(info).InSync;
         var hasReplicas = replicas.Count > 0;
-
-        // Redis Enterprise always lists this replica, so only WAIT shows whether there is one. Ask once, because WAIT
-        // blocks all callers.
-        if (replicas is [{ Node: IPEndPoint listed }] && listed.Address.Equals(IPAddress.Any))
+        if (IsPlaceholder(replicas))
         {
+            // Ask once, because WAIT blocks all callers.
             hasReplicas = await _hiddenReplicaChecks.GetOrAdd(primary, HasHiddenReplicaAsync).ConfigureAwait(false);
         }
 
@@ -104,6 +121,32 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
         {
             _hasReplicas = true;
         }
+
+        // In a cluster, a mark would make each shard depend on the shard with the mark.
+        if (deployment.IsCluster || info.Find("run_id") is not { } runId)
+        {
+            return;
+        }
+
+        if (!hasReplicas)
+        {
+            await ReadMarkOnceAsync(primary, runId).ConfigureAwait(false);
+        }
+        else if (!LeavesNoMark)
+        {
+            await _mark.TryStoreAsync(primary, runId).ConfigureAwait(false);
+        }
+    }
+
+    // This instance sees later replicas itself.
+    private async Task ReadMarkOnceAsync(RedisPrimary primary, string runId)
+    {
+        if (!_hasReadMark && await _mark.ExistsAsync(primary, runId).ConfigureAwait(false))
+        {
+            _hasReplicas = true;
+        }
+
+        _hasReadMark = true;
     }
 
     private async Task<bool> HasHiddenReplicaAsync(RedisPrimary primary)

@@ -1,11 +1,11 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>Options for the health check <c>redis-server</c>. The configuration section is <c>Redis:Health</c>.</summary>
+/// <summary>Options for the rules about servers. The configuration section is <c>Redis:Health</c>.</summary>
 internal sealed class ServerHealthOptions
 {
     /// <summary>
-    /// Gets or sets a value indicating whether a primary must have an append-only file. Default true. Set it to false if your vendor
-    /// protects the data in another way, or if you can afford to lose it.
+    /// Gets or sets a value indicating whether a primary must have an append-only file with appendfsync always. Default true. Set it
+    /// to false if your vendor protects the data in another way, or if you can afford to lose it.
     /// </summary>
     public bool RequireAppendOnlyFile { get; set; } = true;
 

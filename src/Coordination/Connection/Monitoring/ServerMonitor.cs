@@ -13,7 +13,8 @@ namespace AspireRedis.Coordination;
 /// </summary>
 /// <param name="deployment">The deployment.</param>
 /// <param name="readings">The collection that receives the state of each primary.</param>
-/// <param name="durability">The default durability, which the servers must support.</param>
+/// <param name="examiner">Completes and judges each reading.</param>
+/// <param name="durability">The default durability, which must learn of each replica.</param>
 /// <param name="clock">The clock.</param>
 /// <param name="logger">The logger.</param>
 /// <param name="key">
@@ -22,14 +23,13 @@ namespace AspireRedis.Coordination;
 internal sealed class ServerMonitor(
     RedisDeployment deployment,
     ServerReadings readings,
+    ServerExaminer examiner,
     DefaultDurability durability,
     TimeProvider clock,
     ILogger<ServerMonitor> logger,
     string? key = null)
     : BackgroundService
 {
-    private static readonly RedisScript s_mayReadSettings = RedisScript.Load<ServerMonitor>("may-read-settings", repeatable: true);
-
     private readonly TagList _tags = key is null ? default : new TagList { { "redis.deployment", key } };
     private bool? _quorum;
     private bool _isDenied;
@@ -76,6 +76,10 @@ internal sealed class ServerMonitor(
             {
                 CheckQuorum(follower);
             }
+
+            await durability.NoteReplicasAsync(primary, reading.Replication.InSync, reading.RunId)
+                .WaitAsync(cancellationToken)
+                .ConfigureAwait(false);
         }
     }
 
@@ -100,38 +104,7 @@ internal sealed class ServerMonitor(
             reading = reading with { FreeDisk = freeDisk };
         }
 
-        reading = await WithSettingsAsync(reading, primary).WaitAsync(cancellationToken).ConfigureAwait(false);
-        if (before is not { UnsupportedReason: null } || before.RunId != reading.RunId)
-        {
-            var reason = await CheckAsync(primary, before, cancellationToken).ConfigureAwait(false);
-            reading = reading with { UnsupportedReason = reason };
-        }
-
-        return reading;
-    }
-
-    /// <summary>Returns the reason why the library cannot work with a primary; null if it can.</summary>
-    private async Task<string?> CheckAsync(
-        RedisPrimary primary,
-        ServerReading? before,
-        CancellationToken cancellationToken)
-    {
-        if (before is not null)
-        {
-            // Another server may have taken the place of the previous one.
-            primary.ForgetCapabilities();
-        }
-
-        try
-        {
-            await ServerRequirements.CheckAsync(primary, durability.Configured ?? Durability.Memory, cancellationToken)
-                .ConfigureAwait(false);
-            return null;
-        }
-        catch (Exception e) when (e is NotSupportedException or DurabilityNotSupportedException)
-        {
-            return e.Message;
-        }
+        return await examiner.CompleteAsync(reading, before, primary, cancellationToken).ConfigureAwait(false);
     }
 
     private async Task LogReplicasAsync(string primary, int former, int replicas)
@@ -153,18 +126,25 @@ internal sealed class ServerMonitor(
             _ = LogReplicasAsync(reading.Node, former, replicas);
         }
 
-        if (reading.UnsupportedReason is { } reason && reason != before?.UnsupportedReason)
+        if (!reading.HasWait && before?.HasWait != false)
         {
-            logger.LogError("The server {Primary} is not supported. {Reason}", reading.Node, reason);
+            logger.LogWarning("The server does not offer the command WAIT. Writes cannot wait for a replica, so a failover can lose them.");
         }
 
-        if (reading.EvictionPolicy is { } policy && policy != before?.EvictionPolicy)
+        // The release check logs the problems that exist at the start.
+        if (before is not null)
         {
-            logger.LogWarning(
-                "When its memory is full, {Primary} deletes keys ({Policy}), so a lock can get two holders. "
-                + "Set its maxmemory-policy (the eviction policy) to noeviction.",
-                reading.Node,
-                policy);
+            LogNewRefusals(reading, before);
+        }
+    }
+
+    private void LogNewRefusals(ServerReading reading, ServerReading before)
+    {
+        var known = examiner.FindRefusals(before).Select(finding => finding.Rule.Id);
+        foreach (var finding in examiner.FindRefusals(reading).ExceptBy(known, finding => finding.Rule.Id))
+        {
+            var level = finding.Rule.Level == RuleLevel.RefusesStart ? LogLevel.Error : LogLevel.Warning;
+            logger.Log(level, "{Problem}", finding);
         }
     }
 
@@ -189,30 +169,6 @@ internal sealed class ServerMonitor(
             // The keys are optional. Further attempts without permission would only fill the server's ACL log.
             _isDenied = PermissionDenied.Is(e);
             return null;
-        }
-    }
-
-    /// <summary>Adds a primary's settings to its reading, if this instance may read them.</summary>
-    private static async Task<ServerReading> WithSettingsAsync(ServerReading reading, RedisPrimary primary)
-    {
-        try
-        {
-            // CONFIG GET reveals passwords, so the user of a service usually lacks it.
-            var mayRead = reading.MayReadSettings
-                ?? (bool)await primary.Database.ExecuteAsync("EVAL", s_mayReadSettings.Text, 0).ConfigureAwait(false);
-            if (!mayRead)
-            {
-                return reading with { MayReadSettings = false };
-            }
-
-            var reply = await primary.Database.ExecuteAsync("CONFIG", ["GET", .. ServerReading.SettingNames]).ConfigureAwait(false);
-            var settings = reply.ToDictionary().Select(setting => KeyValuePair.Create(setting.Key, $"{setting.Value}"));
-            return reading with { MayReadSettings = true, Settings = new NodeFields(settings) };
-        }
-        catch (Exception e) when (e is RedisServerException or RedisCommandException)
-        {
-            var isRefused = RedisFailure.Of(e) == RedisFailureKind.Final;
-            return isRefused ? reading with { MayReadSettings = false } : reading;
         }
     }
 

@@ -97,8 +97,14 @@ internal sealed record ServerReading
     /// <summary>Whether the primary reports that it has no append-only file.</summary>
     public bool LacksAppendOnlyFile { get; }
 
-    /// <summary>The reason why the library cannot work with the primary; null if it can.</summary>
-    public string? UnsupportedReason { get; init; }
+    /// <summary>The <see cref="ServerNeeds.Commands"/> that the server is known to lack.</summary>
+    public IReadOnlyList<string> MissingCommands { get; init; } = [];
+
+    /// <summary>The reason why the primary does not support the configured level of durability; null if it does.</summary>
+    public string? DurabilityProblem { get; init; }
+
+    /// <summary>Whether the primary offers <c>WAIT</c>, as far as that is known.</summary>
+    public bool HasWait { get; init; } = true;
 
     /// <summary>The files that the primary failed to write at the last attempt: <c>aof</c>, <c>aof_rewrite</c> or <c>rdb</c>.</summary>
     public IReadOnlyList<string> FailedWrites { get; }
@@ -124,13 +130,10 @@ internal sealed record ServerReading
     public bool? MayReadSettings { get; init; }
 
     /// <summary>The setting <c>appendfsync</c>; null if it is not known, or if there is no append-only file.</summary>
-    public string? AppendFsync => Info.Find("aof_enabled") == "0" ? null : Settings.Find("appendfsync");
+    public string? AppendFsync => Info.Find("aof_enabled") == "1" ? Settings.Find("appendfsync") : null;
 
     /// <summary>The number of replicas, including those that a vendor does not list; null if it is not known.</summary>
     public long? ConnectedReplicas => Info.FindNumber("connected_slaves");
-
-    /// <summary>Whether the server is a replica or has had one.</summary>
-    public bool IsReplicated => MostReplicas > 0 || !Replication.IsPrimary;
 
     /// <summary>The highest number of in-sync replicas that this instance has seen.</summary>
     public int MostReplicas { get; }

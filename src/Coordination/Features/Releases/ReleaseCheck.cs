@@ -13,12 +13,6 @@ internal sealed record Comparison(string Subject, Func<CancellationToken, Task<I
     public Func<Exception, bool> IsOutage { get; init; } = RedisFailure.IsOutage;
 }
 
-/// <summary>The result of the release check.</summary>
-/// <param name="Differences">The reasons why this instance cannot work.</param>
-/// <param name="Risks">The reasons why the servers would lose its commits.</param>
-/// <param name="Hold">The reason why it must not replace other instances yet; null if it may.</param>
-internal sealed record ReleaseVerdict(List<string> Differences, List<string> Risks, string? Hold = null);
-
 /// <summary>Compares the declarations of this instance with Redis.</summary>
 /// <remarks>The comparison only reads, so that a refused release leaves nothing that admits it later, or refuses another one.</remarks>
 internal sealed class ReleaseCheck(
@@ -28,6 +22,7 @@ internal sealed class ReleaseCheck(
     private readonly RecordRules _records = new(store);
     private readonly FoldRule _folds = new(store, logger);
     private readonly ConcurrentQueue<Comparison> _skipped = new();
+    private readonly ConcurrentQueue<SkippedStep> _skips = new();
 
     // The facts from before this instance has added its own, with which it would only compare itself.
     private List<Fact>? _earlier;
@@ -40,7 +35,7 @@ internal sealed class ReleaseCheck(
 
     public required ProjectionRules Projections { get; init; }
 
-    public required ServerRules Servers { get; init; }
+    public required ServerExaminer Servers { get; init; }
 
     /// <inheritdoc cref="ReleaseDeclaration.Comparisons"/>
     public required IReadOnlyList<Comparison> OfOtherPackages { get; init; }
@@ -62,19 +57,26 @@ internal sealed class ReleaseCheck(
     {
         await deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
         _skipped.Clear();
+        _skips.Clear();
         _earlier = null;
         var facts = await TryAsync("the earlier releases", ReadEarlierAsync, RepeatAllIfOutage, cancellationToken).ConfigureAwait(false);
 
         // A refusal is harmless only while older instances serve. Without the facts, this start may be a restart too.
         var isNewRelease = facts is not null && !_facts.HasThisRelease(facts);
         var comparing = RunAllAsync(ListComparisons(facts ?? [], isNewRelease), cancellationToken);
-        var examining = RunAllAsync(isNewRelease ? Servers.ListPrimaries() : [], cancellationToken);
+        var examining = ExamineServersAsync(cancellationToken);
         var holding = TryAsync("the builds of projections", Projections.FindHoldAsync, onSkip: null, cancellationToken);
         await Task.WhenAll(comparing, examining, holding).ConfigureAwait(false);
 
         var differences = await comparing.ConfigureAwait(false);
-        var risks = await examining.ConfigureAwait(false);
-        return new ReleaseVerdict(differences, risks, await holding.ConfigureAwait(false));
+        var findings = await examining.ConfigureAwait(false);
+        differences.AddRange(Describe(findings, RuleLevel.RefusesStart));
+        return new ReleaseVerdict(differences, Describe(findings, RuleLevel.RefusesRelease), await holding.ConfigureAwait(false))
+        {
+            IsNewRelease = isNewRelease,
+            DeclaresData = DeclaresData,
+            Skips = [.. _skips],
+        };
     }
 
     /// <summary>Repeats the comparisons that an outage has prevented, and returns their differences.</summary>
@@ -103,8 +105,9 @@ internal sealed class ReleaseCheck(
     /// <summary>Returns the current <see cref="ReleaseVerdict.Risks"/>. It skips no server.</summary>
     public async Task<List<string>> FindRisksAsync(CancellationToken cancellationToken)
     {
-        var risks = await Task.WhenAll(Servers.ListPrimaries().Select(server => server.RunAsync(cancellationToken))).ConfigureAwait(false);
-        return [.. risks.SelectMany(ofServer => ofServer)];
+        var runs = deployment.Primaries.Select(primary => Servers.ExamineAsync(primary, cancellationToken));
+        var findings = await Task.WhenAll(runs).ConfigureAwait(false);
+        return Describe(findings.SelectMany(ofServer => ofServer), RuleLevel.RefusesRelease);
     }
 
     /// <summary>Stores what later releases must be compared with. Call it only after the instance has been admitted.</summary>
@@ -116,6 +119,18 @@ internal sealed class ReleaseCheck(
     }
 
     private static bool IsLackOfMemory(Exception failure) => failure.GetBaseException() is OutOfMemoryException;
+
+    private static List<string> Describe(IEnumerable<ServerFinding> findings, RuleLevel level)
+        => [.. findings.Where(finding => finding.Rule.Level == level).Select(finding => finding.ToString())];
+
+    // A skipped server needs no repetition, because the health check 'redis-server' applies the same rules.
+    private async Task<List<ServerFinding>> ExamineServersAsync(CancellationToken cancellationToken)
+    {
+        var runs = deployment.Primaries.Select(primary => TryAsync(
+            $"the server {primary.Address}", token => Servers.ExamineAsync(primary, token), onSkip: null, cancellationToken));
+        var findings = await Task.WhenAll(runs).ConfigureAwait(false);
+        return [.. findings.SelectMany(ofServer => ofServer ?? [])];
+    }
 
     private async Task<List<Fact>> ReadEarlierAsync(CancellationToken cancellationToken)
     {
@@ -152,7 +167,7 @@ internal sealed class ReleaseCheck(
         var scan = new SampleScan(deployment, written.Concat(store.Records.All.Select(type => type.Name)));
         var removals = new Removals(release.Removed, facts, OwnFacts);
         var context = new ReleaseContext(_facts.WithoutOtherRoles(facts), isNewRelease, removals, new RecordSample(store, scan, logger));
-        List<Comparison> comparisons = [.. Servers.ListRegion(), .. _records.List(context), .. Projections.List(context)];
+        List<Comparison> comparisons = [.. new RegionRule(deployment).List(), .. _records.List(context), .. Projections.List(context)];
         if (isNewRelease)
         {
             comparisons.AddRange(Groups.List(facts));
@@ -209,6 +224,7 @@ internal sealed class ReleaseCheck(
     {
         // A shared declaration may name a type that this service may not read.
         var isExpected = PermissionDenied.Is(failure.GetBaseException());
+        _skips.Enqueue(new SkippedStep(subject, failure.Message, isExpected));
         var level = isExpected ? LogLevel.Information : LogLevel.Warning;
         logger.Log(level, "The release check has skipped {Subject}: {Reason}", subject, failure.Message);
     }

@@ -27,6 +27,9 @@ internal sealed class ReleaseDeclaration
     /// <summary>Gets the classes of the application's leader services, by name.</summary>
     public Dictionary<string, Type> Leaders { get; } = new(StringComparer.Ordinal);
 
+    /// <summary>Gets or sets the function that ends a host that runs only the check. Tests replace it, to keep their process.</summary>
+    public Action<ReleasePreview> Exit { get; set; } = ReleasePreview.PrintAndExit;
+
     /// <summary>Gets the names of the service's outboxes.</summary>
     public HashSet<string> Outboxes { get; } = new(StringComparer.Ordinal);
 

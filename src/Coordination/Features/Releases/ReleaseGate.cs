@@ -31,6 +31,15 @@ internal sealed class ReleaseGate(
     /// <summary>Gets a value indicating whether a difference is logged, instead of failing the start.</summary>
     public required bool OnlyWarns { get; init; }
 
+    /// <summary>Gets the name of the connection.</summary>
+    public required string ConnectionName { get; init; }
+
+    /// <summary>Gets the function that receives the verdict and ends the process; null unless the host runs only the check.</summary>
+    public required Action<ReleasePreview>? ExitWith { get; init; }
+
+    /// <summary>Gets the function that returns the gates of all deployments, in the order of their start.</summary>
+    public required Func<IEnumerable<ReleaseGate>> ListGates { get; init; }
+
     /// <summary>Gets the reason why this instance must not replace others yet; null if it may. It then stays null.</summary>
     public string? Hold => _hold;
 
@@ -44,6 +53,11 @@ internal sealed class ReleaseGate(
         if (!IsTool)
         {
             deployment.Admission.HoldUntil(_admitted.Task);
+        }
+
+        if (ExitWith is { } exit)
+        {
+            await PreviewAllAsync(exit, cancellationToken).ConfigureAwait(false);
         }
 
         await connection.StartAsync(cancellationToken).ConfigureAwait(false);
@@ -110,6 +124,40 @@ internal sealed class ReleaseGate(
             => Loop.EveryAsync(interval, TimeProvider.System, () => stepAsync(stoppingToken), LogFailure, stoppingToken);
     }
 
+    /// <summary>Checks each deployment without admitting the instance, and ends the process.</summary>
+    private async Task PreviewAllAsync(Action<ReleasePreview> exit, CancellationToken cancellationToken)
+    {
+        var gates = ListGates().Where(gate => gate.ExitWith is not null).ToList();
+        if (gates.IndexOf(this) > 0)
+        {
+            // The host starts its services concurrently, and the first gate ends the process.
+            await Task.Delay(Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false);
+        }
+
+        var previews = await Task.WhenAll(gates.Union([this]).Select(gate => gate.PreviewAsync(cancellationToken))).ConfigureAwait(false);
+        exit(ReleasePreview.Combine([.. previews]));
+    }
+
+    private async Task<ReleasePreview> PreviewAsync(CancellationToken cancellationToken)
+    {
+        var subject = $"This release of {check.Service} on '{ConnectionName}'";
+        try
+        {
+            await connection.StartAsync(cancellationToken).ConfigureAwait(false);
+            if (await TryCheckAsync(cancellationToken).ConfigureAwait(false) is not { } verdict)
+            {
+                return ReleasePreview.OfFailure(subject, new RedisUnavailableException(deployment.Admission.Outage!));
+            }
+
+            return deployment.IsStandby ? ReleasePreview.OfStandby(subject) : ReleasePreview.Of(subject, verdict);
+        }
+        catch (Exception e)
+        {
+            // An unhandled exception would end the process with another exit code than 1.
+            return ReleasePreview.OfFailure(subject, e);
+        }
+    }
+
     private async Task AdmitWhenConnectedAsync(CancellationToken stopping)
     {
         while (!_admitted.Task.IsCompleted && !stopping.IsCancellationRequested)
@@ -128,18 +176,18 @@ internal sealed class ReleaseGate(
             return;
         }
 
-        List<string> problems = [.. verdict.Differences, .. verdict.Risks];
         if (OnlyWarns)
         {
-            problems.ForEach(Warn);
+            verdict.Problems.ForEach(Warn);
         }
-        else if (verdict.Differences.Count > 0 || (verdict.Risks.Count > 0 && check.DeclaresData))
+        else if (verdict.IsRefusal)
         {
-            throw new ReleaseRefusedException(check.Service, problems);
+            throw new ReleaseRefusedException(check.Service, verdict.Problems);
         }
         else
         {
-            RefuseCommitsFor(verdict.Risks);
+            verdict.Risks.ForEach(risk => logger.LogWarning("{Problem}", risk));
+            RefuseCommitsFor(verdict.RefusesCommits ? verdict.Risks : []);
         }
 
         _hold = verdict.Hold;

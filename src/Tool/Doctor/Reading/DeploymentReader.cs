@@ -8,9 +8,6 @@ namespace AspireRedis.Tool.Doctor.Reading;
 /// <summary>Finds all nodes of a deployment, starting with the endpoints in the connection string, and reads their state.</summary>
 internal sealed class DeploymentReader(ConnectionChoice choice)
 {
-    // Only the servers of a region have this key.
-    private const string WritePermitKey = "redis:region";
-
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(3);
 
     private readonly SortedSet<string> _notExamined = new(StringComparer.Ordinal);
@@ -24,7 +21,6 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
     private readonly List<NodeAccess> _access = [];
     private ClusterView? _cluster;
     private bool _isManaged = true;
-    private bool _isRegion;
 
     private string? Service => string.IsNullOrEmpty(choice.Options.ServiceName) ? null : choice.Options.ServiceName;
 
@@ -51,12 +47,12 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
         }
 
         var readings = _servers.Values.OrderBy(s => !s.Replication.IsPrimary).ThenBy(s => s.Node, StringComparer.Ordinal);
-        var facts = new DeploymentFacts([.. readings], new ServerHealthOptions { RequireAppendOnlyFile = !_isManaged })
+        var facts = new DeploymentFacts([.. readings], new ServerHealthOptions { RequireAppendOnlyFile = choice.RequireAppendOnlyFile })
         {
+            Needs = new ServerNeeds { AllowEviction = choice.AllowEviction },
             HasSentinels = Service is not null,
             Sentinels = [.. _sentinels.Values],
             Cluster = _cluster,
-            IsRegion = _isRegion,
             Unreachable = [.. _unreachable.Select(failure => failure.Node)],
             Access = _access,
         };
@@ -87,11 +83,6 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
         // Vendors remove CONFIG, or let it report only a few settings.
         _isManaged &= server.Settings.All.Count == 0 && !node.LacksPermission;
         _access.Add(await ServerReader.ReadAccessAsync(node, server, choice.Options.Ssl, cancellationToken));
-        if (Service is not null && server.Replication.IsPrimary)
-        {
-            _isRegion |= await node.TryAsync(cancellationToken, "GET", WritePermitKey) is not null;
-        }
-
         if (server.Info.Find("cluster_enabled") == "1")
         {
             var view = await ClusterView.ReadAsync(node.Link, cancellationToken);

@@ -10,7 +10,13 @@ internal static class ServerReader
     {
         var info = NodeFields.OfInfo((string)(await node.Link.ExecuteAsync(cancellationToken, "INFO"))!);
         var settings = await node.TryAsync(cancellationToken, ["CONFIG", "GET", "bind", .. ServerReading.SettingNames]);
-        return new ServerReading(node.Link.Node, info, before: null, DateTimeOffset.UtcNow) { Settings = FieldsOf(settings) };
+        var commands = new ServerNeeds { ListsKeys = true }.Commands;
+        var missing = await ServerCapabilities.ListMissingAsync(commands, command => node.Link.ExecuteAsync(cancellationToken, command));
+        return new ServerReading(node.Link.Node, info, before: null, DateTimeOffset.UtcNow)
+        {
+            Settings = FieldsOf(settings),
+            MissingCommands = missing,
+        };
     }
 
     public static async Task<NodeAccess> ReadAccessAsync(

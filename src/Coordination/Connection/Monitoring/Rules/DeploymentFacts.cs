@@ -7,6 +7,9 @@ namespace AspireRedis.Coordination;
 /// <param name="Limits">The limits for the servers.</param>
 internal sealed record DeploymentFacts(IReadOnlyList<ServerReading> Servers, ServerHealthOptions Limits)
 {
+    /// <summary>Gets the demands of the service that asks.</summary>
+    public ServerNeeds Needs { get; init; } = new();
+
     /// <summary>Gets a value indicating whether the connection string names Sentinels.</summary>
     public bool HasSentinels { get; init; }
 
@@ -15,9 +18,6 @@ internal sealed record DeploymentFacts(IReadOnlyList<ServerReading> Servers, Ser
 
     /// <summary>Gets the nodes of the Redis Cluster; null for other deployments.</summary>
     public ClusterView? Cluster { get; init; }
-
-    /// <summary>Gets a value indicating whether the deployment is one of two regions.</summary>
-    public bool IsRegion { get; init; }
 
     /// <summary>Gets the nodes that do not respond. Only the doctor connects to every node.</summary>
     public IReadOnlyList<string> Unreachable { get; init; } = [];

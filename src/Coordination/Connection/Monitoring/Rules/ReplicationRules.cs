@@ -10,16 +10,6 @@ internal static class ReplicationRules
     public static IReadOnlyList<ServerRule> All { get; } =
     [
         new(
-            "quick-restart",
-            "A primary that restarts before a failover can erase durable writes from its replicas. "
-            + "Set appendfsync to always.",
-            Servers(s => s.IsReplicated && s.AppendFsync == "everysec", _ => "has appendfsync everysec")),
-        new(
-            "no-fsync",
-            "A reboot can lose 30 s of writes. "
-            + "Set appendfsync to always in a region, and wherever no Sentinel or cluster promotes a replica.",
-            When(facts => facts.IsRegion || !facts.FailsOver, Servers(s => s.AppendFsync == "no", _ => "has appendfsync no"))),
-        new(
             "not-reached",
             "The node cannot take part in a failover. Start it, or remove it with SENTINEL RESET or CLUSTER FORGET.",
             facts => facts.Unreachable.Select(node => new ServerProblem(node, "does not respond"))),

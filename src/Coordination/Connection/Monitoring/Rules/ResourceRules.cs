@@ -3,7 +3,7 @@ using static AspireRedis.Coordination.ServerRule;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Rules about a server's version, memory, connections and disk.</summary>
+/// <summary>Rules about a server's memory, connections and disk.</summary>
 internal static class ResourceRules
 {
     private const double MaxMemoryShare = 0.8;
@@ -13,14 +13,6 @@ internal static class ResourceRules
     public static IReadOnlyList<ServerRule> All { get; } =
     [
         new(
-            "version",
-            "The library needs Redis 7.0 or newer, or Valkey. Upgrade the replicas first.",
-            Servers(s => ServerRequirements.IsTooOld(s.Info.Find("redis_version")), s => $"runs {s.Product}")),
-        new(
-            "no-append-only-file",
-            "A crash can lose committed data. Run CONFIG SET appendonly yes, and then add it to the configuration.",
-            When(facts => facts.Limits.RequireAppendOnlyFile, Servers(s => s.LacksAppendOnlyFile, _ => "has no append-only file"))),
-        new(
             "disk-space",
             "When its disk is full, Redis exits or rejects all writes. Free some space, or enlarge the disk.",
             FindLowDiskSpace),
@@ -29,9 +21,9 @@ internal static class ResourceRules
             "Recent writes are not on disk. Free some space, or restore access to the server's directory.",
             Servers(s => s.FailedWrites.Count > 0, s => $"cannot write to its disk ({string.Join(", ", s.FailedWrites)})")),
         new(
-            "eviction",
-            "When its memory is full, Redis deletes locks and data. Set maxmemory-policy to noeviction.",
-            FindEviction),
+            "evicted-keys",
+            "Locks and data may be lost. Free some memory, and set maxmemory-policy to noeviction.",
+            Servers(s => s.At - s.LastEviction < s_reminderPeriod, _ => "deletes keys because its memory is full")),
         new(
             "low-memory",
             "When its memory is full, Redis rejects writes. Delete old events, or raise maxmemory.",
@@ -43,22 +35,6 @@ internal static class ResourceRules
             "Services cannot connect. Find the clients with CLIENT LIST, or raise maxclients.",
             Servers(s => s.At - s.LastRejection < s_reminderPeriod, _ => "rejects connections")),
     ];
-
-    private static IEnumerable<ServerProblem> FindEviction(DeploymentFacts facts)
-    {
-        foreach (var server in facts.Servers)
-        {
-            if (server.EvictionPolicy is { } policy)
-            {
-                yield return new(server.Node, $"has maxmemory-policy {policy}");
-            }
-
-            if (server.At - server.LastEviction < s_reminderPeriod)
-            {
-                yield return new(server.Node, "deletes keys because its memory is full");
-            }
-        }
-    }
 
     private static IEnumerable<ServerProblem> FindLowDiskSpace(DeploymentFacts facts)
     {

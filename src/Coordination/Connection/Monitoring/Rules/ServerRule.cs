@@ -1,16 +1,18 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Finds one way in which a deployment can lose data, become unavailable, or be open to strangers. The health check
-/// <c>redis-server</c>, the AppHost's dashboard and the doctor all use these rules. A rule finds nothing if its facts are unknown.
+/// Finds one way in which a deployment can lose data, become unavailable, or be open to strangers. The release check, the
+/// health check <c>redis-server</c>, the AppHost's dashboard and the doctor all use these rules. A rule finds nothing if its facts
+/// are unknown.
 /// </summary>
 /// <param name="Id">The identifier for scripts and documentation.</param>
 /// <param name="Advice">The effect of the problem, and its fix.</param>
 /// <param name="Find">Returns each occurrence of the problem.</param>
-internal sealed record ServerRule(string Id, string Advice, ProblemSearch Find)
+/// <param name="Level">The effect of the problem on the start of a service.</param>
+internal sealed record ServerRule(string Id, string Advice, ProblemSearch Find, RuleLevel Level = RuleLevel.Reports)
 {
     public static IReadOnlyList<ServerRule> All { get; } =
-        [.. ResourceRules.All, .. ReplicationRules.All, .. SentinelRules.All, .. ClusterRules.All, .. AccessRules.All];
+        [.. RefusalRules.All, .. ResourceRules.All, .. ReplicationRules.All, .. SentinelRules.All, .. ClusterRules.All, .. AccessRules.All];
 
     /// <summary>Applies all rules, and returns one finding for each rule that is broken.</summary>
     public static List<ServerFinding> Examine(DeploymentFacts facts)
@@ -31,6 +33,19 @@ internal sealed record ServerRule(string Id, string Advice, ProblemSearch Find)
     /// <summary>Returns a search that applies only to some deployments.</summary>
     public static ProblemSearch When(Func<DeploymentFacts, bool> applies, ProblemSearch search)
         => facts => applies(facts) ? search(facts) : [];
+}
+
+/// <summary>Specifies what the release check does about a broken <see cref="ServerRule"/>.</summary>
+internal enum RuleLevel
+{
+    /// <summary>The service starts.</summary>
+    Reports,
+
+    /// <summary>The server can lose commits, so a new release is refused. A release that was admitted before starts.</summary>
+    RefusesRelease,
+
+    /// <summary>The library cannot work with the server, so each start is refused.</summary>
+    RefusesStart,
 }
 
 /// <summary>Returns each occurrence of one kind of problem.</summary>
