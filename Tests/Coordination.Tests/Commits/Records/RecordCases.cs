@@ -69,7 +69,7 @@ public abstract class RecordCases : TestHosts
     {
         await AssertUnreadableAsync<List<int>, HashSet<int>>([1, 1, 2]);
         await AssertUnreadableAsync<HashSet<Freezable>, HashSet<Account>>([new(1), new(1, IsFrozen: true)]);
-        await AssertUnreadableAsync<DateTimeOffset, DateTime>(new(2020, 1, 1, 9, 0, 0, TimeSpan.FromMinutes(541)));
+        await AssertUnreadableAsync<DateTime, DateTimeOffset>(new(2020, 1, 1, 9, 0, 0, DateTimeKind.Unspecified));
 
         async Task AssertUnreadableAsync<TStored, TRead>(TStored value)
         {

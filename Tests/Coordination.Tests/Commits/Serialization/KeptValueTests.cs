@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using AspireRedis.Testing;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Time.Testing;
@@ -23,9 +24,10 @@ public sealed class KeptValueTests : TestHosts
         async Task AssertRefusedAsync<T>(T value, string path)
         {
             var store = await StoreOfAsync<Box<T>>();
+            var box = new Box<T>(value);
 
-            var asRecord = await Assert.ThrowsAsync<InvalidOperationException>(() => store.WriteAsync(tx => tx.Set("a", new Box<T>(value))));
-            var asEvent = await Assert.ThrowsAsync<InvalidOperationException>(() => store.WriteAsync(tx => tx.Publish(new Box<T>(value))));
+            var asRecord = await Assert.ThrowsAsync<InvalidOperationException>(() => store.WriteAsync(tx => tx.Set("a", box)));
+            var asEvent = await Assert.ThrowsAsync<InvalidOperationException>(() => store.WriteAsync(tx => tx.Publish(box)));
 
             Assert.Contains($"{path} when it reads it. A getter must", asRecord.Message, StringComparison.Ordinal);
             Assert.Equal(asRecord.Message, asEvent.Message);
@@ -58,6 +60,35 @@ public sealed class KeptValueTests : TestHosts
     }
 
     [Fact]
+    public async Task Local_times_of_another_zone_stay_readable_after_a_property_is_added()
+    {
+        // This has the JSON of DateTime.Now in a zone in which no test machine is.
+        var opened = new DateTimeOffset(2027, 1, 8, 9, 0, 0, TimeSpan.FromMinutes(541)).AddTicks(1230);
+        var old = await StoreOfAsync<TicketAbroad>();
+        await old.WriteAsync(tx => tx.Set("a", new TicketAbroad(opened, new() { [opened] = 1, [opened.AddDays(1)] = 2 })));
+        var current = await StoreOfAsync<Ticket>();
+
+        await current.TransactAsync(async tx => tx.Set("a", (await tx.GetAsync<Ticket>("a"))! with { Priority = 1 }));
+
+        var ticket = await current.GetAsync<Ticket>("a");
+        Assert.Equal((opened.UtcDateTime, 1), (ticket!.OpenedAt.ToUniversalTime(), ticket.Priority));
+        Assert.Equal(2, ticket.Visits[opened.AddDays(1).LocalDateTime]);
+    }
+
+    [Theory]
+    [InlineData("2027-01-08T09:00:00+01:00", "2027-01-08T08:00:00Z", true)]
+    [InlineData("2027-01-08T09:00:00.5+01:00", "2027-01-08T03:00:00.5-05:00", true)]
+    [InlineData("2027-01-08T09:00:00+01:00", "2027-01-08T09:00:00+00:00", false)]
+    [InlineData("2027-01-08T09:00:00.0000001Z", "2027-01-08T09:00:00Z", false)]
+    [InlineData("2027-01-08T09:00:00", "2027-01-08T09:00:00+00:00", false)]
+    public void Times_are_the_same_only_if_they_are_the_same_instant(string stored, string copy, bool areSame)
+    {
+        var loss = JsonComparison.FindLoss(JsonNode.Parse($"""["x","{stored}"]"""), JsonNode.Parse($"""["{copy}","x"]"""));
+
+        Assert.Equal(areSame, loss is null);
+    }
+
+    [Fact]
     public async Task Type_of_another_library_is_refused_with_the_advice_to_add_its_converter()
     {
         await AssertRefusedAsync(Cronos.CronExpression.Daily, "CronExpression comes from Cronos");
@@ -81,6 +112,8 @@ public sealed class KeptValueTests : TestHosts
         => StoreAsync(redis => redis.Record<T>(record => record.Name("kept")).ConfigureEvent<T>(options => options.Name = "kept"));
 
     private sealed record Box<T>(T Value);
+
+    private sealed record TicketAbroad(DateTimeOffset OpenedAt, Dictionary<DateTimeOffset, int> Visits);
 
     private sealed record Ticket(DateTime OpenedAt, Dictionary<DateTime, int> Visits, int Priority = 0);
 

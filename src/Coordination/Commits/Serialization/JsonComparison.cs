@@ -27,7 +27,7 @@ internal static class JsonComparison
             return CompareItems(items, copiedItems, ignoresUnknown);
         }
 
-        if (JsonNode.DeepEquals(stored, copy))
+        if (IsSameValue(stored, copy))
         {
             return null;
         }
@@ -37,9 +37,10 @@ internal static class JsonComparison
 
     private static string? CompareProperties(JsonObject stored, JsonObject copy, bool ignoresUnknown)
     {
+        ILookup<DateTimeOffset?, string>? keysByTime = null;
         foreach (var (name, value) in stored)
         {
-            if (copy.TryGetPropertyValue(name, out var copiedValue))
+            if (copy.TryGetPropertyValue(KeyInCopy(name), out var copiedValue))
             {
                 if (Compare(value, copiedValue, ignoresUnknown) is { } difference)
                 {
@@ -62,7 +63,22 @@ internal static class JsonComparison
         }
 
         return null;
+
+        // The keys of a dictionary can be local times.
+        string KeyInCopy(string name)
+        {
+            if (copy.ContainsKey(name) || JsonTime.InstantOf(name) is not { } instant)
+            {
+                return name;
+            }
+
+            keysByTime ??= copy.Select(property => property.Key).Where(key => !stored.ContainsKey(key)).ToLookup(JsonTime.InstantOf);
+            return keysByTime[instant].FirstOrDefault(name);
+        }
     }
+
+    private static bool IsSameValue(JsonNode? stored, JsonNode? copy)
+        => JsonNode.DeepEquals(stored, copy) || (JsonTime.InstantOf(stored) is { } instant && instant == JsonTime.InstantOf(copy));
 
     // A set can return its items in another order than it has read them.
     private static string? CompareItems(JsonArray stored, JsonArray copy, bool ignoresUnknown)
@@ -105,5 +121,5 @@ internal static class JsonComparison
 
     // Describing each difference would be slow for a large set of plain values.
     private static bool IsMatch(JsonNode? stored, JsonNode? copy, bool ignoresUnknown)
-        => stored is JsonValue ? JsonNode.DeepEquals(stored, copy) : Compare(stored, copy, ignoresUnknown) is null;
+        => stored is JsonValue ? IsSameValue(stored, copy) : Compare(stored, copy, ignoresUnknown) is null;
 }

@@ -12,6 +12,7 @@ internal sealed class JsonHash(IEnumerable<JsonNode?> first, IEnumerable<JsonNod
         null => 0,
         JsonObject properties => Sum(properties.Where(property => _commonNames.Contains(property.Key)).Select(Of)),
         JsonArray items => Sum(items.Select(Of)),
+        _ when JsonTime.InstantOf(node) is { } instant => instant.GetHashCode(),
         _ => node.ToJsonString().GetHashCode(StringComparison.Ordinal),
     };
 
