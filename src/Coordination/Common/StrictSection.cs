@@ -21,8 +21,10 @@ internal sealed class StrictSection
     public static IConfiguration Copy(IConfiguration configuration, string path, Type options, string[] otherKeys)
     {
         var copy = new StrictSection(configuration);
-        var settings = configuration.GetSection(path).GetChildren();
-        copy.AddChildren(settings.Where(setting => !otherKeys.Contains(setting.Key.Trim(), StringComparer.OrdinalIgnoreCase)), path, options);
+        var settings = configuration.GetSection(path)
+            .GetChildren()
+            .Where(setting => !otherKeys.Contains(setting.Key.Trim(), StringComparer.OrdinalIgnoreCase));
+        copy.AddChildren(settings, path, options);
         return new ConfigurationBuilder().AddInMemoryCollection(copy._values).Build().GetSection(path);
     }
 
@@ -40,7 +42,8 @@ internal sealed class StrictSection
     private static PropertyInfo? FindProperty(Type type, string key)
         => Array.Find(type.GetProperties(), property => KeyOf(property).Equals(key.Trim(), StringComparison.OrdinalIgnoreCase));
 
-    private static string KeyOf(PropertyInfo property) => property.GetCustomAttribute<ConfigurationKeyNameAttribute>()?.Name ?? property.Name;
+    private static string KeyOf(PropertyInfo property)
+        => property.GetCustomAttribute<ConfigurationKeyNameAttribute>()?.Name ?? property.Name;
 
     private static bool IsSingleValue(IConfigurationSection setting, Type type)
     {

@@ -82,8 +82,9 @@ public sealed class UnionFormatTests
     public void Number_that_would_come_back_as_the_text_case_is_refused()
     {
         var json = TypesOf<Card>(json => json.NumberHandling = JsonNumberHandling.WriteAsString).Records.Json;
+        var schema = new Schema(typeof(Box<Size>), json);
 
-        var refusal = Assert.Throws<InvalidOperationException>(() => new Schema(typeof(Box<Size>), json).SerializeChecked(new Box<Size>(1)));
+        var refusal = Assert.Throws<InvalidOperationException>(() => schema.SerializeChecked(new Box<Size>(1)));
 
         Assert.Contains("would not restore this Int32", refusal.Message, StringComparison.Ordinal);
     }
