@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Text.Json.Serialization;
 using AspireRedis.Coordination.Tests.Commits.Records;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -61,6 +62,82 @@ public abstract class UnionStoreCases : TestHosts
         Assert.Contains("add [RedisName(\"vehicle\")] to Vehicle", refusal.Message, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task Fold_and_projection_take_a_union_of_events_that_keep_their_own_names()
+    {
+        await StartAsync(redis => redis
+            .Record<Trail>(record => record
+                .StartsWith<Payment>(payment => new Trail($"{payment.Value}"))
+                .Fold<Happening>((trail, change) => new Trail($"{trail.Text} {CaseOf(change)}")))
+            .Record<TrailRow>(record => record.Projects<Trail>(new TrailRow(""), trail => trail
+                .On<Happening>((row, e) => new TrailRow($"{row.Text} {CaseOf(e.Event)}".Trim())))));
+        object[] events = [new Card("a"), new Voucher("b"), new Bike(1), new Truck(2), new Cat(3)];
+
+        await Store.TransactAsync(async tx =>
+        {
+            await tx.AppendAsync<Trail>("t", events[0]);
+            await tx.AppendAsync<Trail>("t", new Happening(new Payment(new Voucher("b"))));
+            foreach (var happened in events[2..])
+            {
+                await tx.AppendAsync<Trail>("t", happened);
+            }
+        });
+
+        var text = string.Join(' ', events);
+        Assert.Equal(new Trail(text), await Store.GetAsync<Trail>("t"));
+        Assert.Equal(events, await Store.ReadHistoryAsync<Trail>("t").Select(entry => entry.Event).ToArrayAsync());
+        await SoonAsync(async () => Assert.Equal(new TrailRow(text), await Store.GetAsync<TrailRow>("t")));
+
+        static object? CaseOf(Happening happening) => happening.Value is Payment payment ? payment.Value : happening.Value;
+    }
+
+    [Fact]
+    public async Task Separate_folds_and_a_closed_class_replay_the_history_of_a_union()
+    {
+        var first = await StartAsync(redis => redis.Record<Trail>(record => record
+            .StartsWith<Payment>(_ => new Trail(""))
+            .Fold<Happening>((trail, _) => trail)));
+        await Store.TransactAsync(async tx =>
+        {
+            await tx.AppendAsync<Trail>("t", new Card("a"));
+            await tx.AppendAsync<Trail>("t", new Truck(2));
+            await tx.AppendAsync<Trail>("t", new Bike(1));
+        });
+        await StopAndDisposeAsync(first);
+
+        await StartAsync(redis => redis.Record<Trail>(record => record
+            .Version(2)
+            .StartsWith<Card>(card => new Trail(card.Id))
+            .Fold<Vehicle>((trail, vehicle) => new Trail($"{trail.Text} {vehicle}"))
+            .Fold<Bike>((trail, _) => new Trail($"{trail.Text} bike"))
+            .Fold<Happening>((trail, _) => new Trail($"{trail.Text} other"))));
+
+        Assert.Equal(new Trail($"a {new Truck(2)} bike"), await Store.GetAsync<Trail>("t"));
+    }
+
+    [Fact]
+    public async Task Two_unions_with_a_fold_for_the_same_event_stop_the_start()
+    {
+        var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(redis => redis.Record<Trail>(record => record
+            .StartsWith<Card>(_ => new Trail(""))
+            .Fold<Payment>((trail, _) => trail)
+            .Fold<Happening>((trail, _) => trail))));
+
+        Assert.Contains("Declare a function for Card itself", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Old_code_never_moves_an_unknown_property_to_another_derived_class()
+    {
+        var old = await StoreAsync(redis => redis.Record<OldDoor>(record => record.Name("door")));
+        var current = await StoreAsync(redis => redis.Record<NewDoor>(record => record.Name("door")));
+        await current.WriteAsync(tx => tx.Set("a", new NewLocked(Code: "1234")));
+
+        await Assert.ThrowsAsync<InvalidDataException>(() => old.WriteAsync(tx => tx.Set("a", new OldOpen())));
+
+        Assert.Equal(new NewLocked(Code: "1234"), await current.GetAsync<NewDoor>("a"));
+    }
+
     protected abstract Task SoonAsync(Func<Task> assertions);
 
     [RedisName("card")]
@@ -93,4 +170,25 @@ public abstract class UnionStoreCases : TestHosts
 
     [RedisName("shipment")]
     private sealed record Shipment(Payment Payment, Size Size, Vehicle Vehicle);
+
+    [RedisName("trail")]
+    private sealed record Trail(string Text);
+
+    [RedisName("trail-row")]
+    private sealed record TrailRow(string Text);
+
+    [JsonPolymorphic(TypeDiscriminatorPropertyName = "kind")]
+    [JsonDerivedType(typeof(OldLocked), "locked")]
+    [JsonDerivedType(typeof(OldOpen), "open")]
+    private abstract record OldDoor;
+
+    private sealed record OldLocked : OldDoor;
+
+    private sealed record OldOpen : OldDoor;
+
+    [JsonPolymorphic(TypeDiscriminatorPropertyName = "kind")]
+    [JsonDerivedType(typeof(NewLocked), "locked")]
+    private abstract record NewDoor;
+
+    private sealed record NewLocked(string Code = "") : NewDoor;
 }

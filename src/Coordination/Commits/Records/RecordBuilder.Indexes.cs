@@ -41,12 +41,13 @@ public sealed partial class RecordBuilder<T>
     /// Declares an event that can create a record. The record then has a history, and changes only through its events.
     /// </summary>
     /// <remarks>See <see cref="IRedisTransaction.AppendAsync"/>.</remarks>
+    /// <typeparam name="TEvent">The event type, or a union of event types.</typeparam>
     /// <param name="create">
     /// Returns the first state. It must depend only on the event, because it runs again whenever the history is
     /// replayed.
     /// </param>
     public RecordBuilder<T> StartsWith<TEvent>(Func<TEvent, T> create)
-        where TEvent : class
+        where TEvent : notnull
     {
         ArgumentNullException.ThrowIfNull(create);
         GetFold().Starts[typeof(TEvent)] = (_, happened) => create((TEvent)happened);
@@ -54,12 +55,13 @@ public sealed partial class RecordBuilder<T>
     }
 
     /// <summary>Declares how an event changes a record that exists. The type also needs <see cref="StartsWith"/>.</summary>
+    /// <typeparam name="TEvent">The event type, or a union of event types. A fold for the class of a case takes precedence.</typeparam>
     /// <param name="apply">
     /// Returns the next state. It must depend only on its arguments, because it runs again whenever the history is
     /// replayed. When you change it, increase the <see cref="Version"/>.
     /// </param>
     public RecordBuilder<T> Fold<TEvent>(Func<T, TEvent, T> apply)
-        where TEvent : class
+        where TEvent : notnull
     {
         ArgumentNullException.ThrowIfNull(apply);
         GetFold().Steps[typeof(TEvent)] = (state, happened) => apply((T)state!, (TEvent)happened);

@@ -368,7 +368,8 @@ internal sealed class RecordType
 
         try
         {
-            var json = UnknownProperties.Keep(stored, known, Parse(record.Json)).ToJsonString();
+            var discriminator = StoredJson.DiscriminatorOf(Schema.Json);
+            var json = UnknownProperties.Keep(stored, known, Parse(record.Json), discriminator).ToJsonString();
             return record with { Shape = _shapeWithUnknown, Json = Encoding.UTF8.GetBytes(json) };
         }
         catch (JsonException e)

@@ -14,10 +14,11 @@ internal static class UnknownProperties
     /// <param name="stored">The stored JSON, which has unknown properties.</param>
     /// <param name="known">The same JSON after this instance has read it and written it again.</param>
     /// <param name="target">The JSON that replaces it.</param>
+    /// <param name="discriminator">The name of the property that identifies a derived class.</param>
     /// <exception cref="JsonException">The target has changed a value that contains unknown properties.</exception>
-    public static JsonNode Keep(JsonNode stored, JsonNode known, JsonNode target)
+    public static JsonNode Keep(JsonNode stored, JsonNode known, JsonNode target, string discriminator)
     {
-        if (stored is not JsonObject properties || !IsOfSameType(known, target))
+        if (stored is not JsonObject properties || !IsOfSameType(known, target, discriminator))
         {
             ThrowIfChanged(stored, known, target);
             return stored;
@@ -48,6 +49,6 @@ internal static class UnknownProperties
         }
     }
 
-    private static bool IsOfSameType(JsonNode known, JsonNode target)
-        => known is JsonObject && target is JsonObject && JsonNode.DeepEquals(known["$type"], target["$type"]);
+    private static bool IsOfSameType(JsonNode known, JsonNode target, string discriminator)
+        => known is JsonObject && target is JsonObject && JsonNode.DeepEquals(known[discriminator], target[discriminator]);
 }
