@@ -32,6 +32,7 @@ internal abstract class GeneratedType
     public static GeneratedType Emit(ModuleBuilder release, string name, IReadOnlyList<GeneratedField> fields)
     {
         var type = release.DefineType(name, TypeAttributes.Public | TypeAttributes.Sealed);
+        type.SetCustomAttribute(new CustomAttributeBuilder(typeof(RedisNameAttribute).GetConstructors()[0], [name.ToLowerInvariant()]));
         foreach (var field in fields)
         {
             var builder = type.DefineField(field.Name, field.Type, FieldAttributes.Public);
