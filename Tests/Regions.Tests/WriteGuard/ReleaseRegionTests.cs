@@ -39,16 +39,36 @@ public sealed class ReleaseRegionTests : OwnRegionsTests
         await Task.WhenAll(active.StopAsync(), standby.StopAsync());
     }
 
+    [Fact]
+    public async Task Pipeline_that_asks_the_standby_gets_no_refusal()
+    {
+        await Regions.ActivateAsync();
+        ReleasePreview? verdict = null;
+
+        await Assert.ThrowsAsync<InvalidProgramException>(() => StartAsync(B, name: B, build: "1", Exit));
+
+        Assert.Contains("a standby region is not checked", verdict?.Text, StringComparison.Ordinal);
+        Assert.True(verdict?.HasPassed);
+
+        void Exit(ReleasePreview preview)
+        {
+            verdict = preview;
+            throw new InvalidProgramException("The process would end here.");
+        }
+    }
+
     /// <summary>Starts a build of a service. Each build renames the group.</summary>
-    private async Task<IHost> StartAsync(string region, string? name, string build)
+    private async Task<IHost> StartAsync(string region, string? name, string build, Action<ReleasePreview>? exit = null)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration.AddJsonFile(Regions.ConfigurationFor(region));
         builder.Configuration["ConnectionStrings:redis"] = Regions[region].ConnectionString;
         builder.Configuration["Regions:Name"] = name;
+        builder.Configuration["Redis:ExitAfterReleaseCheck"] = $"{exit is not null}";
         builder.AddRedisRegion();
         builder.Services.AddRedisCoordinationCore().NamedAfterHost()
             .Configure(options => options.Release.Build = build)
+            .Configure(options => options.Release.Exit = exit ?? options.Release.Exit)
             .AddHandler<InvoiceDue, Idle>($"billing-{build}");
         var host = builder.Build();
         try
