@@ -25,6 +25,7 @@ public sealed class HierarchyTests
     [InlineData("tx.Delete<Plan>(null);", Shapes + "record Plan([property: JsonIgnore] Shape One) { public Shape Two => One; }", "Plan=plan")]
     [InlineData("tx.Delete<Order>(null);", Union + "record Order(Pay? Pay);", "Card=card Coin=coin GiftCode=gift-code Order=order")]
     [InlineData("Any e = default; await tx.AppendAsync<Tab>(null, e);", "union Any(Paid, Cat); record Paid; record Tab;" + Declared, "Paid=paid Tab=tab Pet=pet")]
+    [InlineData("redis.Record<Tab>(row => row.Projects<Tab>(null, tab => tab.On<Any>(null)));", "union Any(Paid, Shape); record Paid; record Tab;" + Shapes, "Paid=paid Tab=tab BigCircle=big-circle Square=square")]
     public async Task Fix_gives_the_names_that_0_3_0_has_stored(string statements, string types, string expected)
         => Assert.Equal(expected, await TestSolution.NamesAfterFixAsync(statements, types));
 
