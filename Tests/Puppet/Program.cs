@@ -46,6 +46,9 @@ switch (args)
     case ["project", .. var rest]:
         await ProjectCommand.RunAsync(rest);
         break;
+    case ["documents", .. var rest]:
+        await ManyDocuments.RunAsync(rest);
+        break;
     case ["largest-inputs", var connection]:
         await LargestInputsCommand.RunAsync(connection);
         break;
@@ -79,7 +82,7 @@ switch (args)
         break;
     default:
         Console.Error.WriteLine("lease | queue | permits | consume | child | port | bank | contend | stream-worker | partitions | job | "
-            + "ask | largest-inputs | "
+            + "ask | documents | largest-inputs | "
             + "starve | faulty-telemetry | count | project | tenants | plain | region-operator | region-stalling-switch | region-agent");
         return 2;
 }

@@ -728,6 +728,7 @@ public abstract class SagaCases : SagaHosts
     {
         var client = await DeployAsync("", record: record => record.Index(s_all));
         await BeginAsync();
+        await client.Store().Query(s_all).CountAsync();
         await client.Store().MigrationOf<Trip>().RequireChangesAsync(default);
 
         var old = await DeployAsync("flight", step => step.MaxAttempts = 1, trip => trip.Group(group => group.MaxDeliveries = 3));

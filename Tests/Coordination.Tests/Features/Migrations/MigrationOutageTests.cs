@@ -141,6 +141,12 @@ public sealed class MigrationOutageTests : IAsyncLifetime
         var host = builder.Build();
         _hosts.Add(host);
         await ReportAsync(host);
+        if (hasIndex)
+        {
+            // Without a query, the index would tolerate old code whatever the reports say.
+            await host.Store().Query(s_all).CountAsync();
+        }
+
         return host;
     }
 

@@ -55,13 +55,15 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
     public async Task Health_is_degraded_while_the_commit_that_refuses_older_writers_fails()
     {
         var current = await StartAsync(app => app.Record<Member>(WithEmail).Services.InterceptCommits(
-            (commit, storage) => commit.Records.Count > 0 ? storage.CommitAsync(commit) : throw new InvalidDataException("Planted.")));
+            (commit, storage) => WritesOnlyCatalog(commit) ? throw new InvalidDataException("Planted.") : storage.CommitAsync(commit)));
         await SetAsync(current, "ann");
         await ReportAsync(current);
 
         await Eventually.HoldsAsync(
             async () => Assert.Contains("Planted.", (await current.CheckRecordsAsync()).Description, StringComparison.Ordinal),
             "the health check names the failure");
+
+        static bool WritesOnlyCatalog(Commit commit) => commit.Writes.Keys.ToList() is ["member:catalog:{default}:changes"];
     }
 
     [Theory]
@@ -198,6 +200,7 @@ public sealed class RedisMigrationTests(RedisFixture redis) : MigrationCases, IC
     {
         var current = await DeployAsync<Member>(WithPartitions);
         await SetAsync(current, "ann");
+        Assert.Equal(1, await CountAsync(current));
         await current.CheckRecordsAsync();
         var tag = s_partitions.TagOf("ann");
         await SendAsync(redis.ConnectionString, "DEL", $"member:{tag}:ann", $"member:catalog:{tag}:changes");

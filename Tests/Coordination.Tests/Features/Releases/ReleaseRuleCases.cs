@@ -227,6 +227,28 @@ public abstract class ReleaseRuleCases : ReleaseHosts
     }
 
     [Fact]
+    public async Task New_version_of_shared_rows_is_refused_after_a_deletion_until_it_accepts_the_loss()
+    {
+        await RunAsync(1, redis => AddTakings(redis, version: 1), async host =>
+        {
+            await FillAsync(host, "ann", "bob", "eve");
+            await UntilTakingsAsync(host, 300);
+        });
+        await RunAsync(2, redis => AddTakings(redis, version: 2), async host =>
+        {
+            await UntilTakingsAsync(host, 300);
+            await host.Store().WriteAsync(tx => tx.Delete<Purse>("ann"));
+        });
+
+        var difference = await RefuseAsync(3, redis => AddTakings(redis, version: 3));
+        await RunAsync(4, redis => AddTakings(redis.Removed("takings@v2"), version: 3), host => UntilTakingsAsync(host, 200));
+
+        await RunAsync(5, redis => AddTakings(redis, version: 3));
+        await RunAsync(2, redis => AddTakings(redis, version: 2), host => UntilTakingsAsync(host, 300));
+        Assert.Contains("To accept the loss, add redis.Removed(\"takings@v2\")", difference, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Corrected_release_replaces_the_half_built_projection_of_an_abandoned_one()
     {
         await RunAsync(1, redis => AddPurse(redis, Net), host => FillAsync(host, "ann", "bob", "eve"));

@@ -35,6 +35,9 @@ internal static class KeepingBuilds
     /// <summary>Returns a key beside the <see cref="ChangeStream"/>, because both writers and projections have access there.</summary>
     public static string KeyOf(string record, string tag) => $"{ChangeStream.NameOf(record)}:{tag}:builds";
 
+    /// <summary>Returns the key with a copy of the list from the last deletion. The rows of these builds count deleted histories.</summary>
+    public static string AtLastDeletionOf(string key) => $"{key}:at-deletion";
+
     /// <summary>Returns the id of each build, by the name of its version.</summary>
     public static Dictionary<string, string> Parse(StoredValue stored)
         => stored.Value is { } json ? JsonSerializer.Deserialize(json.Span, ChangeJson.Default.DictionaryStringString)! : [];

@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
 using System.Text;
 
 namespace AspireRedis.Coordination;
@@ -9,6 +11,8 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class TypeCatalog(RecordType type, StoredValue stored)
 {
+    private static readonly ConditionalWeakTable<RecordType, ConcurrentDictionary<string, bool>> s_queriedIndexes = [];
+
     private readonly Dictionary<TypeChange, ChangeStage> _stages = Parse(type, stored);
 
     public string Version => stored.Version;
@@ -17,6 +21,9 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
 
     public bool IsProvisional => _stages.ContainsValue(ChangeStage.Provisional);
 
+    /// <summary>Gets a value indicating whether a provisional change should now refuse older writers.</summary>
+    public bool HasChangeToFinish => type.Changes.Any(change => StageOf(change) == ChangeStage.Provisional && !StaysTolerant(change));
+
     /// <summary>Gets a value indicating whether a write of this instance must store the catalog too.</summary>
     public bool IsChangedByWrite => IsStored ? ChangesBefore(ChangeStage.Used).Concat(ChangesUndoneByWrite).Any() : IsNeeded;
 
@@ -24,26 +31,32 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
     private bool IsNeeded => !type.BelongsToJobs && !type.IsProjection;
 
     private IEnumerable<TypeChange> ChangesUndoneByWrite
-        => _stages.Keys.Except(type.Changes).Where(change => _stages[change] == ChangeStage.Provisional);
+        => _stages.Keys.Where(change => _stages[change] == ChangeStage.Provisional && !type.Changes.Contains(change.Scanned ?? change));
+
+    /// <summary>Gets the indexes that lack records, and whose migration must notice older writers, because it tolerates them.</summary>
+    private IEnumerable<TypeChange> TolerantlyScanned => ChangesBefore(ChangeStage.Provisional).Where(change => change.AddsOrdinaryIndex);
 
     // Without the suffix, this would be the key of the lease 'NAME:catalog'.
     public static string KeyOf(RecordType type, string tag) => $"{type.Name}:catalog:{tag}:changes";
 
+    /// <summary>Returns the names of the indexes of a type that have answered a query of this instance.</summary>
+    public static ConcurrentDictionary<string, bool> QueriedIndexesOf(RecordType type) => s_queriedIndexes.GetOrCreateValue(type);
+
     public bool IsAppliedToAllRecords(TypeChange change)
-        => _stages.GetValueOrDefault(change) is ChangeStage.Provisional or ChangeStage.Finished;
+        => StageOf(change) is ChangeStage.Provisional or ChangeStage.Finished;
 
     /// <summary>Returns this instance's declared changes that have not yet reached the given stage.</summary>
     public IEnumerable<TypeChange> ChangesBefore(ChangeStage stage)
-        => type.Changes.Where(change => _stages.GetValueOrDefault(change) < stage);
+        => type.Changes.Where(change => StageOf(change) < stage);
 
     /// <summary>Returns the serialized catalog, with each of this instance's changes advanced to at least the given stage.</summary>
+    /// <remarks>An index that <see cref="StaysTolerant"/> advances only to <see cref="ChangeStage.Used"/>.</remarks>
     public byte[] AdvanceTo(ChangeStage stage, params IEnumerable<string> writingServices)
     {
         var stages = new Dictionary<TypeChange, ChangeStage>(_stages);
         foreach (var change in ChangesBefore(stage).Concat(writingServices.Select(TypeChange.WrittenBy)))
         {
-            // A provisional change needs no scan, so it is finished as soon as older writers are refused.
-            stages[change] = IsAppliedToAllRecords(change) ? ChangeStage.Finished : stage;
+            stages[change] = NextStageOf(change, stage);
         }
 
         if (stage == ChangeStage.Used)
@@ -54,12 +67,46 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
             }
         }
 
-        return Encoding.UTF8.GetBytes(string.Join(',', stages.Select(entry => $"{entry.Key}={entry.Value}")));
+        return Serialize(stages);
+    }
+
+    /// <summary>Returns this catalog with the entries of a new scan, in place of those of earlier scans.</summary>
+    public TypeCatalog BeginScan(string scanId)
+    {
+        var stages = _stages.Where(entry => !IsObsoleteScan(entry.Key)).ToDictionary();
+        foreach (var change in TolerantlyScanned)
+        {
+            stages[TypeChange.ScanOf(change, scanId)] = ChangeStage.Provisional;
+        }
+
+        return new TypeCatalog(type, stored with { Value = Serialize(stages) });
+    }
+
+    /// <summary>Returns false if older code has written since a scan began, so that the scan may have missed a record.</summary>
+    public bool IsScanIntact(string? scanId)
+        => TolerantlyScanned.All(change => StageOf(TypeChange.ScanOf(change, scanId)) == ChangeStage.Provisional);
+
+    /// <summary>Returns this catalog with the indexes that a complete scan has filled, if that scan is intact.</summary>
+    public TypeCatalog EndScan(string? scanId)
+    {
+        if (!IsScanIntact(scanId))
+        {
+            return this;
+        }
+
+        var stages = _stages.Where(entry => !IsObsoleteScan(entry.Key)).ToDictionary();
+        foreach (var change in TolerantlyScanned)
+        {
+            stages[change] = ChangeStage.Provisional;
+        }
+
+        return new TypeCatalog(type, stored with { Value = Serialize(stages) });
     }
 
     public bool IsRemoved(string index)
         => type.Options.RemovedIndexes.Contains(index) || _stages.ContainsKey(TypeChange.Remove(index));
 
+    /// <summary>Throws unless an index may answer a query, and otherwise adds it to <see cref="QueriedIndexesOf"/>.</summary>
     public void ThrowIfIncomplete(RecordIndex index)
     {
         if (IsRemoved(index.Name))
@@ -73,6 +120,8 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
                 $"The index '{index.Name}' lacks records of '{type.Name}' until its migration has finished. "
                 + "The health check 'records' and IRecordMigrations show the progress.");
         }
+
+        QueriedIndexesOf(type).TryAdd(index.Name, true);
     }
 
     public bool IsComplete(RecordIndex index) => !IsRemoved(index.Name) && IsAppliedToAllRecords(TypeChange.Add(index));
@@ -112,6 +161,38 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
             .Select(entry => entry.Split('='))
             .ToDictionary(parts => new TypeChange(parts[0]), parts => Enum.Parse<ChangeStage>(parts[1]));
     }
+
+    private static byte[] Serialize(Dictionary<TypeChange, ChangeStage> stages)
+        => Encoding.UTF8.GetBytes(string.Join(',', stages.Select(entry => $"{entry.Key}={entry.Value}")));
+
+    private ChangeStage StageOf(TypeChange change) => _stages.GetValueOrDefault(change);
+
+    private ChangeStage NextStageOf(TypeChange change, ChangeStage target)
+    {
+        if (StaysTolerant(change))
+        {
+            return IsAppliedToAllRecords(change) ? ChangeStage.Provisional : ChangeStage.Used;
+        }
+
+        // A provisional change needs no scan, so it is finished as soon as older writers are refused.
+        return IsAppliedToAllRecords(change) ? ChangeStage.Finished : target;
+    }
+
+    /// <summary>Returns true for an index that older code may still ignore, because nobody depends on its answers yet.</summary>
+    private bool StaysTolerant(TypeChange change)
+    {
+        // Version 0.3 of the library has required each index from the start of its migration.
+        if (!change.AddsOrdinaryIndex || StageOf(change) >= ChangeStage.Required)
+        {
+            return false;
+        }
+
+        return !IsAppliedToAllRecords(change) || !QueriedIndexesOf(type).ContainsKey(change.AddedIndex!);
+    }
+
+    // Newer code may be scanning for an index that this code lacks.
+    private bool IsObsoleteScan(TypeChange entry)
+        => entry.Scanned is { } change && (type.Changes.Contains(change) || StageOf(entry) != ChangeStage.Provisional);
 
     private IEnumerable<TypeChange> UndeclaredChanges(ChangeStage minStage)
         => _stages.Keys.Where(change => !type.Changes.Contains(change) && _stages[change] >= minStage);

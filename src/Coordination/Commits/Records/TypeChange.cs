@@ -11,6 +11,11 @@ internal sealed record TypeChange(string Text)
 
     public bool AddsUniqueIndex => AddedIndex is not null && Text.Split(':').Skip(1).Contains("unique");
 
+    public bool AddsOrdinaryIndex => AddedIndex is not null && !AddsUniqueIndex;
+
+    /// <summary>Gets the change that an entry of <see cref="ScanOf"/> concerns; null for other entries.</summary>
+    public TypeChange? Scanned => Text.Split(' ', 3) is ["scan", _, var change] ? new(change) : null;
+
     /// <summary>Gets the version that the change introduces; 0 for other changes.</summary>
     public int Version => Text.Split(' ') is ["version", var number] ? int.Parse(number, CultureInfo.InvariantCulture) : 0;
 
@@ -20,6 +25,10 @@ internal sealed record TypeChange(string Text)
 
     /// <summary>Returns the entry with which a catalog remembers that a service was a writer during a migration.</summary>
     public static TypeChange WrittenBy(string service) => new($"writer {Uri.EscapeDataString(service)}");
+
+    /// <summary>Returns the entry that stays <see cref="ChangeStage.Provisional"/> during a scan, unless older code writes.</summary>
+    /// <remarks>A further stage would be simpler, but version 0.3 of the library could not parse it.</remarks>
+    public static TypeChange ScanOf(TypeChange change, string? scanId) => new($"scan {scanId} {change}");
 
     public static TypeChange[] AllOf(RecordDeclaration declaration)
     {
@@ -42,6 +51,7 @@ internal enum ChangeStage
     /// <summary>
     /// Every record was written with the change. Code that does not declare the change may still write, which sets the
     /// stage back to <see cref="Used"/>. No other stage goes back. A unique index already refuses such code.
+    /// Any other index skips <see cref="Required"/>, and stays here until it has been queried, so that its release can be rolled back.
     /// </summary>
     Provisional,
 

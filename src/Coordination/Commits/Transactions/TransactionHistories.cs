@@ -79,6 +79,8 @@ internal sealed class TransactionHistories(Transaction tx)
         else
         {
             change = change with { KeptAs = await KeepAsync(write, change, [.. builds.Values]).ConfigureAwait(false) };
+            var copyKey = KeepingBuilds.AtLastDeletionOf(KeepingBuildsKeyOf(write));
+            WriteForProjections(copyKey, KeepingBuilds.ToBytes(builds)!, timeToLive: null);
         }
 
         tx.Write(change.IdKeyIn(write.Type), value: null);

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text.Json;
 
 namespace AspireRedis.Coordination;
@@ -6,6 +7,7 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// The migration first makes each <see cref="TypeCatalog"/> refuse older writers. One complete scan then finds all
 /// records that still need migrating. No step relies on locks or timing, so runs may overlap, stall or crash.
+/// An index that is not unique refuses no writer. Instead, a write of older code spoils the scan, which then begins again.
 /// </remarks>
 internal sealed class Migration(RedisStore store, RecordType type, params IEnumerable<RecordWriter> writers)
 {
@@ -18,6 +20,9 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
 
     private readonly string _key = $"{type.Name}:migration:{type.Layout.Tags[0]}:progress";
     private readonly string _changes = string.Join(',', type.Changes);
+
+    // Version 0.3 of the library would finish a scan that older code has spoiled. With another text, it begins its own.
+    private string ChangesOfNewScan => type.Changes.Any(change => change.AddsOrdinaryIndex) ? $"{_changes},tolerant" : _changes;
 
     /// <summary>Returns the stored progress; null if there is none for this instance's declaration.</summary>
     public async Task<MigrationProgress?> ReadProgressAsync(CancellationToken cancellationToken)
@@ -42,7 +47,7 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
         byte[]? json = null;
         if (progress is { HasScanEnded: true, BlockingRecords: [], HasUnlistedRecords: false })
         {
-            await FinishAsync(scan, cancellationToken).ConfigureAwait(false);
+            await FinishAsync(scan, progress.ScanId, cancellationToken).ConfigureAwait(false);
         }
         else
         {
@@ -95,6 +100,9 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
 
     /// <summary>Makes every partition refuse older writers, and returns the new version of each catalog.</summary>
     public Task<string[]> RequireChangesAsync(CancellationToken cancellationToken)
+        => RequireChangesAsync(newScanId: null, cancellationToken);
+
+    private Task<string[]> RequireChangesAsync(string? newScanId, CancellationToken cancellationToken)
     {
         return Task.WhenAll(type.Layout.Tags.Select(
             tag => store.RunAsync(tx => RequireAsync(tx, tag), s_options, cancellationToken)));
@@ -103,6 +111,11 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
         {
             var catalog = await tx.Indexes.ReadCatalogAsync(type, tag).ConfigureAwait(false);
             catalog.ThrowIfWriterIsOutdated();
+            if (newScanId is not null)
+            {
+                catalog = catalog.BeginScan(newScanId);
+            }
+
             var required = catalog.AdvanceTo(ChangeStage.Required, writers.Select(writer => writer.Service));
             return tx.Write(TypeCatalog.KeyOf(type, tag), required).Version;
         }
@@ -116,7 +129,7 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
         }
 
         var progress = JsonSerializer.Deserialize(json.Span, MigrationJson.Default.MigrationProgress)!;
-        return progress.Changes == _changes ? progress : null;
+        return progress.Changes == _changes || progress.Changes == ChangesOfNewScan ? progress : null;
     }
 
     /// <summary>Retries the blocking records of the stored scan, or begins a new scan.</summary>
@@ -124,7 +137,9 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
     {
         progress ??= new MigrationProgress(_changes);
         scan.Position = progress.Position;
-        if (await scan.KeepPositionOrRestartAsync().ConfigureAwait(false))
+        var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
+        var keepsPosition = await scan.KeepPositionOrRestartAsync().ConfigureAwait(false);
+        if (keepsPosition && catalogs.TrueForAll(catalog => catalog.IsScanIntact(progress.ScanId)))
         {
             var ids = progress.BlockingRecords.ConvertAll(record => record.Id);
             progress.BlockingRecords = await MigrateAsync(ids, cancellationToken).ConfigureAwait(false);
@@ -137,9 +152,10 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
             }
         }
 
-        await RequireChangesAsync(cancellationToken).ConfigureAwait(false);
+        var scanId = RandomNumberGenerator.GetHexString(16, lowercase: true);
+        await RequireChangesAsync(scanId, cancellationToken).ConfigureAwait(false);
         scan.Position = new ScanPosition(scan.Position.Servers);
-        return new MigrationProgress(_changes) { Position = scan.Position };
+        return new MigrationProgress(ChangesOfNewScan) { ScanId = scanId, Position = scan.Position };
     }
 
     private async Task MigratePageAsync(ResumableScan scan, MigrationProgress progress, CancellationToken cancellationToken)
@@ -186,7 +202,7 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
     }
 
     /// <summary>Marks the changes as finished, unless a failover or a moved slot may have left a record unmigrated.</summary>
-    private async Task FinishAsync(ResumableScan scan, CancellationToken cancellationToken)
+    private async Task FinishAsync(ResumableScan scan, string? scanId, CancellationToken cancellationToken)
     {
         // Redis may still fail over after the check below, so rewrite the catalogs first.
         // If the promoted replica has the new catalog versions, it also has all earlier writes.
@@ -198,17 +214,17 @@ internal sealed class Migration(RedisStore store, RecordType type, params IEnume
 
         foreach (var (tag, version) in type.Layout.Tags.Zip(versions))
         {
-            await store.RunAsync(tx => FinishAsync(tx, tag, version), s_options, cancellationToken)
+            await store.RunAsync(tx => FinishAsync(tx, tag, version, scanId), s_options, cancellationToken)
                 .ConfigureAwait(false);
         }
     }
 
-    private async Task FinishAsync(Transaction tx, string tag, string expectedVersion)
+    private async Task FinishAsync(Transaction tx, string tag, string expectedVersion, string? scanId)
     {
         var catalog = await tx.Indexes.ReadCatalogAsync(type, tag).ConfigureAwait(false);
         if (catalog.Version == expectedVersion)
         {
-            tx.Write(TypeCatalog.KeyOf(type, tag), catalog.AdvanceTo(ChangeStage.Finished));
+            tx.Write(TypeCatalog.KeyOf(type, tag), catalog.EndScan(scanId).AdvanceTo(ChangeStage.Finished));
         }
     }
 }

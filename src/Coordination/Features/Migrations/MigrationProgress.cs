@@ -16,6 +16,9 @@ internal sealed record MigrationProgress(string Changes)
         set => (Servers, Cursor, HasScanEnded) = value;
     }
 
+    /// <summary>Gets the id of the scan in the catalogs; null if version 0.3 of the library has begun it.</summary>
+    public string? ScanId { get; init; }
+
     public string? Servers { get; set; }
 
     public string? Cursor { get; set; }

@@ -62,6 +62,12 @@ internal sealed class RecordMigrations(
     {
         if (region.IsStandby)
         {
+            // The active region may still roll back a release whose indexes a standby has queried.
+            foreach (var type in Types)
+            {
+                TypeCatalog.QueriedIndexesOf(type).Clear();
+            }
+
             _unfinished = [];
             return;
         }
@@ -213,13 +219,14 @@ internal sealed class RecordMigrations(
     }
 
     /// <summary>Makes a type's provisional changes mandatory, if all running writers declare them.</summary>
+    /// <remarks>An index that is not unique also needs a query first.</remarks>
     private async Task FinishProvisionalChangesAsync(RecordType type, CancellationToken cancellationToken)
     {
         var catalogs = await store.ReadCatalogsAsync(type, cancellationToken).ConfigureAwait(false);
 
         // If newer code has further provisional changes, the catalogs that this instance stores would lack them.
         var stored = catalogs.FindAll(catalog => catalog.IsStored);
-        if (stored is [] || stored.Exists(catalog => catalog.IsChangedByWrite) || !catalogs.Exists(catalog => catalog.IsProvisional))
+        if (stored is [] || stored.Exists(catalog => catalog.IsChangedByWrite) || !catalogs.Exists(catalog => catalog.HasChangeToFinish))
         {
             return;
         }

@@ -40,19 +40,20 @@ internal sealed class ProjectionRules(
         }
 
         var build = await projection.Builds.ReadAsync(cancellationToken).ConfigureAwait(false);
-        if (build is null or { Phase: BuildPhase.Removing })
+        if (build is { Phase: not BuildPhase.Removing })
         {
-            return [];
+            var differences = await CompareRowsAsync(projection, build, context, cancellationToken).ConfigureAwait(false);
+            if (differences is [] || !await IsAbandonedAsync(projection, build, cancellationToken).ConfigureAwait(false))
+            {
+                return differences;
+            }
+
+            projection.AbandonedBuild = build;
         }
 
-        var differences = await CompareRowsAsync(projection, build, context, cancellationToken).ConfigureAwait(false);
-        if (differences is [] || !await IsAbandonedAsync(projection, build, cancellationToken).ConfigureAwait(false))
-        {
-            return differences;
-        }
-
-        projection.AbandonedBuild = build;
-        return [];
+        // This instance will begin a build.
+        var deletions = new DeletionRule(projection, context.Removals);
+        return context.IsNewRelease ? await deletions.CompareAsync(cancellationToken).ConfigureAwait(false) : [];
     }
 
     private async Task<List<string>> CompareRowsAsync(

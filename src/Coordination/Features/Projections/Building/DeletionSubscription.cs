@@ -40,6 +40,10 @@ internal sealed class DeletionSubscription(RedisStore store, string version, Bui
             }
 
             tx.Write(key, KeepingBuilds.ToBytes(listed));
+            if (listed.Count == 0)
+            {
+                tx.Write(KeepingBuilds.AtLastDeletionOf(key), value: null);
+            }
         }
     }
 }
