@@ -103,6 +103,7 @@ public sealed class HostileIdTests
         Assert.Contains("Configure another Name", refusal.Message, StringComparison.Ordinal);
     }
 
+    [RedisName("job")]
     private sealed record Job(string Name);
 
     [RedisName("work")]

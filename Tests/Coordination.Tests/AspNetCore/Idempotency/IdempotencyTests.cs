@@ -118,7 +118,7 @@ public sealed class IdempotencyTests(RedisFixture redis) : IAsyncLifetime, IClas
         builder.Logging.ClearProviders();
         builder.WebHost.UseUrls("http://127.0.0.1:0");
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.AddRedisCoordination().NamedAfterHost().Named($"i{Guid.NewGuid():N}");
+        builder.AddRedisCoordination().Named($"i{Guid.NewGuid():N}");
         _app = builder.Build();
         _app.Use((context, next) =>
         {

@@ -581,13 +581,12 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         builder.Logging.ClearProviders();
         builder.WebHost.UseUrls("http://127.0.0.1:0");
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.AddRedisCoordination().NamedAfterHost().Named(_name);
+        builder.AddRedisCoordination().Named(_name).Configure(options => options.ApplicationName = application);
         builder.Services.AddEndpointsApiExplorer().AddAntiforgery().AddDataProtection().UseEphemeralDataProtectionProvider();
         builder.Services.AddControllers().AddApplicationPart(typeof(AccountsController).Assembly);
         configure?.Invoke(builder.Services);
         var app = builder.Build();
         _apps.Add(app);
-        app.Services.GetRequiredService<IHostEnvironment>().ApplicationName = application;
         app.UseExceptionHandler(new ExceptionHandlerOptions
         {
             ExceptionHandler = context => context.Response.WriteAsync(context.Features.Get<IExceptionHandlerFeature>()!.Error.Message),

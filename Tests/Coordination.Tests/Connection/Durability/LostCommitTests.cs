@@ -146,8 +146,9 @@ public sealed class LostCommitTests
         .Where(line => line.Level == LogLevel.Error && line.Category == typeof(ReceiptAudit).FullName)
         .Select(line => line.Text);
 
+    // A shared name needs no claim, which would be a commit with a receipt of its own.
     private Task<TestHost> StartHostAsync(string connectionString)
-        => TestHost.StartAsync(connectionString, redis => redis.Services.AddSingleton<TimeProvider>(_clock));
+        => TestHost.StartAsync(connectionString, redis => redis.Shares("note").Services.AddSingleton<TimeProvider>(_clock));
 
     [RedisName("note")]
     private sealed record Note(Guid Text);

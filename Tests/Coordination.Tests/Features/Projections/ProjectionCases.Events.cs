@@ -92,7 +92,7 @@ public abstract partial class ProjectionCases
     [Fact]
     public async Task Event_whose_class_was_renamed_blocks_the_build_until_it_gets_its_name()
     {
-        await StartAsync(redis => redis.Record<Account>(record => record.StartsWith<Credited>(credited => new(credited.Amount))));
+        await StartAsync(redis => redis.Record<Account>(record => record.StartsWith<Credited>(_ => new(0))));
         await Store.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Credited("ann", 100)));
 
         var renamed = await StartAsync(DeclareDeposits);
@@ -100,7 +100,7 @@ public abstract partial class ProjectionCases
         await SoonAsync(async () =>
         {
             var blocking = Assert.Single(Assert.Single(await StatusesOfAsync(renamed)).BlockingRecords);
-            Assert.Contains("knows the event 'credited'. If its class was renamed, set Name", blocking.Reason, StringComparison.Ordinal);
+            Assert.Contains("knows the event 'credited'. If its name was changed", blocking.Reason, StringComparison.Ordinal);
         });
         Assert.Equal(HealthStatus.Degraded, await CheckHealthAsync(renamed));
         await renamed.StopAsync();

@@ -26,10 +26,12 @@ internal sealed record NameUse(NameKind Kind, string Name, PartitionLayout Layou
     /// <summary>Gets the key of the list of owners. Each Redis user that may write the records or publish the event may write it.</summary>
     public string ListKey => Kind switch
     {
-        NameKind.Record => $"{Layout.Name}:catalog:{Layout.Tags[0]}:owners",
+        NameKind.Record => ListKeyOfRecords(Layout),
         NameKind.Event => KeyBesideStream("publishers"),
         _ => KeyBesideStream("timers"),
     };
+
+    public static string ListKeyOfRecords(PartitionLayout layout) => $"{layout.Name}:catalog:{layout.Tags[0]}:owners";
 
     public string DescribeRefusal(NameOwner other)
     {

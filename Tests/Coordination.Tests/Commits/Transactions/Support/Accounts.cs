@@ -15,7 +15,7 @@ internal static class Accounts
 
     /// <summary>Gives the types of these tests names of their own, so that tests can share a server.</summary>
     public static RedisCoordinationBuilder Named(this RedisCoordinationBuilder app, string name, Partitions? partitions = null) => app
-        .Configure(options => options.ApplicationName = name)
+        .Configure(options => options.ApplicationName = $"tests-{name.GetHashCode(StringComparison.Ordinal):x}")
         .Record<Account>(record => record.Name(name).Options.Partitions = partitions)
         .ConfigureEvent<Audited>(events => events.Name = $"{name}-audited")
         .ConfigureEvent<Credited>(events =>

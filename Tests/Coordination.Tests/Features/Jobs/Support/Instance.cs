@@ -35,7 +35,9 @@ internal sealed class Instance(TestClient client, IHost host, LogLines log) : IA
             .AddSingleton(clock ?? TimeProvider.System);
         var log = new LogLines();
         builder.Logging.AddProvider(log);
-        add(builder.AddRedisCoordination().NamedAfterHost());
+
+        // Several tests use one server. With one name, each would count as a release that replaces the jobs of the others.
+        add(builder.AddRedisCoordination().Configure(options => options.ApplicationName = $"jobs-{Guid.NewGuid():N}"));
         var host = builder.Build();
         await host.StartAsync();
         return new Instance(client, host, log);

@@ -67,12 +67,12 @@ internal sealed class RowFunctions(RecordType rows, ProjectedType declared, Proj
         if (blocksBuild)
         {
             throw new InvalidDataException(
-                $"No fold of '{source.Type.Name}' knows the event '{eventName}'. If its class was renamed, "
-                + $"set Name = \"{eventName}\" with ConfigureEvent, and increase the Version. Otherwise, deploy a release that has its fold.");
+                $"No fold of '{source.Type.Name}' knows the event '{eventName}'. If its name was changed, "
+                + $"restore [RedisName(\"{eventName}\")], and increase the Version. Otherwise, deploy a release that has its fold.");
         }
 
         // The build has met no such event, so another release has appended it. Blocking would stop the rows during each rolling update.
-        LogSkip(LogLevel.Warning, eventName, "no fold of this release knows that Name. If the class was renamed, restore it and rebuild");
+        LogSkip(LogLevel.Warning, eventName, "no fold of this release knows that name. If it was changed, restore it and rebuild");
     }
 
     private void LogSkip(LogLevel level, string eventName, string reason)

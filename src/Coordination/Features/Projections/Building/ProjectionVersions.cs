@@ -92,7 +92,8 @@ internal sealed class ProjectionVersions(RedisStore store, IConsumerGroups group
 
     private async Task DeleteAsync(ProjectionVersion version, CancellationToken cancellationToken)
     {
-        var builds = new BuildStore(store, RowsOf(version));
+        var rows = RowsOf(version);
+        var builds = new BuildStore(store, rows);
         var removal = BuildState.New(BuildPhase.Removing, checksum: "");
         var current = await builds.ReadAsync(cancellationToken).ConfigureAwait(false);
         await builds.ReplaceAsync(current, removal, cancellationToken).ConfigureAwait(false);
@@ -104,10 +105,18 @@ internal sealed class ProjectionVersions(RedisStore store, IConsumerGroups group
             await groups.DeleteAsync(stream, version.Name, cancellationToken).ConfigureAwait(false);
         }
 
+        await store.RunSystemAsync(DeleteOwnersAsync, s_evenIfFull, cancellationToken).ConfigureAwait(false);
+
         // The entry in the list goes last, because it leads here again after a crash.
         await builds.AdvanceAsync(removal, next: null, cancellationToken).ConfigureAwait(false);
         await ChangeAsync(version.Name, _ => null, cancellationToken).ConfigureAwait(false);
         logger.LogInformation("The projection {Projection} has been deleted.", version.Name);
+
+        Task DeleteOwnersAsync(Transaction tx)
+        {
+            tx.Write(NameUse.ListKeyOfRecords(rows.Layout), value: null);
+            return Task.CompletedTask;
+        }
     }
 
     private async Task<bool> IsRunningAsync(ProjectionVersion version, CancellationToken cancellationToken)
