@@ -63,10 +63,10 @@ public sealed class StartTests
     {
         await using var own = await OwnServers.StartAsync();
 
-        var thrown = await Assert.ThrowsAsync<NotSupportedException>(
+        var thrown = await Assert.ThrowsAsync<ReleaseRefusedException>(
             () => TestHost.StartAsync($"{own.ConnectionString},defaultDatabase=99"));
 
-        Assert.Contains("database", thrown.Message, StringComparison.Ordinal);
+        Assert.Contains("database", Assert.Single(thrown.Differences), StringComparison.Ordinal);
     }
 
     private sealed class Idle : IEventHandler<Numbered>, IChannelHandler<Numbered>

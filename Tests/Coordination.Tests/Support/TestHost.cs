@@ -25,7 +25,8 @@ internal sealed class TestHost(IHost host, LogLines log) : IAsyncDisposable
 
     public static async Task<TestHost> StartAsync(string connectionString, Action<RedisCoordinationBuilder>? configure = null)
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        // Several tests use one server. With one name, each would count as a new release of the others.
+        var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = $"tests-{Guid.NewGuid():N}" });
         var log = new LogLines();
         builder.Logging.AddProvider(log);
         // On a busy machine, commands and replicas can take longer than the default timeouts.

@@ -74,8 +74,8 @@ public abstract class RecordCases : TestHosts
         async Task AssertUnreadableAsync<TStored, TRead>(TStored value)
         {
             var id = Guid.NewGuid().ToString();
-            var writer = await StoreAsync<Box<TStored>>();
-            var reader = await StoreAsync<Box<TRead>>();
+            var writer = await StoreAsync(redis => redis.Record<Box<TStored>>(record => record.Name(id)));
+            var reader = await StoreAsync(redis => redis.Record<Box<TRead>>(record => record.Name(id)));
             await writer.WriteAsync(tx => tx.Set(id, new Box<TStored>(value)));
 
             await Assert.ThrowsAsync<InvalidDataException>(() => reader.GetAsync<Box<TRead>>(id));

@@ -162,7 +162,9 @@ public abstract class FairnessCases : TestHosts
         // The new instance learns of the hold from Redis, and takes over what the first one has released.
         await StartHandlerAsync(group => group.MinIdle = TimeSpan.FromMilliseconds(300));
         await PublishAsync("bob", 5);
-        await StartAsync(redis => redis.AddHandler<Credited, Handler>("witness"));
+        await StartAsync(redis => redis
+            .Configure(options => options.ApplicationName = "Witness")
+            .AddHandler<Credited, Handler>("witness"));
         await SoonAsync(() => Assert.Equal(5, CountOf("bob")));
         Assert.Single(Deliveries, delivery => delivery.Context.Group == "bank");
 
