@@ -13,6 +13,8 @@ public sealed class UseTests
         "await tx.AppendAsync<@>(\"\", new @());", "tx.Publish(new @());", "tx.Publish<object>(new @());",
         "tx.Schedule(new @(), TimeSpan.Zero);", "tx.CancelScheduled<@>(\"\");", "tx.Broadcast(new @());",
         "await store.GetAsync<@>(\"\");", "await store.CatchUpAsync<@>(\"\");", "store.ReadHistoryAsync<@>(\"\");",
+        "await store.GetManyAsync<@>([1]);", "store.Query(new OrderedIndex<@>(\"\"));",
+        "redis.Record<@>(row => row.Projects<@>(source => source.StartsWith<@>(null)));",
         "await events.PublishAsync(new @());", "await channels.BroadcastAsync(new @());", "await channels.SubscribeAsync<@>(null);",
         "await projections.RebuildAsync<@>();", "await groups.EraseAsync<@>(_ => true);", "group.Skip<@>();",
         "redis.Record<@>(record => record.StartsWith<@>(null).Fold<@>(null));", "redis.ConfigureEvent<@>(_ => { });",

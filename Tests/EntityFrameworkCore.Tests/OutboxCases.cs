@@ -42,13 +42,13 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
             ledger.Start("answered", new Numbered("a", 1));
             ledger.Start("answered", new Numbered("a", 100), isRepeatable: true);
             ledger.Signal<Numbered>("answered", new Numbered("a", 2));
-            ledger.Start("cancelled", new Numbered("a", 1));
-            ledger.Cancel<Numbered>("cancelled", "No longer needed.");
+            ledger.Start(7, new Numbered("a", 1));
+            ledger.Cancel<Numbered>(7, "No longer needed.");
         });
         await app.Redis.WaitUntilIdleAsync();
 
         Assert.True(await app.Get<ISagas>().GetAsync<Numbered>("answered") is { Status: SagaStatus.Completed, State.Number: 3 });
-        Assert.True(await app.Get<ISagas>().GetAsync<Numbered>("cancelled") is { Status: SagaStatus.Undone });
+        Assert.True(await app.Get<ISagas>().GetAsync<Numbered>("7") is { Status: SagaStatus.Undone });
     }
 
     // https://github.com/dotnetcore/CAP/issues/1378

@@ -88,26 +88,26 @@ public static class OutboxExtensions
     /// <summary>Starts a saga if the SQL transaction commits; see <see cref="SagaExtensions.Start"/>.</summary>
     /// <remarks>If the id is in use, the start becomes a dead letter of the saga's stream, unless it is repeatable.</remarks>
     /// <inheritdoc cref="Publish" path="/exception"/>
-    public static void Start<T>(this DbContext database, string id, T state, bool isRepeatable = false)
+    public static void Start<T>(this DbContext database, RecordId id, T state, bool isRepeatable = false)
         where T : class
-        => Add(database, tx => tx.SendStart(id, state), isRepeatable, sagaId: id);
+        => Add(database, tx => tx.SendStart(id.Text, state), isRepeatable, sagaId: id.Text);
 
     /// <summary>Signals a saga if the SQL transaction commits; see <see cref="SagaExtensions.Signal"/>.</summary>
     /// <inheritdoc cref="Publish" path="/exception"/>
     public static void Signal<T>(
         this DbContext database,
-        string id,
+        RecordId id,
         object signal,
         string? signalId = null,
         bool isRepeatable = false)
         where T : class
-        => Add(database, tx => tx.Signal<T>(id, signal, signalId), isRepeatable, sagaId: id);
+        => Add(database, tx => tx.Signal<T>(id, signal, signalId), isRepeatable, sagaId: id.Text);
 
     /// <summary>Cancels a saga if the SQL transaction commits; see <see cref="SagaExtensions.Cancel"/>.</summary>
     /// <inheritdoc cref="Publish" path="/exception"/>
-    public static void Cancel<T>(this DbContext database, string id, string reason, bool isRepeatable = false)
+    public static void Cancel<T>(this DbContext database, RecordId id, string reason, bool isRepeatable = false)
         where T : class
-        => Add(database, tx => tx.Cancel<T>(id, reason), isRepeatable, sagaId: id);
+        => Add(database, tx => tx.Cancel<T>(id, reason), isRepeatable, sagaId: id.Text);
 
     private static void Add(
         DbContext database,

@@ -8,7 +8,7 @@ public interface ISagas
     /// <typeparam name="T">The state of the saga.</typeparam>
     /// <param name="id">The id of the saga.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    Task<SagaInfo<T>?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
+    Task<SagaInfo<T>?> GetAsync<T>(RecordId id, CancellationToken cancellationToken = default)
         where T : class;
 
     /// <summary>
@@ -16,7 +16,7 @@ public interface ISagas
     /// </summary>
     /// <remarks>The method reads the saga at least twice a second, so it can miss short steps. It resumes after an outage.</remarks>
     /// <inheritdoc cref="GetAsync"/>
-    IAsyncEnumerable<SagaInfo<T>> WatchAsync<T>(string id, CancellationToken cancellationToken = default)
+    IAsyncEnumerable<SagaInfo<T>> WatchAsync<T>(RecordId id, CancellationToken cancellationToken = default)
         where T : class;
 
     /// <summary>Returns up to 50 sagas with the given status. Those with the latest due time or change come first.</summary>

@@ -8,17 +8,17 @@ internal sealed class SagaClient(RedisStore records) : ISagas
     private const int MinPollMilliseconds = 10;
     private const int MaxPollMilliseconds = 500;
 
-    public async Task<SagaInfo<T>?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
+    public async Task<SagaInfo<T>?> GetAsync<T>(RecordId id, CancellationToken cancellationToken = default)
         where T : class
     {
-        ArgumentException.ThrowIfNullOrEmpty(id);
-        var saga = await SagaWriter.Of<T>(records).Store.GetAsync(id, cancellationToken).ConfigureAwait(false);
+        ArgumentException.ThrowIfNullOrEmpty(id.Text, nameof(id));
+        var saga = await SagaWriter.Of<T>(records).Store.GetAsync(id.Text, cancellationToken).ConfigureAwait(false);
         var state = await records.GetAsync<T>(id, cancellationToken).ConfigureAwait(false);
         return saga is null || state is null ? null : new SagaInfo<T>(saga, state);
     }
 
     public async IAsyncEnumerable<SagaInfo<T>> WatchAsync<T>(
-        string id,
+        RecordId id,
         [EnumeratorCancellation] CancellationToken cancellationToken = default)
         where T : class
     {

@@ -13,25 +13,31 @@ public static class SagaExtensions
     /// <param name="tx">The transaction.</param>
     /// <param name="id">The id of the saga, and of the record with its state.</param>
     /// <param name="state">The first state.</param>
-    public static void Start<T>(this IRedisTransaction tx, string id, T state)
+    public static void Start<T>(this IRedisTransaction tx, RecordId id, T state)
         where T : class
     {
         var (transaction, writer) = Open<T>(tx);
-        writer.Start(transaction, id, state);
+        writer.Start(transaction, id.Text, state);
     }
 
     /// <summary>Does the same as <see cref="Start"/>, but returns false for any existing saga with this id.</summary>
     /// <inheritdoc cref="Start" path="/param"/>
-    public static Task<bool> TryStartAsync<T>(this IRedisTransaction tx, string id, T state)
+    public static Task<bool> TryStartAsync<T>(this IRedisTransaction tx, RecordId id, T state)
         where T : class
     {
         var (transaction, writer) = Open<T>(tx);
-        return writer.TryStartAsync(transaction, id, state);
+        return writer.TryStartAsync(transaction, id.Text, state);
     }
 
     /// <summary>Returns a saga; null if it has not started, or was deleted. The commit checks that it has not changed.</summary>
     /// <param name="tx">The transaction.</param>
     /// <param name="id">The id of the saga.</param>
+    public static Task<SagaInfo<T>?> GetSagaAsync<T>(this IRedisTransaction tx, RecordId id)
+        where T : class
+        => tx.GetSagaAsync<T>(id.Text);
+
+    /// <inheritdoc cref="GetSagaAsync{T}(IRedisTransaction, RecordId)"/>
+    // This overload lets 'ids.Select(tx.GetSagaAsync<T>)' compile.
     public static async Task<SagaInfo<T>?> GetSagaAsync<T>(this IRedisTransaction tx, string id)
         where T : class
     {
@@ -52,12 +58,12 @@ public static class SagaExtensions
     /// <exception cref="ArgumentException">
     /// The saga has no wait for this type of signal. Or the transaction is repeatable, and gives no id.
     /// </exception>
-    public static void Signal<T>(this IRedisTransaction tx, string id, object signal, string? signalId = null)
+    public static void Signal<T>(this IRedisTransaction tx, RecordId id, object signal, string? signalId = null)
         where T : class
     {
         ArgumentNullException.ThrowIfNull(signal);
         var (transaction, writer) = Open<T>(tx);
-        writer.Signal(transaction, id, signal, signalId);
+        writer.Signal(transaction, id.Text, signal, signalId);
     }
 
     /// <summary>Ends a saga, and undoes its current round. A running attempt ends first.</summary>
@@ -65,12 +71,12 @@ public static class SagaExtensions
     /// <param name="tx">The transaction.</param>
     /// <param name="id">The id of the saga.</param>
     /// <param name="reason">The value for <see cref="SagaInfo.UndoReason"/>.</param>
-    public static void Cancel<T>(this IRedisTransaction tx, string id, string reason)
+    public static void Cancel<T>(this IRedisTransaction tx, RecordId id, string reason)
         where T : class
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(reason);
         var (transaction, writer) = Open<T>(tx);
-        writer.Cancel(transaction, id, reason);
+        writer.Cancel(transaction, id.Text, reason);
     }
 
     /// <summary>Starts a saga through an event. An outbox needs this, because it cannot read from Redis.</summary>

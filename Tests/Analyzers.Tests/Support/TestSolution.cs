@@ -78,6 +78,16 @@ internal sealed partial class TestSolution : IDisposable
         return [.. diagnostics.SelectMany(found => found).Select(one => one.GetMessage(CultureInfo.InvariantCulture)).Distinct().Order()];
     }
 
+    /// <summary>Returns the errors and the warnings of the compiler itself.</summary>
+    public async Task<List<Diagnostic>> CompileAsync(string project)
+    {
+        var compilation = await ProjectOf(project).GetCompilationAsync();
+
+        // The SDK hides this warning about the versions of references in every build.
+        var shown = compilation!.GetDiagnostics().Where(diagnostic => diagnostic.Id != "CS1702");
+        return [.. shown.Where(diagnostic => diagnostic.Severity >= DiagnosticSeverity.Warning)];
+    }
+
     /// <summary>Fixes the whole solution, and checks that it compiles afterwards.</summary>
     public async Task FixAsync(bool compiles = true)
     {

@@ -210,6 +210,8 @@ public sealed class AclTests
         await held.DisposeAsync();
         await credits;
         Assert.Equal([new("a", new Account(2))], (await one.Store.Query(s_byBalance).ToPageAsync()).Items);
+        Assert.Equal(1, await one.Store.Query(s_byBalance).From(2).CountAsync());
+        Assert.Equal([null, new Account(2)], await one.Store.GetManyAsync<Account>([Guid.Empty, "a"]));
         await one.Store.WriteAsync(tx => tx.Delete<Account>("a"));
         Assert.Empty((await one.Store.Query(s_byBalance).Descending().ToPageAsync()).Items);
         Assert.Equal("brief", (await one.Store.FindAsync(s_balance, new Account(0).Balance))?.Key);
@@ -225,9 +227,7 @@ public sealed class AclTests
             tx.Set("brief", new Account(0), TimeSpan.FromHours(1));
         }
 
-        static void Declare(RedisCoordinationBuilder app) => app.Record<Account>(record => record
-            .Index(s_byBalance)
-            .Index(s_balance));
+        static void Declare(RedisCoordinationBuilder app) => app.Record<Account>(record => record.Index(s_byBalance).Index(s_balance));
     }
 
     [Theory]

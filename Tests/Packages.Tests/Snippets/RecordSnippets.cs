@@ -11,6 +11,10 @@ internal static class RecordSnippets
     public sealed record Member(string Email, string? Club, DateTimeOffset JoinedAt);
     #endregion
 
+    #region typed-id
+    public readonly record struct MemberId(Guid Value) : ITypedId<Guid>;
+    #endregion
+
     #region versions
     public sealed record InvoiceV1(long Cents);
     [RedisName("invoice")]

@@ -25,5 +25,26 @@ public sealed class MemoryQueryTests : QueryCases
         }
     }
 
+    [Fact]
+    public async Task Start_of_a_row_is_refused_where_it_could_lose_events()
+    {
+        var empty = new Log("");
+
+        await AssertRefusedAsync(rows => rows.Projects<Course>(course => course.On<Planned>((log, _) => log)), "either an empty row");
+        await AssertRefusedAsync(rows => rows.Projects<Course>(empty, Start), "either an empty row");
+        await AssertRefusedAsync(rows => rows.Projects<Course>(Start).Projects<Lesson>(empty, Share), "no common order");
+        await AssertRefusedAsync(rows => rows.Projects<Course>(course => Share(course.StartsWith<Planned>(_ => empty))), "no common order");
+
+        void Start(ProjectionBuilder<Log> source) => source.StartsWith<Planned>(_ => empty);
+
+        static void Share(ProjectionBuilder<Log> source) => source.On<Audited>(e => e.Event.Note, (log, _) => log);
+
+        async Task AssertRefusedAsync(Action<RecordBuilder<Log>> declare, string reason)
+        {
+            var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(redis => redis.Record(declare)));
+            Assert.Contains(reason, refusal.Message, StringComparison.Ordinal);
+        }
+    }
+
     protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
 }

@@ -1,7 +1,7 @@
 namespace AspireRedis.Coordination.Tests.Commits.Records;
 
 /// <summary>Tests the sort keys of indexes, the object of a query, and what both have in common with release 0.3.0.</summary>
-public abstract class QueryCases : TestHosts
+public abstract partial class QueryCases : TestHosts
 {
     private static readonly DateTimeOffset s_start = new(2027, 1, 1, 0, 0, 0, TimeSpan.Zero);
     private static readonly OrderedIndex<Course, int> s_byNumber = new("by-number", course => course.Number);

@@ -91,6 +91,7 @@ public abstract class RangeCases : TestHosts
         await Store.WriteAsync(tx =>
         {
             tx.Set("kept", new Sale("shop", 1), TimeSpan.FromHours(1));
+            tx.Set("gone", new Sale("other", 1), TimeSpan.FromMilliseconds(50));
             foreach (var number in Enumerable.Range(0, 1100))
             {
                 tx.Set($"s{number}", new Sale("shop", number % 2), TimeSpan.FromMilliseconds(50));

@@ -264,7 +264,8 @@ public abstract partial class ProjectionCases : TestHosts
         await Task.WhenAll(
             ReadAllTheTimeAsync(async store => [await store.GetAsync<TeamFigures>("sales")], count: 1),
             ReadAllTheTimeAsync(async store => [await store.TransactAsync(tx => tx.GetAsync<TeamFigures>("sales"))], count: 1),
-            ReadAllTheTimeAsync(async store => [.. await store.Query(HelpDesk.AllFigures).Select(row => row.Value).ToListAsync()], count: 5),
+            ReadAllTheTimeAsync(
+                async store => [.. await store.Query(HelpDesk.AllFigures).Select(row => row.Value).ToListAsync()], count: 5),
             rebuilding);
 
         async Task ReadAllTheTimeAsync(Func<IRedisStore, Task<TeamFigures?[]>> readAsync, int count)

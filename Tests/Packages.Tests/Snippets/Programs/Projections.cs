@@ -12,8 +12,8 @@ redis.Record<Parcel>(record => record
 var byCity = new RecordIndex<ParcelRow, string>("by-city", row => row.City);
 redis.Record<ParcelRow>(record => record
     .Index(byCity)
-    .Projects<Parcel>(new ParcelRow(City: null, Status: ""), parcel => parcel
-        .On<ParcelSent>((_, e) => new ParcelRow(e.Event.City, "on its way"))
+    .Projects<Parcel>(parcel => parcel
+        .StartsWith<ParcelSent>(e => new ParcelRow(e.Event.City, "on its way"))
         .On<ParcelDelivered>((row, _) => row with { Status = "delivered" })));
 
 // All parcels for one city share a row. The first function returns its id.
@@ -25,7 +25,7 @@ using var host = builder.Build();
 await host.StartAsync();
 
 var store = host.Services.GetRequiredService<IRedisStore>();
-var id = Guid.NewGuid().ToString();
+var id = Guid.NewGuid();
 await store.TransactAsync(tx => tx.AppendAsync<Parcel>(id, new ParcelSent("Oslo", 800)));
 await store.TransactAsync(tx => tx.AppendAsync<Parcel>(id, new ParcelDelivered()));
 await store.CatchUpAsync<Parcel>(id);
@@ -45,7 +45,7 @@ internal sealed record ParcelSent(string City, int Grams);
 internal sealed record ParcelDelivered;
 
 [RedisName("parcel-row")]
-internal sealed record ParcelRow(string? City, string Status);
+internal sealed record ParcelRow(string City, string Status);
 
 [RedisName("city-total")]
 internal sealed record CityTotal(int Grams);

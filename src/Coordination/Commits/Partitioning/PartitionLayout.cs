@@ -69,17 +69,12 @@ internal sealed class PartitionLayout(string name, Partitions? partitions)
 
     public int NumberOf(string key) => partitions?.NumberOf(key) ?? 0;
 
-    /// <summary>Returns the hash tag of one partition, or all of them for null.</summary>
-    public IReadOnlyList<string> TagsOf(int? partition)
+    /// <exception cref="ArgumentOutOfRangeException">There is no partition with this number.</exception>
+    public string TagAt(int partition)
     {
-        if (partition is not { } number)
-        {
-            return Tags;
-        }
-
-        ArgumentOutOfRangeException.ThrowIfNegative(number, nameof(partition));
-        ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual(number, Tags.Count, nameof(partition));
-        return [Tags[number]];
+        ArgumentOutOfRangeException.ThrowIfNegative(partition);
+        ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual(partition, Tags.Count);
+        return Tags[partition];
     }
 
     /// <summary>Compares the partitions with those in Redis.</summary>

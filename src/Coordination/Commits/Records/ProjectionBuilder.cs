@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>Declares how the events of one record type change the rows of a projection. Other events are skipped.</summary>
@@ -13,6 +15,18 @@ public sealed class ProjectionBuilder<TRow>
     private readonly List<ProjectionRule> _rules;
 
     internal ProjectionBuilder(List<ProjectionRule> rules) => _rules = rules;
+
+    /// <summary>Declares an event that creates the row with the id of its record, in a projection without an empty row.</summary>
+    /// <remarks>While the row does not exist, other events are skipped. If it exists, only <c>On</c> gets this event.</remarks>
+    /// <typeparam name="TEvent">The event type, or a union of event types.</typeparam>
+    /// <param name="create">Returns the first state of the row, or null to create none.</param>
+    public ProjectionBuilder<TRow> StartsWith<TEvent>(Func<RecordEvent<TEvent>, TRow?> create)
+        where TEvent : notnull
+    {
+        ArgumentNullException.ThrowIfNull(create);
+        _rules.Add(RuleOf<TEvent>((_, _, happened) => create(happened)) with { IsStart = true });
+        return this;
+    }
 
     /// <summary>Applies an event to the row that has the id of the event's record. Deleting the record deletes that row.</summary>
     /// <remarks>Only one source of a projection can use this method. In the others, pass <c>e => e.RecordId</c> as the row's id.</remarks>
@@ -30,12 +44,21 @@ public sealed class ProjectionBuilder<TRow>
     /// <typeparam name="TEvent">The event type, or a union of event types.</typeparam>
     /// <param name="rowId">Returns the id of the row, or null to skip the event.</param>
     /// <param name="apply">Returns the next state of the row, or null to delete it.</param>
+    [OverloadResolutionPriority(1)] // Otherwise, a function that only throws would match both overloads.
     public ProjectionBuilder<TRow> On<TEvent>(Func<RecordEvent<TEvent>, string?> rowId, Func<TRow, RecordEvent<TEvent>, TRow?> apply)
         where TEvent : notnull
     {
         ArgumentNullException.ThrowIfNull(rowId);
         ArgumentNullException.ThrowIfNull(apply);
         return OnEach<TEvent>(happened => [rowId(happened)], (row, _, happened) => apply(row, happened));
+    }
+
+    /// <inheritdoc cref="On{TEvent}(Func{RecordEvent{TEvent}, string}, Func{TRow, RecordEvent{TEvent}, TRow})"/>
+    public ProjectionBuilder<TRow> On<TEvent>(Func<RecordEvent<TEvent>, RecordId?> rowId, Func<TRow, RecordEvent<TEvent>, TRow?> apply)
+        where TEvent : notnull
+    {
+        ArgumentNullException.ThrowIfNull(rowId);
+        return On<TEvent>(happened => rowId(happened)?.Text, apply);
     }
 
     /// <summary>Applies an event to several shared rows, such as one for each product of an order.</summary>
@@ -55,19 +78,30 @@ public sealed class ProjectionBuilder<TRow>
 
     private static ProjectionRule RuleOf<TEvent>(Func<TRow, string, RecordEvent<TEvent>, TRow?> apply)
         where TEvent : notnull
-        => new(typeof(TEvent), (row, rowId, id, entry) => apply((TRow)row, rowId, new RecordEvent<TEvent>(id, entry)));
+        => new(typeof(TEvent), (row, rowId, id, entry) => apply((TRow)row!, rowId, new RecordEvent<TEvent>(id, entry)));
 }
 
-/// <summary>The arguments of one call of <see cref="RecordBuilder{T}.Projects"/>.</summary>
-internal sealed record ProjectedType(Type Type, object EmptyRow, List<ProjectionRule> Rules);
+/// <summary>The arguments of one call of <c>Projects</c>. Without an empty row, an event starts each row.</summary>
+internal sealed record ProjectedType(Type Type, object? EmptyRow, List<ProjectionRule> Rules);
 
-internal delegate object? RowFunction(object row, string rowId, string recordId, HistoryEntry entry);
+internal delegate object? RowFunction(object? row, string rowId, string recordId, HistoryEntry entry);
 
-/// <summary>The arguments of one call of <c>On</c> or <c>OnEach</c>.</summary>
+/// <summary>The arguments of one call of <c>StartsWith</c>, <c>On</c> or <c>OnEach</c>.</summary>
 internal sealed record ProjectionRule(Type Event, RowFunction Apply)
 {
     /// <summary>Gets the function that selects shared rows by a record's id and its event; null if the row has the record's id.</summary>
     public Func<string, HistoryEntry, IEnumerable<string?>>? SharedRowIds { get; init; }
 
+    /// <summary>Gets a value indicating whether the function creates the row. It then gets no earlier state.</summary>
+    public bool IsStart { get; init; }
+
     public bool HasOwnRow => SharedRowIds is null;
+
+    /// <summary>Gets the word for the rule's rows in the identity of a projection. It is a stored format.</summary>
+    public string RowKind => this switch
+    {
+        { IsStart: true } => "new",
+        { HasOwnRow: true } => "own",
+        _ => "shared",
+    };
 }

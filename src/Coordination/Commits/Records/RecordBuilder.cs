@@ -73,13 +73,27 @@ public sealed partial class RecordBuilder<T>
         where TSource : class
     {
         ArgumentNullException.ThrowIfNull(empty);
+        return AddSource(typeof(TSource), empty, configure);
+    }
+
+    /// <summary>
+    /// Makes this type a projection with one row for each record of another type. An event creates that row; see
+    /// <see cref="ProjectionBuilder{TRow}.StartsWith"/>. For shared rows or several sources, pass an empty row instead.
+    /// </summary>
+    /// <inheritdoc cref="Projects{TSource}(T, Action{ProjectionBuilder{T}})"/>
+    public RecordBuilder<T> Projects<TSource>(Action<ProjectionBuilder<T>> configure)
+        where TSource : class
+        => AddSource(typeof(TSource), empty: null, configure);
+
+    private RecordBuilder<T> AddSource(Type source, T? empty, Action<ProjectionBuilder<T>> configure)
+    {
         ArgumentNullException.ThrowIfNull(configure);
-        if (Options.Projected.Exists(other => other.Type == typeof(TSource)))
+        if (Options.Projected.Exists(other => other.Type == source))
         {
-            throw new ArgumentException($"{typeof(T)} already projects {typeof(TSource)}. Declare all its events in one call.");
+            throw new ArgumentException($"{typeof(T)} already projects {source}. Declare all its events in one call.");
         }
 
-        var projected = new ProjectedType(typeof(TSource), empty, Rules: []);
+        var projected = new ProjectedType(source, empty, Rules: []);
         configure(new ProjectionBuilder<T>(projected.Rules));
         Options.Projected.Add(projected);
         return this;

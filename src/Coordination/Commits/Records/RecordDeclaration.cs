@@ -67,12 +67,31 @@ internal sealed class RecordDeclaration
                 $"The record {type} is a projection, so a new Version builds it again. It can have neither a Fold nor an Upcast.");
         }
 
+        Projected.ForEach(source => ValidateStartOfRows(type, source));
         if (Indexes.Count > 0 && Upcasts.Values.Any(upcast => !upcast.KeepsIndexes))
         {
             throw new InvalidOperationException(
                 $"The record {type} has indexes, which still contain the values from before its Upcast. "
                 + "Give a new name to each index whose value or order the upcast changes. "
                 + "Then confirm this with 'keepsIndexes: true'.");
+        }
+    }
+
+    private void ValidateStartOfRows(Type type, ProjectedType source)
+    {
+        var hasStart = source.Rules.Exists(rule => rule.IsStart);
+        var hasEmptyRow = source.EmptyRow is not null;
+        if (hasStart == hasEmptyRow)
+        {
+            throw new InvalidOperationException(
+                $"The projection {type} needs either an empty row or StartsWith for {source.Type}, but not both.");
+        }
+
+        if (hasStart && (Projected.Count > 1 || !source.Rules.TrueForAll(rule => rule.HasOwnRow)))
+        {
+            throw new InvalidOperationException(
+                $"Several records feed the rows of {type} in no common order, so an event could arrive before the start of its row. "
+                + "Replace StartsWith with On, and pass an empty row to Projects.");
         }
     }
 }

@@ -1,3 +1,4 @@
+using System.Reflection;
 using System.Text.Json;
 
 namespace AspireRedis.Coordination;
@@ -40,6 +41,12 @@ internal sealed record RecordIndex(string Name, Type RecordClass)
         }
     }
 
+    /// <summary>Gets <see cref="ITypedId{TValue}.Value"/>; null if the values are no typed ids.</summary>
+    private PropertyInfo? WrappedValue { get; init; }
+
+    /// <summary>Gets the type whose JSON names the lists.</summary>
+    private Type? ListedType => WrappedValue?.PropertyType ?? ValueType;
+
     private string Prefix => IsUnique ? $"={Name}" : Name;
 
     public static bool IsUniqueList(string list) => list[0] == '=';
@@ -51,7 +58,7 @@ internal sealed record RecordIndex(string Name, Type RecordClass)
     {
         ArgumentNullException.ThrowIfNull(value);
         var type = Nullable.GetUnderlyingType(typeof(TValue)) ?? typeof(TValue);
-        return this with { ValueType = type, ValueOf = record => value((T)record) };
+        return this with { ValueType = type, WrappedValue = FindWrappedValue(type), ValueOf = record => value((T)record) };
     }
 
     public RecordIndex WithOrder<T, TKey>(Func<T, TKey?> orderBy)
@@ -64,11 +71,12 @@ internal sealed record RecordIndex(string Name, Type RecordClass)
     /// <exception cref="ArgumentException">The type of the values or of the sort keys is not supported.</exception>
     public void CheckTypes()
     {
-        if (ValueType is not null && !IsComparedExactly(ValueType))
+        if (ListedType is not null && !IsComparedExactly(ListedType))
         {
             throw new ArgumentException(
                 $"The index '{Name}' cannot compare values of type {ValueType}. Return a string, an integer, a bool, "
-                + "an enum, a Guid or a DateOnly. Join several values in one string. Use a fraction or a time as the sort key instead.");
+                + "an enum, a Guid or a DateOnly. Let a typed id implement ITypedId<TValue>. Join several values in one string. "
+                + "Use a fraction or a time as the sort key instead.");
         }
 
         if (KeyType is not null && !SortKey.IsSupported(KeyType))
@@ -90,6 +98,7 @@ internal sealed record RecordIndex(string Name, Type RecordClass)
     /// <exception cref="ArgumentNullException">The index has values, and this one is null.</exception>
     public string GetListName(object? value, string? id, JsonSerializerOptions json)
     {
+        value = Unwrap(value);
         if (ValueType is not null && value is null)
         {
             throw new ArgumentNullException(nameof(value), $"The index '{Name}' leaves out the records whose value is null. Pass a value.");
@@ -108,7 +117,7 @@ internal sealed record RecordIndex(string Name, Type RecordClass)
 
         // Serialize an enum as in the record's JSON. A code change that keeps the records readable then also keeps the
         // list names valid.
-        var text = value as string ?? JsonSerializer.Serialize(value, json.GetTypeInfo(ValueType!)).Trim('"');
+        var text = value as string ?? JsonSerializer.Serialize(value, json.GetTypeInfo(ListedType!)).Trim('"');
         return $"{list}/{Uri.EscapeDataString(text)}";
     }
 
@@ -117,7 +126,7 @@ internal sealed record RecordIndex(string Name, Type RecordClass)
     {
         var value = ValueOf?.Invoke(record);
         var order = OrderOf is null ? 0 : OrderOf(record);
-        if (order is null || (value is null && ValueOf is not null))
+        if (order is null || (ValueOf is not null && Unwrap(value) is null))
         {
             return null;
         }
@@ -131,6 +140,15 @@ internal sealed record RecordIndex(string Name, Type RecordClass)
         var isIntegerOrText = Type.GetTypeCode(type) is (>= TypeCode.Boolean and <= TypeCode.UInt64) or TypeCode.String;
         return isIntegerOrText || type == typeof(Guid) || type == typeof(DateOnly);
     }
+
+    private static PropertyInfo? FindWrappedValue(Type type)
+    {
+        var generic = type.GetInterfaces().Where(one => one.IsGenericType);
+        var typedIds = generic.Where(one => one.GetGenericTypeDefinition() == typeof(ITypedId<>)).ToList();
+        return typedIds is [var only] ? only.GetProperty(nameof(ITypedId<>.Value)) : null;
+    }
+
+    private object? Unwrap(object? value) => value is null || WrappedValue is null ? value : WrappedValue.GetValue(value);
 
     private double CheckedScoreOf(object order)
     {

@@ -7,8 +7,8 @@ namespace AspireRedis.Coordination;
 /// If a function returns null, the index leaves the record out.
 /// </para>
 /// <para>
-/// A value is a string, an integer, a <see cref="bool"/>, an enum, a <see cref="Guid"/> or a <see cref="DateOnly"/>.
-/// Values are compared exactly, including case.
+/// A value is a string, an integer, a <see cref="bool"/>, an enum, a <see cref="Guid"/>, a <see cref="DateOnly"/> or an
+/// <see cref="ITypedId{TValue}"/>. Values are compared exactly, including case.
 /// </para>
 /// <para>
 /// A sort key is a number, an enum, a date, a time or a <see cref="TimeSpan"/>. Numbers are precise to 15 digits, and a write

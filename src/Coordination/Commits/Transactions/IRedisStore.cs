@@ -95,7 +95,24 @@ public interface IRedisStore
     /// <exception cref="InvalidOperationException">The caller is the function of a transaction.</exception>
     /// <exception cref="InvalidDataException">The stored value is not a <typeparamref name="T"/>.</exception>
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
-    Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
+    Task<T?> GetAsync<T>(RecordId id, CancellationToken cancellationToken = default)
+        where T : class;
+
+    /// <summary>Returns many records with few round trips, in the order of their ids. A record that does not exist is null.</summary>
+    /// <remarks>
+    /// The records may be in different partitions. As with <see cref="GetAsync"/>, each is read at its own moment. To pass typed ids,
+    /// write <c>[.. ids]</c>.
+    /// </remarks>
+    /// <param name="ids">The ids, which may repeat.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <inheritdoc cref="GetAsync" path="/exception"/>
+    Task<IReadOnlyList<T?>> GetManyAsync<T>(IEnumerable<RecordId> ids, CancellationToken cancellationToken = default)
+        where T : class
+        => GetManyAsync<T>(ids.Select(id => id.Text), cancellationToken);
+
+    /// <inheritdoc cref="GetManyAsync{T}(IEnumerable{RecordId}, CancellationToken)"/>
+    [OverloadResolutionPriority(1)] // Otherwise, '[]' would match both overloads.
+    Task<IReadOnlyList<T?>> GetManyAsync<T>(IEnumerable<string> ids, CancellationToken cancellationToken = default)
         where T : class;
 
     /// <summary>Returns the durability of transactions that specify none; see <see cref="RedisCoordinationOptions.Durability"/>.</summary>
@@ -142,11 +159,11 @@ public interface IRedisStore
     /// Finds a record of one partition key by its unique value, in a transaction of its own. Returns the id and the record; null
     /// if there is none.
     /// </summary>
-    /// <inheritdoc cref="IRedisTransaction.FindAsync{T, TValue}(UniquePerPartitionKeyIndex{T, TValue}, TValue, string)"/>
+    /// <inheritdoc cref="IRedisTransaction.FindAsync{T, TValue}(UniquePerPartitionKeyIndex{T, TValue}, TValue, RecordId)"/>
     Task<KeyValuePair<string, T>?> FindAsync<T, TValue>(
         UniquePerPartitionKeyIndex<T, TValue> index,
         [DisallowNull] TValue value,
-        string partitionKey,
+        RecordId partitionKey,
         CancellationToken cancellationToken = default)
         where T : class
         => TransactAsync(tx => tx.FindAsync(index, value, partitionKey), null, cancellationToken);
@@ -158,7 +175,7 @@ public interface IRedisStore
     /// <exception cref="InvalidOperationException">The type has no history, or the caller is the function of a transaction.</exception>
     /// <exception cref="InvalidDataException">An event cannot be read, or the record was deleted during the enumeration.</exception>
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
-    IAsyncEnumerable<HistoryEntry> ReadHistoryAsync<T>(string id, CancellationToken cancellationToken = default)
+    IAsyncEnumerable<HistoryEntry> ReadHistoryAsync<T>(RecordId id, CancellationToken cancellationToken = default)
         where T : class;
 
     /// <summary>Applies the events that a record has now to all its projections in this service, so that a later read sees them.</summary>
@@ -170,7 +187,7 @@ public interface IRedisStore
     /// </exception>
     /// <exception cref="InvalidDataException">A projection cannot read or apply an event.</exception>
     /// <exception cref="CoordinationException">Redis is unavailable. The rows then catch up later.</exception>
-    Task CatchUpAsync<T>(string id, CancellationToken cancellationToken = default)
+    Task CatchUpAsync<T>(RecordId id, CancellationToken cancellationToken = default)
         where T : class;
 
     /// <summary>Returns a record as it was at a given version; null if it never had this version.</summary>
@@ -178,6 +195,6 @@ public interface IRedisStore
     /// <param name="version">The number of events.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <inheritdoc cref="ReadHistoryAsync" path="/exception"/>
-    Task<T?> GetAtVersionAsync<T>(string id, long version, CancellationToken cancellationToken = default)
+    Task<T?> GetAtVersionAsync<T>(RecordId id, long version, CancellationToken cancellationToken = default)
         where T : class;
 }

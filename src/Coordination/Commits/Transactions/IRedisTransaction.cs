@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Reads records and collects changes during one run of a transaction's function.</summary>
 /// <remarks>
-/// A record is identified by its type and an id of 1 to 512 bytes, and stored as JSON. Values are copied at the call, so call
+/// A record is identified by its type and a <see cref="RecordId"/>, and stored as JSON. Values are copied at the call, so call
 /// <see cref="Set"/> after the last change of an object. Otherwise, the transaction fails, unless it only reads and returns a result.
 /// A transaction can make up to 10,000 changes with 8 MB in all, and a record or an event can have 3 MB. See
 /// docs/reference/errors.md for all limits. Each member throws a <see cref="PartitionException"/> if it would use a second
@@ -14,6 +14,12 @@ public interface IRedisTransaction
 {
     /// <summary>Returns a record, including this transaction's own changes; null if it does not exist.</summary>
     /// <exception cref="InvalidDataException">The stored value is not a <typeparamref name="T"/>.</exception>
+    Task<T?> GetAsync<T>(RecordId id)
+        where T : class
+        => GetAsync<T>(id.Text);
+
+    /// <inheritdoc cref="GetAsync{T}(RecordId)"/>
+    // A method whose only parameter is an id also takes a string, so that 'ids.Select(tx.GetAsync<T>)' compiles.
     Task<T?> GetAsync<T>(string id)
         where T : class;
 
@@ -21,7 +27,7 @@ public interface IRedisTransaction
     /// <remarks>
     /// If the stored record is unreadable or has a newer version, the transaction fails with an <see cref="InvalidDataException"/>.
     /// It also fails if the call changes a property whose value contains unknown properties.
-    /// To replace a record completely, call <see cref="Delete"/> first.
+    /// To replace a record completely, call <see cref="Delete{T}(RecordId)"/> first.
     /// </remarks>
     /// <param name="id">The id of the record.</param>
     /// <param name="value">The record.</param>
@@ -34,10 +40,15 @@ public interface IRedisTransaction
     /// <exception cref="ArgumentException">The time is not positive, or both it and <paramref name="keepTimeToLive"/> are set.</exception>
     /// <exception cref="InvalidOperationException">JSON cannot restore the type, or its name belongs to another class.</exception>
     [SuppressMessage("Naming", "CA1716", Justification = "The usual term. It is a keyword only in Visual Basic, which can escape it.")]
-    void Set<T>(string id, T value, TimeSpan? timeToLive = null, bool keepTimeToLive = false)
+    void Set<T>(RecordId id, T value, TimeSpan? timeToLive = null, bool keepTimeToLive = false)
         where T : class;
 
     /// <summary>Deletes a record if it exists.</summary>
+    void Delete<T>(RecordId id)
+        where T : class
+        => Delete<T>(id.Text);
+
+    /// <inheritdoc cref="Delete{T}(RecordId)"/>
     void Delete<T>(string id)
         where T : class;
 
@@ -103,7 +114,7 @@ public interface IRedisTransaction
     Task<KeyValuePair<string, T>?> FindAsync<T, TValue>(
         UniquePerPartitionKeyIndex<T, TValue> index,
         [DisallowNull] TValue value,
-        string partitionKey)
+        RecordId partitionKey)
         where T : class;
 
     /// <summary>Adds an event to the history of a record, applies it to the record, and publishes it.</summary>
@@ -118,11 +129,16 @@ public interface IRedisTransaction
     /// <returns>The new version, which is the number of events in the history.</returns>
     /// <exception cref="VersionConflictException">The record has another version.</exception>
     /// <exception cref="InvalidOperationException">The type declares no function that applies this event.</exception>
-    Task<long> AppendAsync<T>(string id, object message, long? expectedVersion = null)
+    Task<long> AppendAsync<T>(RecordId id, object message, long? expectedVersion = null)
         where T : class;
 
     /// <summary>Returns the number of events in the history of a record; 0 if the record does not exist.</summary>
     /// <exception cref="InvalidOperationException">The type has no history.</exception>
+    Task<long> GetVersionAsync<T>(RecordId id)
+        where T : class
+        => GetVersionAsync<T>(id.Text);
+
+    /// <inheritdoc cref="GetVersionAsync{T}(RecordId)"/>
     Task<long> GetVersionAsync<T>(string id)
         where T : class;
 }

@@ -10,9 +10,6 @@ internal sealed class IndexQuery(QueryTerms terms, ILogger logger, CancellationT
     private const int MaxListRounds = 50;
     private const int MaxPageBytes = 16 * 1024 * 1024;
 
-    // Each record of a batch may have to replay its history.
-    private const int RecordsPerBatch = 50;
-
     private readonly RedisStore _store = terms.Store;
     private readonly RecordType _type = terms.Type;
 
@@ -94,7 +91,7 @@ internal sealed class IndexQuery(QueryTerms terms, ILogger logger, CancellationT
         async Task<int> AddUntilFullAsync(List<string> ids)
         {
             var used = 0;
-            await foreach (var batch in batches.ReadAsync(ids, RecordsPerBatch).ConfigureAwait(false))
+            await foreach (var batch in batches.ReadAsync(ids, RecordBatches.RecordsPerBatch).ConfigureAwait(false))
             {
                 var members = batch.ConvertAll(read => ReadMemberAsync(read).Observed());
                 foreach (var (read, member) in batch.Zip(members))

@@ -18,7 +18,7 @@ internal sealed record QueryTerms(RedisStore Store, RecordType Type, RecordIndex
 
     public bool SkipsUnreadable { get; init; }
 
-    public QueryTerms InPartition(int partition) => this with { Tags = Type.Layout.TagsOf(partition) };
+    public QueryTerms InPartition(int partition) => this with { Tags = [Type.Layout.TagAt(partition)] };
 
     /// <summary>Returns whether an entry still has its record. That may have expired, and another one may have its id by now.</summary>
     public bool IsInList([NotNullWhen(true)] StoredRecord? stored) => Memberships.Of(stored).Lists.Contains(List);

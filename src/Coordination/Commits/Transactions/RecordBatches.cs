@@ -7,6 +7,10 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class RecordBatches(IStorage storage, RecordType type, CancellationToken cancellationToken)
 {
+    /// <summary>The size of a batch whose records are completed together. Each of them may have to replay its history.</summary>
+    public const int RecordsPerBatch = 50;
+
+    private const int IdsPerRead = 1000;
     private const int MaxBytes = 4 * 1024 * 1024;
     private const int GroupsOfLargerRecords = 8;
 
@@ -31,6 +35,21 @@ internal sealed class RecordBatches(IStorage storage, RecordType type, Cancellat
         {
             yield return batch;
         }
+    }
+
+    /// <summary>Returns the result of a function for the read of each id, in their order. There may be any number of ids.</summary>
+    public async Task<List<T>> SelectAsync<T>(IEnumerable<string> ids, Func<RecordRead, Task<T>> selectAsync)
+    {
+        List<T> results = [];
+        foreach (var chunk in ids.Chunk(IdsPerRead))
+        {
+            await foreach (var batch in ReadAsync(chunk, RecordsPerBatch).ConfigureAwait(false))
+            {
+                results.AddRange(await Task.WhenAll(batch.Select(selectAsync)).ConfigureAwait(false));
+            }
+        }
+
+        return results;
     }
 
     private async IAsyncEnumerable<RecordRead> ReadGroupAsync(IReadOnlyList<string> ids)

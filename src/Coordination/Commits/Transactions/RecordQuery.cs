@@ -30,7 +30,7 @@ public class RecordQuery<T> : IAsyncEnumerable<KeyValuePair<string, T>>
     public RecordQuery<T> SkipUnreadable() => new(Terms with { SkipsUnreadable = true });
 
     /// <summary>Returns a page of the ids and their records.</summary>
-    /// <remarks>A page ends early when its records have reached 16 MB, so only <see cref="Page{T}.Next"/> shows whether more follow.</remarks>
+    /// <remarks>A page also ends when its records reach 16 MB, so only <see cref="Page{T}.Next"/> shows whether more follow.</remarks>
     /// <param name="count">The maximum number of records, from 1 to 1,000. The default is 100.</param>
     /// <param name="cursor"><see cref="Page{T}.Next"/> of this query's previous page; null for the first page.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
@@ -45,7 +45,10 @@ public class RecordQuery<T> : IAsyncEnumerable<KeyValuePair<string, T>>
         => Terms.Store.ListAsync<T>(Terms, count, cursor, cancellationToken);
 
     /// <summary>Counts the records without listing them. Expired records do not count, but unreadable ones do.</summary>
-    /// <remarks>The cost does not depend on the result. Each partition is counted at its own moment.</remarks>
+    /// <remarks>
+    /// Each partition is counted at its own moment. The cost does not depend on the result, with two exceptions: records whose time is
+    /// very close to a bound are read, and so are some records for up to 15 s after others have expired.
+    /// </remarks>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="InvalidOperationException">The index is not built yet, or the caller is the function of a transaction.</exception>
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>

@@ -50,24 +50,24 @@ internal sealed partial class RedisStore
     }
 
     public async IAsyncEnumerable<HistoryEntry> ReadHistoryAsync<T>(
-        string id,
+        RecordId id,
         [EnumeratorCancellation] CancellationToken cancellationToken = default)
         where T : class
     {
-        var count = await CountEventsAsync<T>(id, cancellationToken).ConfigureAwait(false);
-        var history = HistoryOf<T>(id, cancellationToken).ReadAsync(count);
+        var count = await CountEventsAsync<T>(id.Text, cancellationToken).ConfigureAwait(false);
+        var history = HistoryOf<T>(id.Text, cancellationToken).ReadAsync(count);
         await foreach (var entry in history.ConfigureAwait(false))
         {
             yield return entry;
         }
     }
 
-    public async Task<T?> GetAtVersionAsync<T>(string id, long version, CancellationToken cancellationToken = default)
+    public async Task<T?> GetAtVersionAsync<T>(RecordId id, long version, CancellationToken cancellationToken = default)
         where T : class
     {
         ArgumentOutOfRangeException.ThrowIfNegative(version);
         ThrowIfInsideFunction();
-        var history = HistoryOf<T>(id, cancellationToken);
+        var history = HistoryOf<T>(id.Text, cancellationToken);
         await storage.EnsureAsync(records.Of<T>().Layout, store: false, cancellationToken).ConfigureAwait(false);
         try
         {
@@ -76,7 +76,7 @@ internal sealed partial class RedisStore
         catch (InvalidDataException)
         {
             // Counting the events first would double the round trips of most replays.
-            if (version > await CountEventsAsync<T>(id, cancellationToken).ConfigureAwait(false))
+            if (version > await CountEventsAsync<T>(id.Text, cancellationToken).ConfigureAwait(false))
             {
                 return null;
             }

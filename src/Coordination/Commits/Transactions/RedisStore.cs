@@ -112,23 +112,45 @@ internal sealed partial class RedisStore(
         return StartAsync(function, options ?? s_defaults, work, CommitKind.Final, cancellationToken);
     }
 
-    public async Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
+    public async Task<T?> GetAsync<T>(RecordId id, CancellationToken cancellationToken = default)
         where T : class
     {
         ThrowIfInsideFunction();
         var type = records.Of<T>();
-        var reading = type.IsProjection
-            ? Projections.ReadAsync(type, [type.TagOf(id)], () => ReadRecordAsync(type, id, cancellationToken), cancellationToken)
-            : ReadRecordAsync(type, id, cancellationToken);
+        var reading = type.IsProjection ? Projections.ReadAsync(type, [type.TagOf(id.Text)], ReadAsync, cancellationToken) : ReadAsync();
         var record = await reading.ConfigureAwait(false);
-        return type.Read<T>(type.KeyOf(id), record);
+        return type.Read<T>(type.KeyOf(id.Text), record);
+
+        Task<StoredRecord?> ReadAsync() => ReadRecordAsync(type, id.Text, cancellationToken);
     }
 
-    public Task CatchUpAsync<T>(string id, CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<T?>> GetManyAsync<T>(IEnumerable<string> ids, CancellationToken cancellationToken = default)
+        where T : class
+    {
+        ArgumentNullException.ThrowIfNull(ids);
+        ThrowIfInsideFunction();
+        var type = records.Of<T>();
+        var all = ids.ToList();
+        var tags = all.Select(type.TagOf).Distinct().ToList();
+        if (tags is [])
+        {
+            return [];
+        }
+
+        var reading = type.IsProjection ? Projections.ReadAsync(type, tags, ReadAllAsync, cancellationToken) : ReadAllAsync();
+        return await reading.ConfigureAwait(false);
+
+        Task<List<T?>> ReadAllAsync() => new RecordBatches(storage, type, cancellationToken).SelectAsync(all, ReadAsync);
+
+        async Task<T?> ReadAsync(RecordRead read)
+            => type.Read<T>(read.Key, await CompleteReadAsync(type, read, cancellationToken).ConfigureAwait(false));
+    }
+
+    public Task CatchUpAsync<T>(RecordId id, CancellationToken cancellationToken = default)
         where T : class
     {
         ThrowIfInsideFunction();
-        return Projections.CatchUpAsync(typeof(T), id, cancellationToken);
+        return Projections.CatchUpAsync(typeof(T), id.Text, cancellationToken);
     }
 
     public ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default)

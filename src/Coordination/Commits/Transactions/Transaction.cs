@@ -60,14 +60,14 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     public Task<KeyValuePair<string, T>?> FindAsync<T, TValue>(
         UniquePerPartitionKeyIndex<T, TValue> index,
         TValue value,
-        string partitionKey)
+        RecordId partitionKey)
         where T : class
     {
-        ArgumentNullException.ThrowIfNull(partitionKey);
-        return Indexes.FindAsync(index, value, partitionKey);
+        ArgumentNullException.ThrowIfNull(partitionKey.Text, nameof(partitionKey));
+        return Indexes.FindAsync(index, value, partitionKey.Text);
     }
 
-    public void Set<T>(string id, T value, TimeSpan? timeToLive = null, bool keepTimeToLive = false)
+    public void Set<T>(RecordId id, T value, TimeSpan? timeToLive = null, bool keepTimeToLive = false)
         where T : class
     {
         ArgumentNullException.ThrowIfNull(value);
@@ -90,7 +90,11 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
 
         var json = type.Serialize(value);
         var requiresNoExpiry = timeToLive is null && !keepTimeToLive;
-        var write = Records.Write(new RecordWrite(type, id, json, timeToLive) { RequiresNoExpiry = requiresNoExpiry, IsInput = true });
+        var write = Records.Write(new RecordWrite(type, id.Text, json, timeToLive)
+        {
+            RequiresNoExpiry = requiresNoExpiry,
+            IsInput = true,
+        });
         Watched.Add(value, type, write.Key, write, json);
     }
 
@@ -101,12 +105,12 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
         Records.Write(new RecordWrite(type, id, Json: null, Timeout.InfiniteTimeSpan) { IsInput = true });
     }
 
-    public Task<long> AppendAsync<T>(string id, object message, long? expectedVersion)
+    public Task<long> AppendAsync<T>(RecordId id, object message, long? expectedVersion)
         where T : class
     {
         lock (Lock)
         {
-            _lastAppend = Records.AppendAsync(Store.Records.Of<T>(), id, message, expectedVersion, _lastAppend);
+            _lastAppend = Records.AppendAsync(Store.Records.Of<T>(), id.Text, message, expectedVersion, _lastAppend);
             return _lastAppend;
         }
     }

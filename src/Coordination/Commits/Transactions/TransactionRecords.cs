@@ -200,7 +200,7 @@ internal sealed class TransactionRecords(Transaction tx)
         }
     }
 
-    /// <inheritdoc cref="IRedisTransaction.GetVersionAsync"/>
+    /// <inheritdoc cref="IRedisTransaction.GetVersionAsync{T}(RecordId)"/>
     public async Task<long> CountEventsAsync(RecordType type, string id)
     {
         RecordFold.Of(type);

@@ -77,8 +77,7 @@ internal sealed class ProjectionSource
     private static string Describe(ProjectionRule rule, EventType type)
     {
         var subtype = rule.Event == type.Type ? "" : rule.Event.Name;
-        var row = rule.HasOwnRow ? "own" : "shared";
-        return $"{type.Name}/{subtype}/{row}";
+        return $"{type.Name}/{subtype}/{rule.RowKind}";
     }
 
     private string OutlineOf(ProjectionRule rule, RedisStore store)
@@ -86,8 +85,7 @@ internal sealed class ProjectionSource
         var type = store.Events.Of(rule.Event);
         var root = store.Records.Json.GetTypeInfo(type.Type);
         var subtype = rule.Event == type.Type ? "" : $"<{JsonOutline.DiscriminatorsOf(rule.Event, root)}>";
-        var row = rule.HasOwnRow ? "own" : "shared";
-        return $"the event {type.Name}{subtype} of {Type.Name} ({row} row)";
+        return $"the event {type.Name}{subtype} of {Type.Name} ({rule.RowKind} row)";
     }
 
     /// <summary>Refuses a function for a base class if a derived event has a name of its own, which no function selects.</summary>

@@ -13,7 +13,7 @@ internal sealed class RowFunctions(RecordType rows, ProjectedType declared, Proj
     // The time at which the running function of each record was called.
     private readonly ConcurrentDictionary<string, long> _calls = [];
     private readonly ConcurrentDictionary<string, bool> _loggedEvents = [];
-    private readonly byte[] _emptyRow = rows.Serialize(declared.EmptyRow);
+    private readonly byte[]? _emptyRow = declared.EmptyRow is null ? null : rows.Serialize(declared.EmptyRow);
 
     /// <summary>Returns the changes of rows that an event causes.</summary>
     /// <param name="encoded">The event.</param>
@@ -31,14 +31,20 @@ internal sealed class RowFunctions(RecordType rows, ProjectedType declared, Proj
             return [];
         }
 
-        List<RowChange> changes = [];
-        foreach (var rule in declared.Rules.Where(rule => rule.Event.IsInstanceOfType(happened)))
+        var matching = declared.Rules.FindAll(rule => rule.Event.IsInstanceOfType(happened));
+        if (isDeleted)
         {
-            if (isDeleted && rule.HasOwnRow)
-            {
-                continue;
-            }
+            matching.RemoveAll(rule => rule.HasOwnRow);
+        }
 
+        if (_emptyRow is null && matching is [var first, ..])
+        {
+            return [new RowChange(id, TagOf(first, id), encoded.Version, row => StartOrChange(matching, row, id, TakeCopy))];
+        }
+
+        List<RowChange> changes = [];
+        foreach (var rule in matching)
+        {
             foreach (var rowId in rule.HasOwnRow ? [id] : SelectRows(rule, id, TakeCopy()))
             {
                 changes.Add(new RowChange(rowId, TagOf(rule, rowId), encoded.Version, row => Apply(rule, row, rowId, id, TakeCopy())));
@@ -89,7 +95,28 @@ internal sealed class RowFunctions(RecordType rows, ProjectedType declared, Proj
         => Call(rule, id, () => rule.SharedRowIds!(id, entry).OfType<string>().Distinct().ToList());
 
     private object? Apply(ProjectionRule rule, object? row, string rowId, string id, HistoryEntry entry)
-        => Call(rule, id, () => rule.Apply(row ?? rows.Schema.Deserialize(_emptyRow), rowId, id, entry));
+        => Call(rule, id, () => rule.Apply(row ?? rows.Schema.Deserialize(_emptyRow!), rowId, id, entry));
+
+    /// <summary>Applies an event to a row that only an event can create. An event either starts the row, or changes it.</summary>
+    private object? StartOrChange(List<ProjectionRule> rules, object? row, string id, Func<HistoryEntry> takeCopy)
+    {
+        if (row is null)
+        {
+            var start = rules.Find(rule => rule.IsStart);
+            return start is null ? null : Call(start, id, () => start.Apply(row: null, id, id, takeCopy()));
+        }
+
+        foreach (var rule in rules.Where(rule => !rule.IsStart))
+        {
+            row = Apply(rule, row, id, id, takeCopy());
+            if (row is null)
+            {
+                return null;
+            }
+        }
+
+        return row;
+    }
 
     private string TagOf(ProjectionRule rule, string rowId)
     {
