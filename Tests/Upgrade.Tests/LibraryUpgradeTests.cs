@@ -7,6 +7,7 @@ namespace AspireRedis.Upgrade.Tests;
 
 /// <summary>Upgrades a service from the release of each stored format to this checkout, and rolls it back.</summary>
 [Trait("Speed", "Long")]
+[Collection(nameof(StoredFormat))]
 public sealed class LibraryUpgradeTests(PostgresFixture postgres, ITestOutputHelper output) : IClassFixture<PostgresFixture>
 {
     [ProgramFact(RequiredProgram.PostgreSql)]

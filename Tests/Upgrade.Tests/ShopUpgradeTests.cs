@@ -12,6 +12,7 @@ namespace AspireRedis.Upgrade.Tests;
 
 /// <summary>Upgrades the shop in two regions: first the standby, which then takes over, and then the other region.</summary>
 [Trait("Speed", "Long")]
+[Collection(nameof(StoredFormat))]
 public sealed class ShopUpgradeTests : IAsyncLifetime
 {
     private const string PaymentDelay = "Orders__PaymentDelay";

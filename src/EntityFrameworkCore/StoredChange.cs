@@ -24,7 +24,7 @@ internal sealed record StoredChange(string Stream, Partitions? Partitions = null
     /// <remarks>The relay writes the flag to Redis in the same commit as the saga's cancel message.</remarks>
     public StoredFlag? Cancellation { get; init; }
 
-    /// <summary>Gets the name of the event, and its publisher; null if the name is shared, or a version before 0.4.0 has saved the row.</summary>
+    /// <summary>Gets the name and the publisher of the event; null if the name is shared, or the row is older than 0.4.0.</summary>
     public StoredPublisher? Publisher { get; init; }
 
     public static StoredChange From(Commit commit)

@@ -150,7 +150,8 @@ internal sealed class DeploymentRoot
 
         return
         [
-            new ServerMonitor(deployment, redis.Readings, CreateExaminer(), redis.Durability, Clock, Logger<ServerMonitor>(), Id.ServiceKey),
+            new ServerMonitor(
+                deployment, redis.Readings, CreateExaminer(), redis.Durability, Clock, Logger<ServerMonitor>(), Id.ServiceKey),
             Maintenance,
             new BareNameMonitor(deployment, Types.Events, Clock, Logger<BareNameMonitor>()),
             new IndexSweeper(deployment, Store, Logger<IndexSweeper>()),
@@ -175,7 +176,8 @@ internal sealed class DeploymentRoot
         var options = Types.Options;
         var release = options.Release;
         var hasOutbox = release.Outboxes.Count > 0;
-        var check = new ReleaseCheck(Service, release, ReleaseId.Of(Types, JobStore.Jobs), Store, redis.Deployment, Logger<ReleaseCheck>())
+        var id = ReleaseIds.Of(Types, JobStore.Jobs);
+        var check = new ReleaseCheck(Service, release, id, Store, redis.Deployment, Logger<ReleaseCheck>())
         {
             Groups = new GroupRules(Service, release, GroupWatcher, redis.GroupDirectory, redis.Instances),
             Events = new EventRule(options.Handlers, Store, redis.Deployment),

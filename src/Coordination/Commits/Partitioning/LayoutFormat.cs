@@ -14,7 +14,7 @@ internal static class LayoutFormat
     public const string PartitionOfEvent = "the partition of each event";
     public const string JobArgument = "the argument";
 
-    /// <summary>The end of a stream's text since format 4. A record type cannot have it, because earlier formats would read a class.</summary>
+    /// <summary>The end of a stream's text since 0.4.0. In the text of a record type, earlier versions would read it as a class.</summary>
     public const string ListsPublishers = "\tlists its publishers";
 
     private const string BeforeName = " partitions '";

@@ -1,7 +1,7 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Gives a stored class its name in Redis: a record, a row, an event, a timer, a channel message, or the state or a signal of a saga.
+/// Gives a stored class its name in Redis. Each class that the library stores or sends needs one, such as a record or an event.
 /// Redis never stores the name of the class, so you can rename or move it.
 /// </summary>
 /// <remarks>A <c>Name</c> option takes precedence over this attribute. A derived class does not inherit the name.</remarks>

@@ -46,9 +46,6 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
 
     public bool HasChanges => Commit.HasChanges || Records.Writes.Count > 0 || _deferred.Count > 0;
 
-    /// <summary>Gets a value indicating whether the function itself has changed a record. Only deferred changes may use it.</summary>
-    public bool HasFunctionChangedRecords { get; private set; }
-
     public Task<T?> GetAsync<T>(string id)
         where T : class
         => Records.GetAsync<T>(id, isWatched: true);
@@ -274,8 +271,6 @@ internal sealed class Transaction : KeyTransaction, IRedisTransaction
     {
         // Throws if an append has failed or came too late. Otherwise, a function that ignores it would commit its other changes.
         await _lastAppend.ConfigureAwait(false);
-
-        HasFunctionChangedRecords = Records.Writes.Count > 0;
 
         // A deferred change may defer another one.
         for (var i = 0; i < _deferred.Count; i++)

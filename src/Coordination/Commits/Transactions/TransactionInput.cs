@@ -14,7 +14,7 @@ internal sealed class TransactionInput(Transaction tx)
     private long _bytes;
     private bool? _hasChangedRecords;
 
-    /// <summary>Gets or sets the key of the saga's state if this is the commit of a step or of <c>OnEnd</c>; otherwise, null.</summary>
+    /// <summary>Gets or sets the key of the state that an extension commits for its own step; null in any other commit.</summary>
     public string? OwnStateKey { get; set; }
 
     private bool MayPassOnStoredData => (tx.Work ?? UnitOfWork.Current) is { HandlesStoredData: true };

@@ -13,7 +13,7 @@ internal sealed class ServerExaminer(ServerNeeds needs, ServerHealthOptions limi
     public async Task<List<ServerFinding>> ExamineAsync(RedisPrimary primary, CancellationToken cancellationToken)
     {
         var (node, info) = await primary.InfoAsync("default", cancellationToken).ConfigureAwait(false);
-        var reading = new ServerReading(node, NodeFields.OfInfo(info), before: null, DateTimeOffset.UtcNow);
+        var reading = new ServerReading(node, NodeFields.OfInfo(info), before: null, primary.Clock.GetUtcNow());
         return FindRefusals(await CompleteAsync(reading, before: null, primary, cancellationToken).ConfigureAwait(false));
     }
 
