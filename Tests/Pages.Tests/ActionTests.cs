@@ -31,7 +31,7 @@ public sealed class ActionTests(Chromium chromium) : IClassFixture<Chromium>
         await host.QueueAsync("north", 100);
         await tab.AnswerAsync("Delete");
 
-        await tab.ShowsAsync("Deleted 34 events of north.");
+        await tab.ShowsAsync("Deleted 34 events of north in the group mailers of mails.");
         await tab.Button("Resume north in mailers").ClickAsync();
         await Eventually.TrueAsync(() => host.Mailer.Sent.Count >= 100, "the later emails are sent");
         Assert.Equal(Enumerable.Range(34, 100).Select(n => $"north-{n}").Order(), host.Mailer.Sent.Select(sent => sent.Mail.Subject).Order());
@@ -87,7 +87,7 @@ public sealed class ActionTests(Chromium chromium) : IClassFixture<Chromium>
         await using var tab = await OpenPage.SignInAsync(chromium, host);
         await tab.Link("Jobs").ClickAsync();
 
-        await tab.Page.GetByLabel("Filter by name or argument").PressSequentiallyAsync(" Tenant-260");
+        await tab.Page.GetByLabel("Filter by name, argument or schedule").PressSequentiallyAsync(" Tenant-260");
         await Expect(tab.Page.Locator("tbody b")).ToHaveTextAsync([$"{Job} (tenant-260)"]);
         await tab.Button("Pause").ClickAsync();
 

@@ -54,7 +54,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await tab.SearchAsync("spam");
 
         await tab.Button("Delete all dead").ClickAsync();
-        await tab.ShowsAsync("Delete all dead letters that match “spam”?");
+        await tab.ShowsAsync("Delete 2 dead letters matching “spam”?");
         await tab.Page.Keyboard.PressAsync("Enter");
         await Expect(tab.Page.GetByRole(AriaRole.Dialog)).ToHaveCountAsync(0);
         await tab.Button("Delete all dead").ClickAsync();
@@ -130,11 +130,11 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
 
         await tab.Button("Delete backlog north in payments").ClickAsync();
         await tab.Page.GetByRole(AriaRole.Dialog).GetByRole(AriaRole.Button, new() { Name = "Delete" }).ClickAsync();
-        await tab.ShowsAsync("Deleted 1 event of north.");
+        await tab.ShowsAsync($"Deleted 1 event of north in the group payments of {Orders}.");
         Assert.Equal([new("north", 0, true)], await groups.ListBacklogsAsync(Orders, "payments"));
 
         await tab.Button("Resume north in payments").ClickAsync();
-        await tab.ShowsAsync("The key north is resumed.");
+        await tab.ShowsAsync($"The tenant north is resumed in the group payments of {Orders}.");
         Assert.Empty(await groups.ListBacklogsAsync(Orders, "payments"));
     }
 

@@ -88,7 +88,7 @@ public sealed class SagaPageTests(Chromium chromium) : IClassFixture<Chromium>
         await tab.ShowsAsync("outcome unknown");
 
         await tab.PressAsync(tab.Button("Cancel the saga"));
-        await tab.PressAsync(tab.Button("Undo its steps"));
+        await tab.PressAsync(tab.Button("Request the cancellation"));
         await tab.ShowsAsync("outcome unknown, a cancellation waits");
         await tab.TakePictureAsync("saga-pivot");
         await tab.PressAsync(tab.Button("Skip ticket"));
@@ -141,7 +141,7 @@ public sealed class SagaPageTests(Chromium chromium) : IClassFixture<Chromium>
     [ProgramTheory(RequiredProgram.Chromium)]
     [InlineData("Abort all", "Abort 1 stuck saga at ticket?", "Abort them", SagaStatus.Stuck)]
     [InlineData("Skip ticket in all", "Skip ticket in 1 stuck saga?", "Skip it in all", SagaStatus.Stuck)]
-    [InlineData("Cancel all", "Cancel 1 waiting saga?", "Undo their steps", SagaStatus.Waiting)]
+    [InlineData("Cancel all", "Cancel 1 waiting saga?", "Cancel them", SagaStatus.Waiting)]
     public async Task Bulk_repair_spares_sagas_that_arrive_during_the_confirmation(
         string action, string question, string answer, SagaStatus status)
     {

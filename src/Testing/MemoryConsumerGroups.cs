@@ -268,6 +268,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
             SilentFor: null)
         {
             IsPaused = group.IsPaused,
+            HeldFor = group.HeldUntil > state.Now ? group.HeldUntil - state.Now : null,
             RestPeriod = ChangeStream.RestPeriodOf(stream.Name, group.Name),
         };
     }

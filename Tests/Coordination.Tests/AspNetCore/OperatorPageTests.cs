@@ -47,7 +47,7 @@ public sealed class OperatorPageTests
         await worker.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Export("a"));
 
         await Eventually.TrueAsync(
-            async () => await BacklogsAsync() == """[{"group":"exporters","key":"a","count":1,"isPaused":true,"isHeld":false}]""",
+            async () => await BacklogsAsync() == """[{"group":"exporters","key":"a","count":1,"isPaused":true,"heldFor":null}]""",
             "the page lists the key");
         Assert.Equal(1, (await host.ActAsync("keys/delete", key)).GetProperty("count").GetInt32());
         await host.ActAsync("keys/resume", key);

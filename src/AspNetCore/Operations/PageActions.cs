@@ -75,7 +75,7 @@ internal static class PageActions
     {
         var isRepeated = false;
         var change = scope.Jobs.ChangeAsync(request.Name, request.Argument, Request, scope.Aborted);
-        await RequireJobAsync(change, request).ConfigureAwait(false);
+        await RequireJobAsync(scope, change, request).ConfigureAwait(false);
         return new ChangeCount(isRepeated ? 0 : 1);
 
         void Request(RecurringJobState state, DateTimeOffset now)
@@ -89,14 +89,14 @@ internal static class PageActions
     }
 
     public static Task<object> PauseJobAsync(PageScope scope, JobRequest request)
-        => RequireJobAsync(scope.Jobs.PauseAsync(request.Name, request.Argument, scope.Aborted), request);
+        => RequireJobAsync(scope, scope.Jobs.PauseAsync(request.Name, request.Argument, scope.Aborted), request);
 
     public static Task<object> ResumeJobAsync(PageScope scope, JobRequest request)
-        => RequireJobAsync(scope.Jobs.ResumeAsync(request.Name, request.Argument, scope.Aborted), request);
+        => RequireJobAsync(scope, scope.Jobs.ResumeAsync(request.Name, request.Argument, scope.Aborted), request);
 
     public static Task<object> CancelJobAsync(PageScope scope, JobRequest request)
     {
-        return RequireJobAsync(scope.Jobs.ChangeAsync(request.Name, request.Argument, Cancel, scope.Aborted), request);
+        return RequireJobAsync(scope, scope.Jobs.ChangeAsync(request.Name, request.Argument, Cancel, scope.Aborted), request);
 
         void Cancel(RecurringJobState state, DateTimeOffset now)
         {
@@ -162,6 +162,13 @@ internal static class PageActions
             .ConfigureAwait(false);
     }
 
+    public static DeadLetterFilter CreateFilter(PageScope scope, DeadLetterBatchRequest request) => new()
+    {
+        Groups = request.Group is null ? [] : [request.Group],
+        Search = request.Search is null ? null : letter => scope.Mask.Matches(StoredEvent.Of(letter), request.Search),
+        Until = request.Until,
+    };
+
     /// <summary>Returns the response to an action on one item, or throws if the item does not exist.</summary>
     private static ChangeCount RequireFound(bool exists, string notFoundMessage)
         => exists ? new ChangeCount(1) : throw PageProblem.NotFound(notFoundMessage);
@@ -175,11 +182,11 @@ internal static class PageActions
     private static ChangeCount RequireDeadLetter(bool exists, string stream, string id)
         => RequireFound(exists, $"The stream '{stream}' has no dead letter '{id}'. Someone may have requeued or deleted it.");
 
-    private static async Task<object> RequireJobAsync(Task<bool> change, JobRequest request)
+    private static async Task<object> RequireJobAsync(PageScope scope, Task<bool> change, JobRequest request)
     {
         var exists = await change.ConfigureAwait(false);
         var id = RecurringJobState.IdOf(request.Name, request.Argument);
-        return RequireFound(exists, $"No service has reported a recurring job '{id}'.");
+        return exists ? new ChangeCount(1) : throw scope.NotReported($"a recurring job '{id}'");
     }
 
     private static async Task<object> ChangeTimerAsync(PageScope scope, TimerRequest request, bool cancel)
@@ -195,11 +202,4 @@ internal static class PageActions
             .ConfigureAwait(false);
         return RequireFound(exists, "The timer has already fired, or it was cancelled or replaced.");
     }
-
-    private static DeadLetterFilter CreateFilter(PageScope scope, DeadLetterBatchRequest request) => new()
-    {
-        Groups = request.Group is null ? [] : [request.Group],
-        Search = letter => scope.Mask.Matches(StoredEvent.Of(letter), request.Search),
-        Until = request.Until,
-    };
 }

@@ -18,6 +18,18 @@ internal sealed class PageProblem(int status, string message) : Exception(messag
     /// <summary>Returns whether an exception is about the state of Redis, so that the operator should see its message.</summary>
     public static bool IsAboutRedis(Exception e) => e.IsRedisError() || e is PartitionException;
 
+    /// <summary>Describes an exception about the state of Redis. That of an outage has hundreds of bytes of diagnostics.</summary>
+    public static string ReasonOf(Exception e)
+    {
+        var isUnreachable = RedisFailure.IsOutage(e) && RedisFailure.Of(e) != RedisFailureKind.Final;
+        return isUnreachable ? "Redis is unavailable." : e.Message;
+    }
+
+    /// <summary>Tells an operator what has become of an action that an exception about the state of Redis has ended.</summary>
+    public static string OutcomeOf(Exception e) => RedisFailure.ImpliesNotApplied(e)
+        ? $"The action has failed, and is not queued. {ReasonOf(e)}"
+        : $"The action is not confirmed, so check whether it has taken effect. {ReasonOf(e)}";
+
     /// <summary>
     /// Returns whether an exception makes only one part of the page unreadable. Another service may have written the data
     /// of that part, so any exception is possible.

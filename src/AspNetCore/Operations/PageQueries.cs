@@ -75,7 +75,7 @@ internal static class PageQueries
     }
 
     /// <summary>
-    /// Returns the number of the dead letters of a stream or of one of its groups, and the <c>until</c> that limits an action to these.
+    /// Returns the number of a stream's dead letters that match a group and a search, and the <c>until</c> that limits an action to these.
     /// </summary>
     public static async Task<object> GetDeadLettersAsync(PageScope scope)
     {
@@ -84,13 +84,19 @@ internal static class PageQueries
         // Reads 'until' before the count. In the reverse order, a dead letter that arrives in between would be requeued
         // or deleted, although it is not in the count that the operator confirms.
         var until = await scope.DeadLetters.NewestAsync(stream, scope.Aborted).ConfigureAwait(false);
-        if (scope.Query["group"] is not [{ } group])
+        var request = new DeadLetterBatchRequest(stream, scope.Query["group"], scope.Query["search"], Until: until);
+        if (request is { Group: null, Search: null })
         {
             var sizes = await scope.Browser.CountAsync(stream, scope.Aborted).ConfigureAwait(false);
             return new { Count = sizes.Dead, until };
         }
 
-        var filter = new DeadLetterFilter { Groups = [group], Until = until };
+        if (request.Search is not null)
+        {
+            scope.LogRead();
+        }
+
+        var filter = PageActions.CreateFilter(scope, request);
         var counted = await scope.DeadLetters.CountAsync(stream, filter, cursor: null, scope.Aborted).ConfigureAwait(false);
         return new { counted.Count, HasMore = counted.Next is not null, until };
     }
@@ -125,7 +131,7 @@ internal static class PageQueries
         try
         {
             var jobs = await scope.Jobs.SearchAsync(name, search, cursor, scope.Aborted).ConfigureAwait(false)
-                ?? throw PageProblem.NotFound($"No service has reported a recurring job '{name}'.");
+                ?? throw scope.NotReported($"a recurring job '{name}'");
             return new { Items = jobs.Items.Select(scope.Errors.Apply).Select(CreateView).ToList(), jobs.Next };
         }
         catch (Exception e) when (PageProblem.IsAboutRedis(e) || e is InvalidDataException)

@@ -201,7 +201,8 @@ internal sealed class PageRoutes(RouteGroupBuilder page, OperatorPageOptions opt
         }
         catch (Exception e) when (PageProblem.IsAboutRedis(e))
         {
-            result = Results.Problem(HealthProblem.Of(e, e.Message), statusCode: StatusCodes.Status503ServiceUnavailable);
+            var detail = HttpMethods.IsPost(context.Request.Method) ? PageProblem.OutcomeOf(e) : PageProblem.ReasonOf(e);
+            result = Results.Problem(detail, statusCode: StatusCodes.Status503ServiceUnavailable);
         }
 
         await result.ExecuteAsync(context).ConfigureAwait(false);

@@ -17,6 +17,8 @@ internal sealed class PageScope(
     HttpContext context,
     bool mayAct)
 {
+    private Exception? _readFailure;
+
     public RedisStore Store => root.Store;
 
     public RedisBackend Redis => redis;
@@ -97,6 +99,7 @@ internal sealed class PageScope(
         catch (Exception e) when (PageProblem.IsAboutRedis(e))
         {
             // The page can still show this instance's health checks, which describe the outage.
+            _readFailure = e;
             Failure = HealthProblem.Of(e, e.Message);
         }
 
@@ -113,10 +116,23 @@ internal sealed class PageScope(
     {
         if (name is null || !Events.Streams.Any(stream => stream.Name == name))
         {
-            throw PageProblem.NotFound($"No service has reported a stream named '{name}'. {Failure}".TrimEnd());
+            throw NotReported($"a stream named '{name}'");
         }
 
         return name;
+    }
+
+    /// <summary>Returns the problem for something that no report contains. Without the reports, it may exist nevertheless.</summary>
+    /// <param name="subject">The missing thing, such as "a saga named 'trip'".</param>
+    public PageProblem NotReported(string subject)
+    {
+        if (_readFailure is null)
+        {
+            return PageProblem.NotFound($"No service has reported {subject}.");
+        }
+
+        var message = $"The request has failed, because the page cannot look up {subject}. {PageProblem.ReasonOf(_readFailure)}";
+        return new PageProblem(StatusCodes.Status503ServiceUnavailable, message);
     }
 
     /// <summary>Returns the name of the saga type whose messages are in a stream; null for any other stream.</summary>

@@ -109,6 +109,7 @@ internal static class SagaPage
         saga.Record.AwaitsAnswer,
         saga.Record.HasDoneAllSteps,
         saga.Record.Pivot,
+        saga.Record.WaitingRepairs,
         MayCancel = HasEffect(SagaRepair.Cancel, saga),
         MayAbort = HasEffect(SagaRepair.Abort, saga),
     };
@@ -152,7 +153,7 @@ internal static class SagaPage
     {
         var reported = SagaLayout.ReportedBy(scope.Instances).Where(type => type.Name == name);
         var fullest = reported.MaxBy(type => type.Steps.Count)
-            ?? throw PageProblem.NotFound($"No service has reported a saga named '{name}'.");
+            ?? throw scope.NotReported($"a saga named '{name}'");
         return new SagaStore(scope.Store, fullest);
     }
 }

@@ -20,11 +20,17 @@ internal sealed record StreamOverview(string Name)
 
     public long Dead { get; private init; }
 
+    /// <summary>Gets the id of the newest dead letter in each partition. A requeue that fails again leaves the count unchanged.</summary>
+    public IReadOnlyList<string> NewestDead { get; private init; } = [];
+
+    /// <summary>Gets a value indicating whether a service declares a fairness key for the stream's events.</summary>
+    public bool HasTenants { get; private init; }
+
     public long Scheduled { get; private init; }
 
     public IReadOnlyList<ConsumerGroupStatus> Groups { get; private init; } = [];
 
-    /// <summary>Gets the largest and the paused fairness keys of each group.</summary>
+    /// <summary>Gets the largest, the paused and the held fairness keys of each group.</summary>
     public IReadOnlyList<object> Backlogs { get; private init; } = [];
 
     [JsonIgnore]
@@ -36,6 +42,7 @@ internal sealed record StreamOverview(string Name)
         {
             var consumers = scope.Groups;
             var (length, dead) = await scope.Browser.CountAsync(name, scope.Aborted).ConfigureAwait(false);
+            var newestDead = dead == 0 ? [] : await scope.DeadLetters.NewestAsync(name, scope.Aborted).ConfigureAwait(false);
             var scheduled = await consumers.CountScheduledAsync(name, scope.Aborted).ConfigureAwait(false);
             var groups = await ReadGroupsAsync(scope, name).ConfigureAwait(false);
 
@@ -55,6 +62,8 @@ internal sealed record StreamOverview(string Name)
                 Keys = parts.Count == 1 ? [parts[0].Key] : [parts[0].Key, parts[^1].Key],
                 Length = length,
                 Dead = dead,
+                NewestDead = newestDead,
+                HasTenants = scope.Instances.Exists(instance => instance.StreamsWithTenants?.Contains(name) == true),
                 Scheduled = scheduled,
                 Groups = groups,
                 Backlogs = backlogs,
@@ -84,13 +93,15 @@ internal sealed record StreamOverview(string Name)
             }
 
             var count = await scope.Redis.Instances.CountConsumersAsync(new(name, status.Group), scope.Aborted).ConfigureAwait(false);
-            return status with { Consumers = count };
+            return status with { Consumers = count, HeldFor = UnlessBrief(status.HeldFor) };
         }
     }
 
     private static object CreateView(string group, TenantStatus tenant)
     {
         var (key, count, isPaused) = tenant.Backlog;
-        return new { group, key, count, isPaused, IsHeld = GroupFindings.IsHeld(tenant.HeldFor) };
+        return new { group, key, count, isPaused, HeldFor = UnlessBrief(tenant.HeldFor) };
     }
+
+    private static TimeSpan? UnlessBrief(TimeSpan? hold) => GroupFindings.IsHeld(hold) ? hold : null;
 }

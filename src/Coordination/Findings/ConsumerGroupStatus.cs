@@ -33,6 +33,10 @@ public sealed record ConsumerGroupStatus(
     /// <summary>Gets a value indicating whether the group is paused.</summary>
     public bool IsPaused { get; init; }
 
+    /// <summary>Gets the rest of a wait that a handler has begun with <see cref="RetryScope.Group"/>; null if there is none.</summary>
+    /// <remarks><see cref="IConsumerGroups.ResumeAsync"/> ends the wait.</remarks>
+    public TimeSpan? HeldFor { get; init; }
+
     /// <summary>Gets a value indicating whether another program has created the group, and this library has never read in it.</summary>
     /// <remarks>A pause has no effect on such a group, and it has neither retries nor dead letters.</remarks>
     public bool IsExternal { get; init; }
@@ -52,6 +56,9 @@ public sealed record ConsumerGroupStatus(
 
     /// <summary>Gets a value indicating whether a fairness key may be paused, or have unfinished events. Only Redis sets it.</summary>
     internal bool MayHaveTenants { get; init; }
+
+    /// <summary>Gets the longest time for which a tenant is still held or paused; null if none is. Only Redis sets it.</summary>
+    internal TimeSpan? LongestTenantWait { get; init; }
 
     internal bool MayRest => (SilentFor ?? TimeSpan.Zero) < RestPeriod;
 }

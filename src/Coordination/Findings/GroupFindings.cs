@@ -6,6 +6,7 @@ namespace AspireRedis.Coordination;
 internal static class GroupFindings
 {
     private const long MaxUnnoticedLag = 1_000;
+    private const string HoldRemedy = "A handler or a rate limit has postponed its events. To end the wait early, resume it.";
 
     private static readonly TimeSpan s_maxUnnoticedDelay = TimeSpan.FromSeconds(10);
 
@@ -81,7 +82,7 @@ internal static class GroupFindings
         var text = isPaused ? $"{subject} is paused." : $"{subject} is held for another {Format(heldFor)}.";
         return new Finding(Notice, isPaused ? "Paused tenant" : "Held tenant", subject, text)
         {
-            Remedy = isPaused ? "Its events wait until you resume it." : "A handler or a rate limit has postponed its events.",
+            Remedy = isPaused ? "Its events wait until you resume it." : HoldRemedy,
             Runbook = "paused-work",
             View = "events",
             Parameters = new() { ["stream"] = group.Stream, ["group"] = group.Group, ["key"] = tenant },
@@ -89,7 +90,7 @@ internal static class GroupFindings
         };
     }
 
-    public static bool IsHeld(TimeSpan heldFor) => heldFor > s_maxUnnoticedDelay;
+    public static bool IsHeld(TimeSpan? heldFor) => heldFor > s_maxUnnoticedDelay;
 
     private static Finding? OfProgress(ConsumerGroupStatus group, FindingLimits limits)
     {
@@ -103,6 +104,7 @@ internal static class GroupFindings
             _ when group.SilentFor > limits.MaxSilence => DescribeSilence(Failure),
             _ when group.Lag > limits.MaxLag || group.OldestPendingAge > limits.MaxPendingAge => DescribeDelay(Warning),
             ConsumerGroupState.NotReading => DescribeSilence(Notice),
+            _ when IsHeld(group.HeldFor) => DescribeHold(Notice),
             ConsumerGroupState.Delayed => DescribeDelay(Notice),
             _ => null,
         };
@@ -125,11 +127,29 @@ internal static class GroupFindings
             return finding with { Remedy = "Check the log of its service." };
         }
 
+        Finding DescribeHold(FindingSeverity severity)
+        {
+            var text = $"{subject} is held for another {Format(group.HeldFor!.Value)}, with {waiting}.";
+            return About(group, severity, "Held", text) with
+            {
+                Remedy = HoldRemedy,
+                Runbook = "paused-work",
+                IsVisibleInRedis = severity == Notice,
+            };
+        }
+
         Finding DescribeDelay(FindingSeverity severity)
         {
+            if (IsHeld(group.HeldFor))
+            {
+                return DescribeHold(severity);
+            }
+
             var finding = About(group, severity, "Delayed", $"{subject} is delayed, with {waiting}.") with
             {
-                Remedy = "If this lasts, look for failing handlers, or start more instances.",
+                Remedy = IsHeld(group.LongestTenantWait)
+                    ? "It has a paused or held tenant. If the waiting events belong to that tenant, resume it to end their wait."
+                    : "If this lasts, look for failing handlers, or start more instances.",
                 IsVisibleInRedis = severity == Notice,
             };
             if (group is not { Pending: > 0, OldestPendingAge: { } age })

@@ -13,6 +13,9 @@ internal sealed record PendingUndo(string Step, int Visit, bool HasSucceeded);
 /// <summary>A step that has succeeded, or that an operator has skipped.</summary>
 internal sealed record DoneStep(string Step, int Visit);
 
+/// <summary>A skip or an abort whose message has not been delivered yet.</summary>
+internal sealed record QueuedRepair(SagaCommand Command, string Tag);
+
 /// <summary>The stored progress of one saga. The application's state is a separate record with the same id.</summary>
 /// <remarks><see cref="SagaInfo"/> describes the properties that have no comment here.</remarks>
 internal sealed class SagaRecord
@@ -20,6 +23,7 @@ internal sealed class SagaRecord
     // Each commit writes the whole record, so its size is limited.
     private const int MaxTimeline = 50;
     private const int MaxTextLength = 1000;
+    private const int MaxQueuedRepairs = 10;
 
     /// <summary>Gets or sets the status; null if a signal or a cancellation has arrived before the start.</summary>
     public SagaStatus? Status { get; set; }
@@ -58,6 +62,9 @@ internal sealed class SagaRecord
     /// <summary>Gets or sets the tag of a message that no skip or abort follows in the queue; null if none is queued.</summary>
     /// <remarks>Until that message arrives, no other one may begin a step.</remarks>
     public string? RepairBarrier { get; set; }
+
+    /// <summary>Gets or sets the skips and aborts in the queue, oldest first; null if there are none. No rule depends on them.</summary>
+    public ImmutableList<QueuedRepair>? QueuedRepairs { get; set; }
 
     /// <summary>Gets or sets the number of times that the current step has failed after a pivot, and needed an operator.</summary>
     public int FinalFailures { get; set; }
@@ -123,6 +130,11 @@ internal sealed class SagaRecord
 
     [JsonIgnore]
     public bool IsUndoing => UndoReason is not null;
+
+    /// <summary>Gets the skips and aborts that may still take effect. If the barrier is gone, their messages were lost.</summary>
+    [JsonIgnore]
+    public IEnumerable<SagaCommand> WaitingRepairs
+        => RepairBarrier is null || QueuedRepairs is null || HasEnded ? [] : QueuedRepairs.Select(repair => repair.Command);
 
     [JsonIgnore]
     public int SignalCount => Signals.Values.Sum(range => range.Count);
@@ -232,7 +244,21 @@ internal sealed class SagaRecord
             return false;
         }
 
+        var earlier = RepairBarrier is null ? null : QueuedRepairs?.TakeLast(MaxQueuedRepairs - 1);
+        QueuedRepairs = [.. earlier ?? [], new QueuedRepair(repair.Command, repair.Tag)];
         RepairBarrier = repair.Tag;
+        return true;
+    }
+
+    /// <summary>Notes that the message of a skip or an abort has arrived. Returns false if the record has not changed.</summary>
+    public bool TryDequeueRepair(string tag)
+    {
+        if (QueuedRepairs?.Find(repair => repair.Tag == tag) is not { } arrived)
+        {
+            return false;
+        }
+
+        QueuedRepairs = QueuedRepairs.Count == 1 ? null : QueuedRepairs.Remove(arrived);
         return true;
     }
 

@@ -136,6 +136,12 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
             Writer.Store.DeleteCancellation(tx, turn.Id);
         }
 
+        var isFirstDeliveryOfRepair = saga.TryDequeueRepair(Message.Tag);
+        if (isFirstDeliveryOfRepair)
+        {
+            Writer.Store.Write(tx, turn.Id, saga);
+        }
+
         // An abort may have got its tag by storing a result from SQL, and must then still take effect.
         if (saga.Tag == Message.Tag && Message.Command != SagaCommand.Abort)
         {
@@ -159,6 +165,9 @@ internal sealed class SagaDelivery<T>(SagaTurn turn, IServiceScopeFactory scopes
                 break;
             case SagaCommand.Skip when IsRepairCurrent(saga):
                 turn.Change(tx, saga, rules => rules.Skip());
+                break;
+            case SagaCommand.Skip when isFirstDeliveryOfRepair:
+                Writer.Note(tx, turn.Id, saga, "Ignored an operator's skip, because the saga has moved on.");
                 break;
             case SagaCommand.Abort when IsRepairCurrent(saga):
                 turn.Change(tx, saga, rules => rules.Abort());

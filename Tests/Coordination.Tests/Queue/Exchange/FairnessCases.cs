@@ -191,6 +191,22 @@ public abstract class FairnessCases : TestHosts
         });
     }
 
+    [Fact]
+    public async Task Status_has_the_rest_of_a_hold_until_the_group_is_resumed()
+    {
+        OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(s_long, RetryScope.Group) : Task.CompletedTask;
+        await StartHandlerAsync();
+        await PublishAsync("ann", 1);
+        await SoonAsync(async () => Assert.NotNull(await ReadHoldAsync()));
+        Assert.InRange((await ReadHoldAsync())!.Value, s_long - TimeSpan.FromMinutes(5), s_long + TimeSpan.FromSeconds(1));
+
+        await Groups.ResumeAsync(Stream, "bank");
+
+        await SoonAsync(async () => Assert.Null(await ReadHoldAsync()));
+
+        async Task<TimeSpan?> ReadHoldAsync() => (await Groups.DescribeAsync(Stream, "bank"))!.HeldFor;
+    }
+
     [Theory]
     [InlineData(0)]
     [InlineData(0.5)]

@@ -1,6 +1,6 @@
 import { askForToken } from "./dialogs.js";
 import { refreshNow } from "./navigation.js";
-import { notify } from "./widgets.js";
+import { notify, withLoadingSign } from "./widgets.js";
 
 const timeoutMilliseconds = 30_000;
 const tokenName = `token ${location.pathname}`;
@@ -18,7 +18,7 @@ export function get(name, parameters = {}, signal = undefined) {
   return send(`${name}?${new URLSearchParams(present)}`, { signal });
 }
 
-export const post = (action, body) => send(action, { method: "POST", body: JSON.stringify(body) });
+export const post = (action, body) => withLoadingSign(send(action, { method: "POST", body: JSON.stringify(body) }));
 
 /** Sends an action, shows its outcome, and refreshes the page. Returns whether the action has succeeded. */
 export function act(action, body, success) {
@@ -32,14 +32,16 @@ export function act(action, body, success) {
 export async function perform(steps) {
   try {
     await steps();
-    return true;
   } catch (error) {
     notify(error.message, { isError: true });
+    // During an outage, the refresh takes so long that an open dialog would cover the error until it is gone.
+    refreshNow();
     return false;
-  } finally {
-    // Until then, the page offers the same action again.
-    await refreshNow();
   }
+
+  // Until then, the page offers the same action again.
+  await refreshNow();
+  return true;
 }
 
 async function send(path, options) {

@@ -1,10 +1,11 @@
-import { act, post } from "./api.js";
+import { act, get, post } from "./api.js";
 import { confirmed, openDialog } from "./dialogs.js";
 import { h } from "./dom.js";
 import { badgeOf, fieldOf, payloadFieldsOf, readEvents, typeOf } from "./event.js";
-import { exactTime, number } from "./format.js";
+import { exactTime, number, timeSpan } from "./format.js";
+import { isStopped } from "./groups.js";
 import { linkTo } from "./navigation.js";
-import { button, errorBanner, externalLink, facts, notify, submitButton } from "./widgets.js";
+import { button, errorBanner, externalLink, facts, notify, submitButton, withLoadingSign } from "./widgets.js";
 
 const timeTitles = { dead: "Given up", scheduled: "Due" };
 const externalAdvice = "Another program reads in this group. It must acknowledge and retry its entries itself.";
@@ -13,8 +14,9 @@ const externalAdvice = "Another program reads in this group. It must acknowledge
 export async function showEvent(row, overview, onMoved) {
   try {
     // The event list omits large values.
-    const whole = row.isPartial ? await readWhole(row) : row;
-    openDrawer(whole, overview, onMoved);
+    const whole = row.isPartial ? await withLoadingSign(readWhole(row)) : row;
+    const context = await withLoadingSign(readContext(whole, overview));
+    openDrawer(whole, overview, context, onMoved);
   } catch (error) {
     notify(error.message, { isError: true });
   }
@@ -30,12 +32,35 @@ async function readWhole(row) {
   return whole;
 }
 
-function openDrawer(row, overview, onMoved) {
+/** Returns what the advice and the actions depend on, apart from the event itself. */
+async function readContext(row, overview) {
   const stream = overview.streams.find(({ name }) => name === row.stream);
-  const { isPaused, isExternal } = stream?.groups.find(({ group }) => group === row.group) ?? {};
+  const status = stream?.groups.find(({ group }) => group === row.group) ?? {};
   const ownKey = fieldOf(row, "fairness_key");
-  const backlog = stream?.backlogs.find(({ group, key }) => group === row.group && key === ownKey);
-  const context = { isPaused, pausedKey: backlog?.isPaused && backlog.key, saga: stream?.saga };
+  const backlog = stream?.backlogs.find(({ group, key }) => group === row.group && key === ownKey) ?? {};
+  const stop = describeStop(status, `The group ${row.group} of ${row.stream}`)
+    ?? describeStop(backlog, `The tenant ${ownKey} of the group ${row.group}`);
+  const context = { isExternal: status.isExternal, stop, saga: stream?.saga };
+  if (row.state !== "scheduled" || !context.saga) {
+    return context;
+  }
+
+  // The id of the timer is "type:id". The event is worth showing even if its saga cannot be read.
+  const id = row.id.slice(context.saga.length + 1);
+  const { saga } = await get("sagas", { name: context.saga, id }).catch(() => ({}));
+  return { ...context, hasSagaEnded: saga?.hasEnded };
+}
+
+function describeStop(status, subject) {
+  if (!isStopped(status)) {
+    return null;
+  }
+
+  const state = status.isPaused ? "paused" : `held for another ${timeSpan(status.heldFor)}`;
+  return `${subject} is ${state}. Resume it in the overview.`;
+}
+
+function openDrawer(row, overview, context, onMoved) {
   const actions = overview.mayAct && actionsOf(row, context, finish);
   const errorTone = row.state === "dead" ? "bad" : "warn";
   const payload = payloadFieldsOf(row);
@@ -43,7 +68,7 @@ function openDrawer(row, overview, onMoved) {
   const dialog = openDialog("drawer", typeOf(row),
     button("Close", () => dialog.close(), { tone: "close" }),
     row.error && h(`p.banner.${errorTone}`, row.error),
-    h("p.muted", isExternal ? externalAdvice : adviceFor(row, context)),
+    h("p.muted", context.isExternal ? externalAdvice : adviceFor(row, context)),
     actions && h("div.actions", actions),
     summaryOf(row, overview.traceUrl),
     h("h3", "Payload"),
@@ -85,20 +110,20 @@ function summaryOf(row, traceUrl) {
   ]);
 }
 
-function adviceFor({ state, group, consumer }, { isPaused, pausedKey, saga }) {
+function adviceFor({ state, group, consumer }, { stop, saga, hasSagaEnded }) {
   if (state === "done") {
     return "The event was handled, skipped or deleted, or it became a dead letter. Redis does not record which. "
       + "If an effect is missing, read the log of the group's service.";
   }
-  if (isPaused) {
-    return `The group ${group} is paused. Resume it in the overview.`;
-  }
-  if (pausedKey) {
-    return `The key ${pausedKey} is paused in the group ${group}. Resume it in the overview.`;
+  if (stop) {
+    return stop;
   }
   if (state === "dead") {
     return `The group ${group} has given up. Fix the cause, and then requeue the event. `
       + "Only this group receives it again.";
+  }
+  if (hasSagaEnded) {
+    return `The saga ${saga} has ended. This timer only deletes it after its retention period.`;
   }
   if (state === "scheduled" && saga) {
     return `This timer continues a saga of the type ${saga}. To change it, retry, skip or cancel that saga.`;
@@ -120,14 +145,14 @@ function adviceFor({ state, group, consumer }, { isPaused, pausedKey, saga }) {
   return "The group retries this event by itself. Fix the cause. A retry that you request counts as an attempt.";
 }
 
-function actionsOf(row, { isPaused, pausedKey, saga }, finish) {
+function actionsOf(row, { stop, saga }, finish) {
   if (row.state === "dead") {
     return deadLetterActions(row, finish);
   }
   if (row.state === "scheduled" && !saga) {
     return timerActions(row, finish);
   }
-  if (row.state === "pending" && !row.consumer && !isPaused && !pausedKey) {
+  if (row.state === "pending" && !row.consumer && !stop) {
     return button("Retry now", () => retry(row, finish), { tone: "primary" });
   }
 
@@ -135,7 +160,7 @@ function actionsOf(row, { isPaused, pausedKey, saga }, finish) {
 }
 
 async function retry({ stream, group, id }, finish) {
-  const outcome = `The group ${group} was asked to retry the event. Refresh to see the result.`;
+  const outcome = `The group ${group} of ${stream} was asked to retry the event.`;
   await act("events/retry", { stream, group, id }, outcome);
   // The row stays, because the retry may fail too.
   finish({ hasMoved: false });
@@ -143,7 +168,7 @@ async function retry({ stream, group, id }, finish) {
 
 function deadLetterActions(row, finish) {
   const letter = { stream: row.stream, id: row.id };
-  const requeued = `The event was requeued for the group ${row.group}.`;
+  const requeued = `The event was requeued for the group ${row.group} of ${row.stream}.`;
   return [
     button("Requeue", requeue, { tone: "primary" }),
     button("Edit and requeue", () => edit(row, requeueWith, finish)),

@@ -1,7 +1,7 @@
 // Reads and describes events, for the list of events and for the story of an id.
 import { get } from "./api.js";
 import { h } from "./dom.js";
-import { number, sum } from "./format.js";
+import { figure, sum } from "./format.js";
 import { badge } from "./widgets.js";
 
 const badges = {
@@ -67,21 +67,23 @@ export function sourcesOf(overview, state, filter = {}) {
 /** Returns the number of the events in a state as a text, which ends with a plus sign if some cannot be counted. */
 export function figureOf(overview, state, filter = {}) {
   const sources = sourcesOf(overview, state, filter);
-  const total = sum(sources, source => source.size);
   const isComplete = sources.every(source => source.size !== null) && streamFailuresOf(overview, filter).length === 0;
-  if (isComplete) {
-    return number(total);
-  }
-
-  // A zero would look healthy while Redis is unavailable.
-  return total > 0 ? `${number(total)}+` : "?";
+  return figure(sum(sources, source => source.size), isComplete);
 }
 
-/** Returns a message for each stream that cannot be read. */
+/** Returns a message for each reason why the selected streams cannot all be read. */
 export function streamFailuresOf(overview, filter = {}) {
-  return selectStreams(overview, filter)
+  const selected = selectStreams(overview, filter);
+  const failures = selected
     .filter(stream => stream.error)
     .map(stream => `The stream ${stream.name} cannot be read: ${stream.error}`);
+  const isKnown = filter.stream && selected.length > 0;
+  return isKnown ? failures : [...reportFailuresOf(overview, "streams"), ...failures];
+}
+
+/** The page learns of other services' streams, sagas and jobs from their reports. Returns a message if that fails. */
+export function reportFailuresOf({ instancesError }, subject) {
+  return instancesError ? [`The ${subject} of other services are unknown: ${instancesError}`] : [];
 }
 
 function selectStreams(overview, filter) {
@@ -91,7 +93,7 @@ function selectStreams(overview, filter) {
 function sourcesIn(stream, state, group) {
   const source = { state, stream: stream.name };
   if (state === "dead") {
-    return [{ ...source, group, size: stream.dead }];
+    return [{ ...source, group, size: stream.dead, newest: stream.newestDead }];
   }
   if (state === "scheduled") {
     return [{ ...source, size: stream.scheduled }];

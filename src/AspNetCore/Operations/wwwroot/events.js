@@ -2,53 +2,74 @@ import { post } from "./api.js";
 import { confirmDeadLetters, countDeadLettersOfGroup, deleteAll, requeueAll } from "./dead-letters.js";
 import { h, render } from "./dom.js";
 import { showEvent } from "./drawer.js";
-import { badgeOf, isDeadLetterOf, payloadOf, readEvents, streamFailuresOf, typeOf } from "./event.js";
-import { filtersOf, selectedTab, sourcesOfTab } from "./filters.js";
-import { count, number, sum, time } from "./format.js";
-import { reopen } from "./navigation.js";
-import { button, errorBanner, notify, table } from "./widgets.js";
-
-const pageSize = 50;
-
-const keyOf = row => JSON.stringify([row.state, row.stream, row.group, row.id]);
+import { badgeOf, payloadOf, sourcesOf, streamFailuresOf, typeOf } from "./event.js";
+import { filtersOf, selectedTab } from "./filters.js";
+import { count, number, time } from "./format.js";
+import { keyOf, Listing } from "./listing.js";
+import { refreshNow, reopen } from "./navigation.js";
+import { badge, button, errorBanner, notify, table } from "./widgets.js";
 
 /** Lists the events in one state, or searches all states. Each request reads little, so a search can stop any time. */
 export function events(root, parameters, leaving) {
   const { group, key, search } = parameters;
   const selected = selectedTab(parameters);
-  const rows = new Map();
   let overview;
-  let sources;
+  let listing;
   let deadLettersOfGroup = null;
-  let total = 0;
-  let examined = 0;
+  let countedDeadSources;
   let failure = null;
   // The running search or action, with its description and the means to cancel it.
   let work = null;
   return refresh;
 
-  function refresh(latest) {
+  async function refresh(latest) {
     overview = latest;
-    if (sources) {
-      draw();
-      return;
+    if (!listing) {
+      start();
+    } else if (!work && listing.isShort && listing.isOutOfDate(overview)) {
+      await readAgain();
     }
 
-    sources = sourcesOfTab(overview, selected, parameters);
-    total = sum(sources, source => source.size);
-    run(readPage);
     if (group && !key && !search) {
-      countOwnDeadLetters();
+      await countOwnDeadLetters();
     }
+
+    draw();
+  }
+
+  function start() {
+    listing = new Listing(overview, parameters);
+    run(readPage);
 
     // The element survives a change of the URL, and ignores its attributes once the user has changed it.
     root.querySelector("select").value = parameters.stream ?? "";
   }
 
+  /** Replaces the rows in one step, so that the list does not flicker. */
+  async function readAgain() {
+    const replaced = listing;
+    const current = new Listing(overview, parameters);
+    current.skipEmptySources();
+    try {
+      await current.readPage(leaving);
+    } catch (error) {
+      failure = error.message;
+      return;
+    }
+
+    if (listing === replaced) {
+      listing = current;
+      failure = null;
+    }
+  }
+
   /** The overview counts the dead letters of all groups of a stream together. */
   async function countOwnDeadLetters() {
-    deadLettersOfGroup = await countDeadLettersOfGroup(overview, parameters, leaving).catch(() => "?");
-    draw();
+    const sources = JSON.stringify(sourcesOf(overview, "dead", parameters));
+    if (sources !== countedDeadSources || deadLettersOfGroup === "?") {
+      countedDeadSources = sources;
+      deadLettersOfGroup = await countDeadLettersOfGroup(overview, parameters, leaving).catch(() => "?");
+    }
   }
 
   async function run(steps, text = null) {
@@ -67,33 +88,13 @@ export function events(root, parameters, leaving) {
     draw();
   }
 
-  async function readPage(signal) {
-    const limit = rows.size + pageSize;
-    while (sources.length > 0 && rows.size < limit) {
-      const source = sources[0];
-      const page = await readEvents(source, { key, search }, signal);
-      page.rows.forEach(add);
-      examined += page.examined;
-      source.cursor = page.next;
-      if (!page.next) {
-        sources.shift();
-      }
-      draw();
-    }
-  }
-
-  function add(row) {
-    // The entry of a dead letter stays in its stream, where it would look as if it had been handled.
-    const isDead = [...rows.values()].some(other => isDeadLetterOf(other, row));
-    if (!isDead) {
-      rows.set(keyOf(row), row);
-    }
+  function readPage(signal) {
+    return listing.readPage(signal, draw);
   }
 
   function remove(row) {
-    rows.delete(keyOf(row));
-    if (deadLettersOfGroup !== null) {
-      countOwnDeadLetters();
+    if (listing.remove(row)) {
+      refreshNow();
     }
 
     draw();
@@ -110,7 +111,8 @@ export function events(root, parameters, leaving) {
   async function changeAll({ path, outcome }, targets) {
     let changed = 0;
     await run(sendBatches, `${outcome} 0 so far`);
-    notify(`${outcome} ${count(changed, "dead letter")}. ${failure ?? ""}`, { isError: failure !== null });
+    const result = changed > 0 || failure === null ? `${outcome} ${count(changed, "dead letter")}.` : "";
+    notify(`${result} ${failure ?? ""}`.trim(), { isError: failure !== null });
     if (!leaving.aborted) {
       reopen();
     }
@@ -146,9 +148,10 @@ export function events(root, parameters, leaving) {
 
   function status() {
     const label = text => h("span", { role: "status", "aria-busy": String(work !== null) }, text);
+    const { rows, examined, total } = listing;
     const progress = search
-      ? `${count(rows.size, "result")} in ${count(examined, "event")}`
-      : `${count(rows.size, "event")} shown`;
+      ? `${count(rows.length, "result")} in ${count(examined, "event")}`
+      : `${count(rows.length, "event")} shown`;
     if (work) {
       return h("div.status",
         label(work.text ?? `${progress} of about ${number(Math.max(total, examined))}…`),
@@ -156,17 +159,28 @@ export function events(root, parameters, leaving) {
         h("progress", { "aria-label": "Progress", max: Math.max(total, 1), value: work.text ? null : examined }));
     }
 
-    if (sources.length > 0) {
+    const outOfDate = listing.isOutOfDate(overview) && badge("warn", "Out of date");
+    const refreshButton = button("Refresh", reopen);
+    if (!listing.isComplete) {
       const more = button(search ? "Continue search" : "Show more", () => run(readPage));
-      return h("div.status", label(`${progress}. There are more to read.`), more);
+      const text = `${progress}. There are more to read.`;
+      return h("div.status", label(text), more, outOfDate && [refreshButton, outOfDate]);
+    }
+
+    if (hasUnknownStreams()) {
+      return h("div.status", label(`${progress}. Others may be missing.`), refreshButton, outOfDate);
     }
 
     const ending = search ? " The search is complete." : "";
-    return h("div.status", label(`${progress}.${ending}`), button("Refresh", reopen));
+    return h("div.status", label(`${progress}.${ending}`), refreshButton, outOfDate);
+  }
+
+  function hasUnknownStreams() {
+    return streamFailuresOf(overview, parameters).length > 0;
   }
 
   function actionsForAll() {
-    const hasDeadLetters = [...rows.values()].some(row => row.state === "dead");
+    const hasDeadLetters = listing.rows.some(row => row.state === "dead");
     if (!overview.mayAct || work || !hasDeadLetters) {
       return null;
     }
@@ -181,8 +195,9 @@ export function events(root, parameters, leaving) {
     const emptyText = search
       ? "No event matches. Streams keep acknowledged events only for their retention period."
       : "There are no such events.";
+    const isCertain = listing.isComplete && !listing.isOutOfDate(overview) && !hasUnknownStreams();
     return table({
-      items: [...rows.values()],
+      items: listing.rows,
       keyOf,
       columns: [
         { title: "Event", cell: titleOf },
@@ -190,7 +205,7 @@ export function events(root, parameters, leaving) {
         { title: "Error and payload", cell: row => [row.error && h("span.line.error", row.error), payloadOf(row)] },
         { title: "Time", isNumber: true, cell: row => time(row.at) },
       ],
-      emptyText: sources.length === 0 && emptyText,
+      emptyText: isCertain && emptyText,
     });
   }
 

@@ -20,6 +20,17 @@ const preciseFormat = {
 
 export const number = value => value?.toLocaleString("en") ?? "unknown";
 
+/** Formats a number of which a part may be unknown. A zero would look healthy while Redis is unavailable. */
+export function figure(known, isComplete) {
+  if (isComplete) {
+    return number(known);
+  }
+
+  return known > 0 ? `${number(known)}+` : "?";
+}
+
+export const list = texts => new Intl.ListFormat("en").format(texts);
+
 export const count = (value, noun, plural = `${noun}s`) => `${number(value)} ${value === 1 ? noun : plural}`;
 
 export const sum = (items, valueOf) => items.reduce((total, item) => total + (valueOf(item) ?? 0), 0);
@@ -27,21 +38,26 @@ export const sum = (items, valueOf) => items.reduce((total, item) => total + (va
 export const megabytes = bytes => `${number(Math.round(bytes / 104_857.6) / 10)}\u00a0MB`;
 
 /** Formats a .NET TimeSpan, such as "1.02:03:04.5". */
-export function timeSpan(text) {
-  const match = /^(?:(?<days>\d+)\.)?(?<hours>\d+):(?<minutes>\d+):(?<seconds>[\d.]+)$/.exec(text ?? "");
-  if (!match) {
-    return duration(0);
-  }
+export const timeSpan = text => duration(secondsIn(text));
 
-  const { days = 0, hours, minutes, seconds } = match.groups;
-  return duration(Number(days) * 86_400 + Number(hours) * 3_600 + Number(minutes) * 60 + Number(seconds));
-}
+/** Shows when a wait ends. Its remaining time is a .NET TimeSpan. */
+export const endOfWait = text => time(new Date(Date.now() + 1000 * secondsIn(text)).toISOString());
 
 export const exactTime = at => new Date(at).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "long" });
 
 export const preciseTime = at => h("time", { datetime: at }, new Date(at).toLocaleString(undefined, preciseFormat));
 
 export const time = at => h("time", { datetime: at, title: exactTime(at) }, relativeTime(at));
+
+function secondsIn(text) {
+  const match = /^(?:(?<days>\d+)\.)?(?<hours>\d+):(?<minutes>\d+):(?<seconds>[\d.]+)$/.exec(text ?? "");
+  if (!match) {
+    return 0;
+  }
+
+  const { days = 0, hours, minutes, seconds } = match.groups;
+  return Number(days) * 86_400 + Number(hours) * 3_600 + Number(minutes) * 60 + Number(seconds);
+}
 
 function relativeTime(at) {
   const secondsAhead = (new Date(at) - Date.now()) / 1000;

@@ -1,6 +1,7 @@
 import { act, get } from "./api.js";
 import { confirmed } from "./dialogs.js";
 import { h, render } from "./dom.js";
+import { reportFailuresOf } from "./event.js";
 import { exactTime, time, timeSpan } from "./format.js";
 import { refreshNow } from "./navigation.js";
 import { badge, button, errorBanner, muted, table } from "./widgets.js";
@@ -18,6 +19,7 @@ const outcomes = {
 const pageSize = 100;
 
 const nameOf = job => job.argument === null ? job.name : `${job.name} (${job.argument})`;
+const includes = (text, part) => text.toLowerCase().includes(part.toLowerCase());
 
 export function jobs(root, parameters, leaving) {
   // A field that the user has changed ignores its attributes, so each visit needs a new one.
@@ -35,7 +37,9 @@ export function jobs(root, parameters, leaving) {
     }
 
     const hasMore = results.some(result => result.hasMore);
-    const failures = results.map(result => result.failure).filter(Boolean);
+    const ownFailures = results.map(result => result.failure).filter(Boolean);
+    const failures = [...reportFailuresOf(state, "jobs"), ...ownFailures];
+    const noMatch = hasMore ? `None of the first jobs matches “${search}”.` : `No job matches “${search}”.`;
     const list = table({
       items: results.flatMap(result => result.items),
       keyOf: nameOf,
@@ -45,7 +49,7 @@ export function jobs(root, parameters, leaving) {
         { title: "Last runs", cell: historyOf },
         state.mayAct && { title: "Action", cell: actionsOf },
       ],
-      emptyText: failures.length === 0 && (search ? `No job matches “${search}”.` : "No service has recurring jobs."),
+      emptyText: failures.length === 0 && (search ? noMatch : "No service has recurring jobs."),
     });
     render(root,
       h("h1", "Recurring jobs"),
@@ -56,7 +60,7 @@ export function jobs(root, parameters, leaving) {
   }
 
   function searchBox() {
-    const label = "Filter by name or argument";
+    const label = "Filter by name, argument or schedule";
     const attributes = { "data-key": visit, value: parameters.job, "aria-label": label, placeholder: label, oninput };
     return h("input.filter", attributes);
   }
@@ -75,22 +79,46 @@ export function jobs(root, parameters, leaving) {
 
 /** Reads the first jobs with one name that match a text. If they cannot be read, returns the reason. */
 async function readJobs(name, text, pages, signal) {
-  // The page writes a job as "name (argument)", and the health check as "name:argument".
-  const isNamed = name.toLowerCase().includes(text.toLowerCase());
-  const argument = text.startsWith(name) ? text.slice(name.length).replace(/^(:| \()|\)$/g, "") : text;
-  const search = isNamed ? null : argument;
-  const items = [];
-  let cursor;
   try {
+    // The service searches only the arguments, because it would have to read each job for its schedule.
+    const search = argumentIn(text, name);
+    const byArgument = await read(search);
+    return byArgument.items.length > 0 || !search ? byArgument : await read(null);
+  } catch (error) {
+    return { items: [], failure: `The job ${name} cannot be read: ${error.message}` };
+  }
+
+  async function read(search) {
+    const items = [];
+    let cursor;
     while (items.length < pages * pageSize && cursor !== null) {
       const page = await get("jobs", { name, search, cursor }, signal);
       items.push(...page.items);
       cursor = page.next;
     }
-    return { items, hasMore: cursor !== null };
-  } catch (error) {
-    return { items, failure: `The job ${name} cannot be read: ${error.message}` };
+    return { items: items.filter(job => matches(job, text)), hasMore: cursor !== null };
   }
+}
+
+/** Returns the part of a text that belongs to the argument. The text may begin with the end of the job's name. */
+function argumentIn(text, name) {
+  if (includes(name, text)) {
+    return null;
+  }
+
+  for (const separator of text.matchAll(/:| ?\(/g)) {
+    const head = text.slice(0, separator.index);
+    if (name.toLowerCase().endsWith(head.toLowerCase())) {
+      return text.slice(separator.index + separator[0].length).replace(/\)$/, "");
+    }
+  }
+  return text.replace(/\)$/, "");
+}
+
+/** The page writes a job as "name (argument)", and the health check as "name:argument". */
+function matches(job, text) {
+  const shown = `${nameOf(job)} ${job.cron} ${job.timeZone}`;
+  return includes(shown, text) || includes(`${job.name}:${job.argument ?? ""}`, text);
 }
 
 function nextRunOf({ isPaused, nextRun, requestedAt }) {

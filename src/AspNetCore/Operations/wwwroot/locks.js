@@ -74,7 +74,8 @@ export function locks(root, parameters, leaving) {
   }
 
   function progress() {
-    const summary = `${count(found.size, "lock")} at ${started.toLocaleTimeString()}.`;
+    const size = found.size === 0 && !isComplete ? "? locks" : count(found.size, "lock");
+    const summary = `${size} at ${started.toLocaleTimeString()}.`;
     if (isRunning) {
       return h("div.status",
         h("span", { role: "status" }, summary, " Searching…"),

@@ -1,11 +1,12 @@
-import { act, get } from "./api.js";
+import { get } from "./api.js";
 import { h, render } from "./dom.js";
-import { figureOf, haveSameGroup } from "./event.js";
-import { count, number, timeSpan } from "./format.js";
+import { figureOf, haveSameGroup, streamFailuresOf } from "./event.js";
+import { count, endOfWait, number, timeSpan } from "./format.js";
+import { groupsOf, isStopped, pauseButton, resumeButton } from "./groups.js";
 import { keysOf } from "./keys.js";
 import { unfinishedOf } from "./migrations.js";
 import { linkTo } from "./navigation.js";
-import { badge, button, muted, numberLink, table } from "./widgets.js";
+import { badge, muted, numberLink, table } from "./widgets.js";
 
 const maxSamples = 90;
 const samples = new Map();
@@ -26,10 +27,7 @@ const buildStates = {
 };
 // From the most to the least severe.
 const findingTones = { Failure: "bad", Warning: "warn", Notice: "info" };
-const pause = { verb: "Pause", action: "pause", outcome: "paused", tone: "plain" };
-const resume = { verb: "Resume", action: "resume", outcome: "resumed", tone: "primary" };
 
-const groupsOf = state => state.streams.flatMap(stream => stream.groups);
 const keyOf = group => JSON.stringify([group.stream, group.group]);
 
 export function recordSample(state) {
@@ -41,17 +39,24 @@ export function recordSample(state) {
 }
 
 export function overview(root, parameters, leaving) {
-  return async state => {
-    // Redis can fail for some queries only, so show the streams without waiting for the rest.
-    if (!root.hasChildNodes()) {
-      draw(root, state, state.findings, "Checking…");
-    }
+  let latest;
+  let others = null;
+  return refresh;
 
-    const others = await readOtherFindings(leaving);
+  async function refresh(state) {
+    // Redis can fail for some queries only, so show the streams without waiting for the rest.
+    latest = state;
+    show();
+    others = await readOtherFindings(leaving);
     if (!leaving.aborted) {
-      draw(root, state, merge(state.findings, others), "No problem found");
+      show();
     }
-  };
+  }
+
+  function show() {
+    const hasLooked = others !== null && streamFailuresOf(latest).length === 0;
+    draw(root, latest, merge(latest.findings, others ?? []), hasLooked ? "No problem found" : "Checking…");
+  }
 }
 
 async function readOtherFindings(signal) {
@@ -121,9 +126,9 @@ function groupTable(state) {
       { title: "Pending", isNumber: true, cell: group => eventsLink(group, "pending", group.pending) },
       { title: "Oldest pending", isNumber: true, cell: ageOf },
       { title: "Backlog trend", cell: group => graph(samples.get(keyOf(group))) },
-      state.mayAct && { title: "Action", cell: group => group.isExternal ? muted("none") : groupAction(group) },
+      state.mayAct && { title: "Action", cell: group => group.isExternal ? muted("none") : actionsOf(group, state) },
     ],
-    emptyText: "No consumer group was found.",
+    emptyText: emptyTextOf(state, "consumer group"),
   });
 }
 
@@ -136,8 +141,12 @@ function streamTable(state) {
       { title: "Keys in Redis", cell: stream => h("code", stream.keys.join(" … ")) },
       { title: "Entries", isNumber: true, cell: entriesOf },
     ],
-    emptyText: "No stream was found.",
+    emptyText: emptyTextOf(state, "stream"),
   });
+}
+
+function emptyTextOf(state, noun) {
+  return streamFailuresOf(state).length > 0 ? `The ${noun}s cannot be read.` : `No ${noun} was found.`;
 }
 
 function entriesOf({ name, groups, length }) {
@@ -148,8 +157,15 @@ function entriesOf({ name, groups, length }) {
   return numberLink(linkTo("events", { state: "stored", stream: name }), length, "without a group");
 }
 
-/** The group of a projection is up to date even while its rows are not. */
 function stateOf(group, state) {
+  if (group.state === "NoInstance" && state.instancesError) {
+    return group.isPaused ? badge("warn", "Paused") : badge("neutral", "Unknown");
+  }
+  if (group.heldFor && !["Paused", "NoInstance"].includes(group.state)) {
+    return [badge("warn", "Held"), h("small", "ends ", endOfWait(group.heldFor))];
+  }
+
+  // The group of a projection is up to date even while its rows are not.
   const build = unfinishedOf(state).find(migration => migration.recordName === group.group);
   const isRunning = ["UpToDate", "Working", "Delayed"].includes(group.state);
   const { tone, text } = build && isRunning ? buildStates[build.state] : groupStates[group.state];
@@ -172,10 +188,8 @@ function eventsLink({ stream, group }, state, size) {
   return numberLink(linkTo("events", { state, stream, group }), size, state);
 }
 
-function groupAction({ stream, group, isPaused }) {
-  const { verb, action, outcome, tone } = isPaused ? resume : pause;
-  const send = () => act(`groups/${action}`, { stream, group }, `The group ${group} is ${outcome} in all instances.`);
-  return button(verb, send, { subject: `${group} of ${stream}`, tone });
+function actionsOf(group, state) {
+  return h("div.actions", !group.isPaused && pauseButton(group, state), isStopped(group) && resumeButton(group, state));
 }
 
 function graph(values) {

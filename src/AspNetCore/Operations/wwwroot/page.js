@@ -10,9 +10,11 @@ import { sagas } from "./sagas.js";
 import { servers } from "./servers.js";
 import { services } from "./services.js";
 import { story } from "./story.js";
-import { badge, button } from "./widgets.js";
+import { badge, button, withLoadingSign } from "./widgets.js";
 
 const refreshMilliseconds = 2_000;
+// A refresh that nobody waits for shows a sign of loading only if it is unusually slow.
+const slowRefreshMilliseconds = 3_000;
 // Each view is a function that takes its element, its parameters and an abort signal. It returns a function that
 // refreshes the view.
 const views = new Map(Object.entries({ overview, events, story, sagas, jobs, locks, services, servers }));
@@ -47,7 +49,7 @@ function navigate() {
 
   const openView = views.get(name);
   refreshView = openView(root, parameters, leaving.signal);
-  refresh();
+  withLoadingSign(refresh());
 }
 
 async function refresh() {
@@ -78,7 +80,7 @@ async function refresh() {
 
   // A forgotten tab must not keep Redis busy.
   if (!document.hidden) {
-    timer = setTimeout(refresh, refreshMilliseconds);
+    timer = setTimeout(() => withLoadingSign(refresh(), slowRefreshMilliseconds), refreshMilliseconds);
   }
 }
 
@@ -129,7 +131,7 @@ function focusSearchOnSlash(event) {
 
 function refreshIfVisible() {
   if (!document.hidden) {
-    refresh();
+    withLoadingSign(refresh());
   }
 }
 
@@ -139,7 +141,7 @@ addEventListener("hashchange", closeDialogs);
 addEventListener("hashchange", navigate);
 addEventListener("reopen", navigate);
 addEventListener("changed", event => {
-  event.detail.refreshed = refresh();
+  event.detail.refreshed = withLoadingSign(refresh());
 });
 document.addEventListener("visibilitychange", refreshIfVisible);
 navigate();

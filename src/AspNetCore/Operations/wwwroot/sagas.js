@@ -1,7 +1,9 @@
 import { act, get, perform, post } from "./api.js";
 import { confirmed } from "./dialogs.js";
 import { h, render } from "./dom.js";
-import { count, exactTime, preciseTime, time } from "./format.js";
+import { reportFailuresOf } from "./event.js";
+import { count, endOfWait, exactTime, preciseTime, time } from "./format.js";
+import { isStopped, resumeButton } from "./groups.js";
 import { linkTo } from "./navigation.js";
 import { badge, button, errorBanner, externalLink, facts, notify, tab, table } from "./widgets.js";
 
@@ -19,6 +21,7 @@ const tones = {
 const idsPerRequest = 500;
 const cancellationTexts = { Waiting: "a cancellation waits", TooLate: "a cancellation came too late" };
 const cancelConsequence = "The current round is undone in reverse. After a pivot, the round finishes instead.";
+const repairNames = { Skip: "a skip", Abort: "an abort" };
 const abortConsequence = "All work that is not final is undone. "
   + "A step with an unknown outcome counts as failed, so first check that its work was not done.";
 const skipConsequence = "If its work is needed, do it by hand. A skipped pivot counts as successful. "
@@ -28,27 +31,33 @@ const link = (selection, text) => h("a", { href: linkTo("sagas", selection) }, t
 const tabs = (label, links) => links.length > 0 && h("nav.tabs", { "aria-label": label }, links);
 const waitsForSignal = saga => saga.status === "Waiting" && Boolean(saga.awaitedSignal);
 
-/** Returns a link to each saga with an id. A type that cannot be read adds a text to the failures. */
-export async function sagaLinks(state, id, failures, signal) {
-  const links = [];
+/** Returns the sagas with an id. A type that cannot be read adds a text to the failures. */
+export async function findSagas(state, id, failures, signal) {
+  const found = [];
   for (const name of namesIn(state)) {
     try {
-      const { saga } = await get("sagas", { name, id }, signal);
+      const { saga, undoReason } = await get("sagas", { name, id }, signal);
       if (saga) {
-        links.push(h("p", link({ name, id }, `Saga ${name}`), " ", positionOf(saga)));
+        found.push({ name, saga, undoReason });
       }
     } catch (error) {
       failures.add(`The saga ${name} cannot be read: ${error.message}`);
     }
   }
-  return links;
+  return found;
+}
+
+export function sagaLink({ name, saga, undoReason }) {
+  const reason = undoReason && h("small", `Reason for the undo: ${undoReason}`);
+  return h("p", link({ name, id: saga.id }, `Saga ${name}`), " ", positionOf(saga), reason);
 }
 
 export function sagas(root, selection, leaving) {
   return async state => {
     selection.name ??= namesIn(state)[0];
     if (!selection.name) {
-      render(root, h("h1", "Sagas"), h("p.card.empty", "No service has sagas."));
+      const [failure] = reportFailuresOf(state, "sagas");
+      render(root, h("h1", "Sagas"), failure ? errorBanner(failure) : h("p.card.empty", "No service has sagas."));
       return;
     }
 
@@ -63,6 +72,29 @@ export function sagas(root, selection, leaving) {
 function namesIn(state) {
   const names = state.instances.flatMap(instance => instance.extensions).map(type => type.name);
   return [...new Set(names)].sort();
+}
+
+/** Returns the consumer group that runs the sagas of a type, or an empty object if it is unknown. */
+function groupOf(name, state) {
+  const stream = state.streams.find(({ saga }) => saga === name);
+  return stream?.groups.find(({ group }) => group === `saga-${name}`) ?? {};
+}
+
+/** Returns a banner if nothing runs the steps and the requests of a type's sagas. */
+function groupBanner(name, state) {
+  const status = groupOf(name, state);
+  const subject = `The group ${status.group} of ${status.stream}`;
+  const effect = "Steps and requests wait until then.";
+  const resume = state.mayAct && resumeButton(status, state);
+  if (status.isPaused) {
+    return h("p.banner.warn", `${subject} is paused. Steps and requests wait until it is resumed.`, resume);
+  }
+  if (status.heldFor) {
+    return h("p.banner.warn", `${subject} is held, and continues `, endOfWait(status.heldFor), `. ${effect}`, resume);
+  }
+
+  const hasNoInstance = status.state === "NoInstance" && !state.instancesError;
+  return hasNoInstance && errorBanner(`${subject} has no running instance. Start its service. ${effect}`);
 }
 
 /** Returns the number of sagas with a status, optionally only of those at one step. */
@@ -104,7 +136,8 @@ async function list(selection, state, signal) {
   return [
     h("h1", "Sagas"),
     h("div.selectors", typeTabs(name, state), tabs("Status", statuses.map(tabOf)), tabs("Step", steps.map(tabOf))),
-    h("div.actions", mayRepair && actionsForAll(selection, page)),
+    h("div", reportFailuresOf(state, "sagas").map(errorBanner), groupBanner(name, state)),
+    h("div.actions", mayRepair && actionsForAll(selection, page, groupOf(name, state))),
     table({ items: page.items, keyOf: saga => saga.id, columns, emptyText: "No saga has this status." }),
     page.next && h("p", link({ ...selection, cursor: page.next }, "Next page")),
   ];
@@ -116,13 +149,13 @@ async function list(selection, state, signal) {
 }
 
 /** Returns the buttons that repair all listed sagas. Without a selected step, a skip would hit different steps. */
-function actionsForAll({ name, status, step }, page) {
+function actionsForAll({ name, status, step }, page, group) {
   const isPossible = ability => page.items.some(saga => saga[ability]) || Boolean(page.next);
   const mayCancel = status !== "Undoing" && isPossible("mayCancel");
   const mayAbort = status === "Stuck" && step && isPossible("mayAbort");
   const offer = (text, tone, action, confirm) => button(text, () => perform(() => repair(action, confirm)), { tone });
   return [
-    status !== "Waiting" && offer("Retry all now", "primary", "retry", () => true),
+    status !== "Waiting" && !isStopped(group) && offer("Retry all now", "primary", "retry", () => true),
     step && offer(`Skip ${step} in all`, "plain", "skip", confirmSkip),
     mayCancel && offer("Cancel all", "danger", "cancel", confirmCancel),
     mayAbort && offer("Abort all", "danger", "abort", confirmAbort),
@@ -156,7 +189,7 @@ function actionsForAll({ name, status, step }, page) {
   }
 
   function confirmCancel(subject) {
-    return confirmed(`Cancel ${subject}?`, cancelConsequence, "Undo their steps");
+    return confirmed(`Cancel ${subject}?`, cancelConsequence, "Cancel them");
   }
 
   function confirmAbort(subject) {
@@ -179,13 +212,19 @@ async function details({ name, id }, overview, signal) {
   return [
     title,
     h("p", positionOf(saga)),
+    h("div", !saga.hasEnded && groupBanner(name, overview), waitingRequestsOf(saga)),
     h("div", undoReason && h("p", `Reason for the undo: ${undoReason}`), error && errorBanner(error)),
     h("div", idempotencyKey && h("p", `Idempotency key of ${saga.step}: ${idempotencyKey}`)),
-    h("div.actions", mayRepair && actionsOf(name, saga)),
+    h("div.actions", mayRepair && actionsOf(name, saga, groupOf(name, overview))),
     h("h2", "Timeline"),
     timelineTable(timeline, overview.traceUrl),
     state && describeState(state),
   ];
+}
+
+function waitingRequestsOf({ waitingRepairs }) {
+  const textOf = repair => `An operator has requested ${repairNames[repair]}, which has not taken effect yet.`;
+  return waitingRepairs.map(repair => h("p.banner.info", textOf(repair)));
 }
 
 function timelineTable(timeline, traceUrl) {
@@ -218,10 +257,26 @@ function positionOf(saga) {
     status === "Stopped" && "some work was kept",
     saga.pivot && status !== "Completed" && `after the pivot ${saga.pivot}`,
     cancellationTexts[saga.cancellation],
+    ...saga.waitingRepairs.map(repair => `${repairNames[repair]} waits`),
     skipped && `${skipped} skipped by an operator`,
     dueAt && `${dueLabelOf(saga)} ${exactTime(dueAt)}`,
   ];
   return [badge(tones[status], status), " ", parts.filter(Boolean).join(", ")];
+}
+
+/** Returns what a cancellation does at the current position of a saga. */
+function cancellationOf({ pivot, awaitsAnswer, step }) {
+  if (pivot) {
+    const consequence = `The saga has passed the pivot ${pivot}, so nothing is undone. `
+      + "It finishes its current round, and begins no other. To end it earlier, abort it.";
+    return { consequence, verb: "End it after this round" };
+  }
+  if (awaitsAnswer) {
+    const consequence = `The cancellation waits for the outcome of ${step}. If its work is final, nothing is undone.`;
+    return { consequence, verb: "Request the cancellation" };
+  }
+
+  return { consequence: cancelConsequence, verb: "Undo its steps" };
 }
 
 function dueLabelOf(saga) {
@@ -232,7 +287,7 @@ function dueLabelOf(saga) {
   return waitsForSignal(saga) ? "timeout at" : "next at";
 }
 
-function actionsOf(name, saga) {
+function actionsOf(name, saga, group) {
   const { id, visit, calls, step, isUndoing, mayCancel } = saga;
   const stepTitle = isUndoing ? `the undo of ${step}` : step;
   const subject = step ? stepTitle : "OnEnd";
@@ -240,9 +295,15 @@ function actionsOf(name, saga) {
   const needsDecision = !mayCancel || Boolean(saga.pivot) || saga.status === "Stuck";
   const mayAbort = needsDecision && saga.mayAbort;
   const isOverdue = Date.parse(saga.dueAt) <= Date.now();
-  const mayRetry = saga.status !== "Waiting" || isOverdue;
+  const mayRetry = (saga.status !== "Waiting" || isOverdue) && !isStopped(group);
+  const retryButton = mayRetry && button("Retry now", () => send("retry"), { tone: "primary" });
+  // A later request would find another step. But if the message of the waiting one was lost, a retry ends the wait.
+  if (saga.waitingRepairs.length > 0) {
+    return retryButton;
+  }
+
   return [
-    mayRetry && button("Retry now", () => send("retry"), { tone: "primary" }),
+    retryButton,
     maySkip && button(`Skip ${subject}`, skip),
     mayCancel && button("Cancel the saga", cancel, { tone: "danger" }),
     mayAbort && button("Abort the saga", abort, { tone: "danger" }),
@@ -260,7 +321,8 @@ function actionsOf(name, saga) {
   }
 
   async function cancel() {
-    if (await confirmed(`Cancel ${id}?`, cancelConsequence, "Undo its steps")) {
+    const { consequence, verb } = cancellationOf(saga);
+    if (await confirmed(`Cancel ${id}?`, consequence, verb)) {
       await send("cancel");
     }
   }

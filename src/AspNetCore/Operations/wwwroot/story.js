@@ -7,7 +7,7 @@ import {
 import { count, preciseTime, time } from "./format.js";
 import { blocksOf } from "./migrations.js";
 import { linkTo, reopen } from "./navigation.js";
-import { sagaLinks } from "./sagas.js";
+import { findSagas, sagaLink } from "./sagas.js";
 import { badge, button, errorBanner, facts, table } from "./widgets.js";
 
 // Nothing in Redis indexes events by id, so the search stops after this time, and the operator can continue it.
@@ -54,7 +54,7 @@ export function story(root, { id = "" }, leaving) {
     isRunning = true;
     draw();
     records ??= await readRecords();
-    sagas ??= await sagaLinks(overview, id, failures, leaving);
+    sagas ??= await findSagas(overview, id, failures, leaving);
     const deadline = Date.now() + searchMilliseconds;
     const rowLimit = rows.size + maxRows;
     const readers = Array.from({ length: parallelRequests }, () => readUntil(deadline, rowLimit));
@@ -115,12 +115,13 @@ export function story(root, { id = "" }, leaving) {
       return;
     }
 
-    const noRecords = records?.length === 0 && h("p.muted", "The page can show no record with this id.");
+    const hasNoRecords = records?.length === 0 && failures.size === 0;
+    const noRecords = hasNoRecords && h("p.muted", "The page can show no record with this id.");
     const textSearch = h("a", { href: linkTo("events", { search: id }) }, "Search all events for this text");
     render(root,
       h("h1", `The story of ${id}`),
       h("div", [...failures].map(errorBanner), blocksOf(overview, id)),
-      h("div", sagas),
+      h("div", sagas?.map(sagaLink)),
       h("div", records?.map(recordOf), noRecords),
       h("h2", "Events and timers"),
       h("div.toolbar", status(), textSearch),
@@ -149,7 +150,7 @@ export function story(root, { id = "" }, leaving) {
     const rowsByEntry = Map.groupBy(rows.values(), entryKeyOf);
     const entries = [...rowsByEntry.values()].map(outcomes => ({ ...outcomes[0], outcomes }));
     const byGroup = (a, b) => compareTexts(a.group, b.group);
-    const hasEnded = !isRunning && sources.length === 0;
+    const hasEnded = !isRunning && sources.length === 0 && failures.size === 0;
     const emptyText = "No event has a field with this value. "
       + "Streams keep acknowledged events only for their retention period.";
     return table({
@@ -157,11 +158,17 @@ export function story(root, { id = "" }, leaving) {
       keyOf: entryKeyOf,
       columns: [
         { title: "Time", cell: entry => [preciseTime(entry.at), h("small", time(entry.at))] },
-        { title: "Event", cell: describe },
+        { title: "Event", cell: entry => describe(entry, deletesSaga(entry)) },
         { title: "Consumer groups", cell: entry => entry.outcomes.toSorted(byGroup).map(outcomeOf) },
       ],
       emptyText: hasEnded && emptyText,
     });
+  }
+
+  function deletesSaga(row) {
+    const type = overview.streams.find(stream => stream.name === row.stream)?.saga;
+    const isOwnTimer = row.state === "scheduled" && row.id === `${type}:${id}`;
+    return isOwnTimer && sagas.some(({ name, saga }) => name === type && saga.hasEnded);
   }
 
   function outcomeOf(row) {
@@ -198,7 +205,11 @@ function byTime(a, b) {
     || compareTexts(fieldOf(a, "occurred_at"), fieldOf(b, "occurred_at"));
 }
 
-function describe(row) {
+function describe(row, deletesSaga) {
+  if (deletesSaga) {
+    return ["The ended saga ", h("b", typeOf(row)), " is deleted", h("small", "Its retention period is over by then.")];
+  }
+
   return [h("b", typeOf(row)), " ", changeOf(row), h("small", row.stream), !isDead(row) && payloadOf(row)];
 }
 

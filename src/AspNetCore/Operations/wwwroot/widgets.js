@@ -1,8 +1,9 @@
-import { byId, h } from "./dom.js";
+import { byId, h, render } from "./dom.js";
 import { number } from "./format.js";
 
 // The text of each button whose action is still running. The page reuses the element for other buttons.
 const busyButtons = new WeakMap();
+const slowWork = new Set();
 let noticeTimer;
 
 /**
@@ -73,6 +74,22 @@ export const submitButton = (text, action) => button(text, action, { tone: "prim
 
 export function tab(text, { href, isCurrent, size }) {
   return h("a", { href, "aria-current": isCurrent && "true" }, text, size != null && muted(number(size)));
+}
+
+/** Shows a sign of loading while a promise is pending. The delay keeps the sign from flashing for quick work. */
+export async function withLoadingSign(work, delayMilliseconds = 300) {
+  const showSign = () => render(byId("loading"), slowWork.size > 0 && "Loading…");
+  const timer = setTimeout(() => {
+    slowWork.add(work);
+    showSign();
+  }, delayMilliseconds);
+  try {
+    return await work;
+  } finally {
+    clearTimeout(timer);
+    slowWork.delete(work);
+    showSign();
+  }
 }
 
 /** Shows the outcome of an action. An error stays longer. */

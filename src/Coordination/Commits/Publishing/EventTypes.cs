@@ -50,6 +50,10 @@ internal sealed class EventTypes
     /// <summary>Gets the streams that were configured, handled or used so far.</summary>
     public IEnumerable<EventStream> Streams => _streams.Values;
 
+    /// <summary>Gets the names of the streams in which an event type has a fairness key.</summary>
+    public IEnumerable<string> StreamsWithTenants
+        => _types.Values.Where(type => type.HasFairnessKey).Select(type => type.Stream.Name).Distinct();
+
     /// <summary>Returns the description of a type or, in a class hierarchy, that of its root class.</summary>
     public EventType Of(Type type) => _types.TryGetValue(type, out var known) ? known : Add(type);
 

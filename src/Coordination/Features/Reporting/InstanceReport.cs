@@ -29,6 +29,9 @@ internal sealed record InstanceReport(
     /// <summary>Gets the application's classes in each group or leader service that it does not share.</summary>
     public ClassReport[]? Classes { get; init; }
 
+    /// <summary>Gets the streams whose events have a fairness key. Version 0.3 of the library does not report them.</summary>
+    public string[]? StreamsWithTenants { get; init; }
+
     /// <summary>Gets the time at which Redis stored the report, by the server's clock.</summary>
     public DateTimeOffset? At { get; init; }
 

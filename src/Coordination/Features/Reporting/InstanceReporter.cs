@@ -66,6 +66,7 @@ internal sealed class InstanceReporter(
             FailedChecks: _failedChecks)
         {
             Classes = [.. classes],
+            StreamsWithTenants = [.. events.StreamsWithTenants],
             Uptime = _startBeganAt is { } began ? clock.GetElapsedTime(began) : null,
 
             // The name of a lock can contain personal data, and all services can read the reports.

@@ -56,7 +56,10 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
     {
         var reply = await RunAsync(s_describe, [], cancellationToken).ConfigureAwait(false);
         if ((long[])reply! is not
-            [var lag, var pending, var oldest, var dead, var silence, var isPaused, var untilTimer, var external, var lost, var tenants])
+            [
+                var lag, var pending, var oldest, var dead, var silence, var isPaused, var untilTimer, var external, var lost,
+                var tenants, var groupHold, var tenantHold,
+            ])
         {
             return null;
         }
@@ -65,6 +68,8 @@ internal sealed record RedisGroup(RedisDeployment Deployment, StreamPart Part, s
         var status = new ConsumerGroupStatus(Part.Stream, Name, knownLag, pending, Age(oldest), Consumers: 0, dead, Age(silence))
         {
             IsPaused = isPaused == 1,
+            HeldFor = Age(groupHold),
+            LongestTenantWait = Age(tenantHold),
             IsExternal = external >= 0,
             Consumers = Math.Max(0, external),
             LostEntries = lost,

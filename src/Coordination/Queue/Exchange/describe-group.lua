@@ -8,7 +8,9 @@
 --   the ms until the next timer is due, or -1 if there is none;
 --   the number of consumers if the group belongs to another program, or -1;
 --   the number of entries that were recently deleted before the group had handled them;
---   1 if list-keys.lua may find a tenant.
+--   1 if list-keys.lua may find a tenant;
+--   the ms for which a handler still holds the whole group, or -1;
+--   the ms of the longest wait of a tenant, which is a year for a pause, or -1.
 -- From entry-ids.lua: fields_of.
 -- From queue-keys.lua: blocked, dead_letters, group, holds, info, large, now, PAUSED, ready, schedule, size_of, sizes, state, stream.
 -- From queue-keys.lua: unreadable.
@@ -84,16 +86,27 @@ local function count_lost(unread, read_field)
   return total
 end
 
-local function may_have_tenants()
-  if info['pending'] > 0 and redis.call('EXISTS', sizes) == 1 then return true end
-  -- Only the group's consumers and operators may read its paused tenants.
-  if redis.acl_check_cmd and not redis.acl_check_cmd('ZRANGE', holds, '0', '0') then return true end
-  local paused = redis.pcall('ZRANGE', holds, PAUSED, PAUSED, 'BYSCORE', 'LIMIT', 0, 1)
-  return next(paused) ~= nil
+-- Returns the time at which the last wait of a tenant ends, or 0. Returns nil if it is unknown, because only the group's
+-- consumers and operators may read it.
+local function last_tenant_hold()
+  if redis.acl_check_cmd and not redis.acl_check_cmd('ZRANGE', holds, '0', '0') then return nil end
+  local last = redis.pcall('ZRANGE', holds, -1, -1, 'WITHSCORES')
+  if last.err then return nil end
+  return tonumber(last[2]) or 0
 end
 
-local is_managed, is_paused, seen, remembered, read_field =
-  unpack(redis.call('HMGET', state, 'managed', 'paused', 'seen', 'many-unread', 'read'))
+local function may_have_tenants(last_hold)
+  if not last_hold or last_hold == PAUSED then return true end
+  return info['pending'] > 0 and redis.call('EXISTS', sizes) == 1
+end
+
+local function time_until(time)
+  local YEAR = 365 * 86400000
+  return time and time > now and math.min(time - now, YEAR) or -1
+end
+
+local is_managed, is_paused, held_until, seen, remembered, read_field =
+  unpack(redis.call('HMGET', state, 'managed', 'paused', 'held', 'seen', 'many-unread', 'read'))
 local next_timer = tonumber(redis.call('ZRANGE', schedule, 0, 0, 'WITHSCORES')[2])
 local until_timer = next_timer and math.max(0, next_timer - now) or -1
 local age, queued, waiting_since = -1, 0, next_timer or now
@@ -124,5 +137,7 @@ local external = is_managed and -1 or info['consumers']
 local lost = is_managed and count_lost(unread, read_field) or 0
 local dead = redis.call('XLEN', dead_letters)
 local paused = is_managed and is_paused and 1 or 0
-local tenants = may_have_tenants() and 1 or 0
-return { lag, pending, age, dead, silence, paused, until_timer, external, lost, tenants }
+local last_hold = last_tenant_hold()
+local tenants = may_have_tenants(last_hold) and 1 or 0
+local group_hold, tenant_hold = time_until(tonumber(held_until)), time_until(last_hold)
+return { lag, pending, age, dead, silence, paused, until_timer, external, lost, tenants, group_hold, tenant_hold }

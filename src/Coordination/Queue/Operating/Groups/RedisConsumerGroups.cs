@@ -162,18 +162,23 @@ internal sealed class RedisConsumerGroups(
         CancellationToken cancellationToken = default)
     {
         var tenants = await ListTenantsAsync(stream, group, count, cancellationToken).ConfigureAwait(false);
-        return tenants.ConvertAll(tenant => tenant.Backlog);
+        return KeyBacklog.Select(tenants.Select(tenant => tenant.Backlog), count);
     }
 
-    /// <summary>Returns the same keys as <see cref="ListBacklogsAsync"/>, each with its longest hold in any partition.</summary>
+    /// <summary>Returns the keys of <see cref="ListBacklogsAsync"/> and the held ones, each with its longest hold.</summary>
     public async Task<List<TenantStatus>> ListTenantsAsync(string stream, string group, int count, CancellationToken cancellationToken)
     {
         OptionRange.Check(count, 1, 1000);
         var parts = await InEachPartAsync(stream, group, ListInAsync, cancellationToken).ConfigureAwait(false);
         var byKey = parts.SelectMany(ofPart => ofPart).ToLookup(tenant => tenant.Backlog.Key);
-        var backlogs = byKey.Select(sameKey => sameKey.First().Backlog with { Count = sameKey.Sum(tenant => tenant.Backlog.Count) });
-        return KeyBacklog.Select(backlogs, count)
-            .ConvertAll(backlog => new TenantStatus(backlog, byKey[backlog.Key].Max(tenant => tenant.HeldFor)));
+        var backlogs = byKey
+            .Select(sameKey => sameKey.First().Backlog with { Count = sameKey.Sum(tenant => tenant.Backlog.Count) })
+            .ToList();
+        var held = backlogs.Where(backlog => GroupFindings.IsHeld(HoldOf(backlog))).OrderByDescending(HoldOf).Take(count);
+        var listed = KeyBacklog.Select(backlogs, count).Union(held);
+        return [.. listed.Select(backlog => new TenantStatus(backlog, HoldOf(backlog)))];
+
+        TimeSpan HoldOf(KeyBacklog backlog) => byKey[backlog.Key].Max(tenant => tenant.HeldFor);
 
         async Task<IEnumerable<TenantStatus>> ListInAsync(RedisGroup part)
         {
@@ -275,6 +280,8 @@ internal sealed class RedisConsumerGroups(
             LostEntries = parts.Sum(part => part.LostEntries),
             SilentFor = parts.Max(part => part.SilentFor),
             IsPaused = parts.Exists(part => part.IsPaused),
+            HeldFor = parts.Max(part => part.HeldFor),
+            LongestTenantWait = parts.Max(part => part.LongestTenantWait),
             MayHaveTenants = parts.Exists(part => part.MayHaveTenants),
         };
     }

@@ -1,5 +1,5 @@
 -- KEYS: see queue-keys.lua. ARGV: group, count. Returns {key, its unfinished entries, 1 if it is paused, the ms for which it is held}
--- for the largest keys, and for the paused ones. A key can occur twice. Only reads data.
+-- for the largest keys, the paused ones, and those with the longest holds. A key can occur twice. Only reads data.
 -- From queue-keys.lua: holds, now, PAUSED, sizes.
 --@include queue-keys
 local found = {}
@@ -13,4 +13,8 @@ local function add(keys)
 end
 add(redis.call('ZRANGE', sizes, 0, ARGV[2] - 1, 'REV'))
 add(redis.call('ZRANGE', holds, PAUSED, PAUSED, 'BYSCORE', 'LIMIT', 0, ARGV[2]))
+for _, key in ipairs(redis.call('ZRANGE', holds, PAUSED - 1, now, 'BYSCORE', 'REV', 'LIMIT', 0, ARGV[2])) do
+  -- The streams of a group share their holds, so this stream may have no event of the key.
+  if redis.call('ZSCORE', sizes, key) then add({ key }) end
+end
 return found
