@@ -1,7 +1,6 @@
 using System.Text;
 using AspireRedis.Coordination.Tests.Features.Releases.Support;
 using AspireRedis.Harness;
-using AspireRedis.LocalServers;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 

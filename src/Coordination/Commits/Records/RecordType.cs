@@ -97,6 +97,9 @@ internal sealed class RecordType
     /// <summary>Gets the cached <see cref="TypeCatalog"/> of each partition, by hash tag.</summary>
     public ConcurrentDictionary<string, StoredValue> Catalogs { get; } = new(StringComparer.Ordinal);
 
+    /// <summary>Gets the names of the indexes that have answered a query of this instance.</summary>
+    public ConcurrentDictionary<string, bool> QueriedIndexes { get; } = new(StringComparer.Ordinal);
+
     /// <summary>Returns the name of a record's lock, which transactions acquire after a conflict.</summary>
     /// <remarks>
     /// The id is hashed, because it can be personal data, and the key with the lock's fencing token outlives the
@@ -290,7 +293,7 @@ internal sealed class RecordType
         {
             return ToNode(Schema.Deserialize(json));
         }
-        catch (Exception)
+        catch (Exception e) when (e is not OutOfMemoryException)
         {
             // Constructors and converters can throw any exception.
             return null;

@@ -1,5 +1,3 @@
-using System.Collections.Concurrent;
-using System.Runtime.CompilerServices;
 using System.Text;
 
 namespace AspireRedis.Coordination;
@@ -11,8 +9,6 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class TypeCatalog(RecordType type, StoredValue stored)
 {
-    private static readonly ConditionalWeakTable<RecordType, ConcurrentDictionary<string, bool>> s_queriedIndexes = [];
-
     private readonly Dictionary<TypeChange, ChangeStage> _stages = Parse(type, stored);
 
     public string Version => stored.Version;
@@ -38,9 +34,6 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
 
     // Without the suffix, this would be the key of the lease 'NAME:catalog'.
     public static string KeyOf(RecordType type, string tag) => $"{type.Name}:catalog:{tag}:changes";
-
-    /// <summary>Returns the names of the indexes of a type that have answered a query of this instance.</summary>
-    public static ConcurrentDictionary<string, bool> QueriedIndexesOf(RecordType type) => s_queriedIndexes.GetOrCreateValue(type);
 
     public bool IsAppliedToAllRecords(TypeChange change)
         => StageOf(change) is ChangeStage.Provisional or ChangeStage.Finished;
@@ -106,7 +99,7 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
     public bool IsRemoved(string index)
         => type.Options.RemovedIndexes.Contains(index) || _stages.ContainsKey(TypeChange.Remove(index));
 
-    /// <summary>Throws unless an index may answer a query, and otherwise adds it to <see cref="QueriedIndexesOf"/>.</summary>
+    /// <summary>Throws unless an index may answer a query, and otherwise adds it to <see cref="RecordType.QueriedIndexes"/>.</summary>
     public void ThrowIfIncomplete(RecordIndex index)
     {
         if (IsRemoved(index.Name))
@@ -121,7 +114,7 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
                 + "The health check 'records' and IRecordMigrations show the progress.");
         }
 
-        QueriedIndexesOf(type).TryAdd(index.Name, true);
+        type.QueriedIndexes.TryAdd(index.Name, true);
     }
 
     public bool IsComplete(RecordIndex index) => !IsRemoved(index.Name) && IsAppliedToAllRecords(TypeChange.Add(index));
@@ -187,7 +180,7 @@ internal sealed class TypeCatalog(RecordType type, StoredValue stored)
             return false;
         }
 
-        return !IsAppliedToAllRecords(change) || !QueriedIndexesOf(type).ContainsKey(change.AddedIndex!);
+        return !IsAppliedToAllRecords(change) || !type.QueriedIndexes.ContainsKey(change.AddedIndex!);
     }
 
     // Newer code may be scanning for an index that this code lacks.

@@ -65,7 +65,7 @@ internal sealed class RecordMigrations(
             // The active region may still roll back a release whose indexes a standby has queried.
             foreach (var type in Types)
             {
-                TypeCatalog.QueriedIndexesOf(type).Clear();
+                type.QueriedIndexes.Clear();
             }
 
             _unfinished = [];
