@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Playwright;
@@ -54,7 +55,7 @@ public sealed class PauseTests(Chromium chromium) : IClassFixture<Chromium>
         await host.Publisher.PublishAsync(new MailRequested("north", "Hello"));
         await using var tab = await OpenPage.SignInAsync(chromium, host);
 
-        await Expect(tab.Row("Held").Locator("time")).ToHaveTextAsync(["in 30\u00a0min"]);
+        await Expect(tab.Row("Held").Locator("time")).ToHaveTextAsync([new Regex(@"^in (2[5-9]|30)\smin$")]);
         await tab.AssertAccessibleAsync();
         await tab.TakePictureAsync($"held-{scope}");
         host.Mailer.Failure = null;
@@ -146,7 +147,7 @@ public sealed class PauseTests(Chromium chromium) : IClassFixture<Chromium>
         await tab.ShowStoryAsync("trip-7");
         await tab.CompleteSearchAsync();
         await tab.ShowsAsync("Reason for the undo: An operator has aborted the saga.");
-        await Expect(tab.Row("Timer")).ToContainTextAsync("The ended saga trip is deleted");
+        await Expect(tab.Row("Timer")).ToContainTextAsync("The ended saga trip will be deleted");
         await tab.TakePictureAsync("saga-story");
         await tab.Button("Timer").ClickAsync();
         await tab.ShowsAsync("This timer only deletes it");

@@ -30,7 +30,7 @@ export function keysOf(state) {
   return h("section", { "data-key": "keys" },
     h("h2", "Tenants"),
     backlogs,
-    mayPause && h("p", button("Pause a tenant…", () => askForKey(groups))));
+    mayPause && h("p", button("Pause a tenant…", () => askForKey(groups, state))));
 }
 
 /** Another program or an older release can publish events with a key that no report declares. */
@@ -85,17 +85,19 @@ async function deleteBacklog(selection) {
   }
 }
 
-function askForKey(groups) {
+function askForKey(groups, state) {
   const names = [...new Set(groups.map(status => status.group))].sort();
   const optionOf = name => h("option", { value: name }, `${name} of ${list(streamsOf(name, groups))}`);
   // With a default, Enter would pause the tenant in a group that the operator has not chosen.
   const select = h("select", names.length > 1 && h("option", { value: "" }, "Choose a group"), names.map(optionOf));
   const input = h("input", { autocomplete: "off", spellcheck: "false" });
   const problem = h("div", { role: "alert" });
+  const hasSagas = state.streams.some(stream => stream.saga);
   const form = h("form",
     h("p.muted", "The group starts no more events with this key, and keeps them. Other groups continue."),
     h("label", "Group", select),
     h("label", "Fairness key", input),
+    hasSagas && h("p.muted", "A saga has a tenant only if its id begins with one, as in acme/order-7."),
     problem,
     h("div.actions", button("Go back", () => dialog.close()), submitButton("Pause the key", pause)));
   const dialog = openDialog("question", "Pause a tenant", form);

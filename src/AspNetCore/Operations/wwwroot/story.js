@@ -207,7 +207,7 @@ function byTime(a, b) {
 
 function describe(row, deletesSaga) {
   if (deletesSaga) {
-    return ["The ended saga ", h("b", typeOf(row)), " is deleted", h("small", "Its retention period is over by then.")];
+    return ["The ended saga ", h("b", typeOf(row)), " will be deleted", h("small", "Its retention period ends then.")];
   }
 
   return [h("b", typeOf(row)), " ", changeOf(row), h("small", row.stream), !isDead(row) && payloadOf(row)];
