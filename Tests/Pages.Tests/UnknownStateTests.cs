@@ -48,6 +48,7 @@ public sealed class UnknownStateTests(Chromium chromium) : IClassFixture<Chromiu
     }
 
     [Fact]
+    [Trait("Speed", "Long")]
     public async Task Action_during_an_outage_says_that_it_has_failed()
     {
         await using var servers = await OwnServers.StartAsync();
