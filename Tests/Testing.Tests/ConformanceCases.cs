@@ -126,7 +126,9 @@ public abstract class ConformanceCases : TestHosts
         await Events.PublishAsync(new Credited("early"));
         await StartHandlerAsync();
         await StartHandlerAsync();
-        await StartAsync(redis => redis.AddHandler<Credited, Handler>("late", group => group.StartAt = StartPosition.End));
+        await StartAsync(redis => redis
+            .Configure(options => options.ApplicationName = "Late")
+            .AddHandler<Credited, Handler>("late", group => group.StartAt = StartPosition.End));
 
         await Events.PublishAsync(new Credited("ann", 5),
             new() { EventId = "7", Headers = new Dictionary<string, string> { ["a"] = "b" } });
@@ -198,7 +200,7 @@ public abstract class ConformanceCases : TestHosts
         OnEvent = (credited, context, _)
             => context.Group == "bank" ? throw new PermanentFailureException(credited.AccountId) : CreditAsync(context);
         await StartHandlerAsync(group => group.MaxConcurrency = 1);
-        await StartAsync(redis => redis.AddHandler<Credited, Handler>("other"));
+        await StartAsync(redis => redis.Configure(options => options.ApplicationName = "Other").AddHandler<Credited, Handler>("other"));
         await Store.WriteAsync(tx => Array.ForEach(["ann", "bob", "cy"], id => tx.Publish(new Credited(id))));
         await SoonAsync(async () => Assert.Equal((3, 3), ((await DeadLetters.CountAsync(Stream)).Count, await BalanceAsync())));
 
