@@ -38,6 +38,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("sales figures", false, $"product-sales@v(1:(state:)?|ersions:){Tag}.*|lock:product-sales@v1:.*:fence"),
         new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:(by-[a-z]+|paid|unpaid|is-offered/.+)|[^{{]+:(partitions|retention)"),
         new("catalog of a record type", false, $"[a-z-]+(@v1)?:catalog:{Tag}:changes"),
+        new("owners of a name", false, $"[a-z-]+(@v1)?:catalog:{Tag}:owners|{Stream}:state:(publishers|timers):[a-z-]+"),
         new("recurring job", false, $"(job|(index:)?recurring-job-[a-z]+):{Tag}[:/]{Job}.*"),
         new("queue of a recurring job", false, $"(recurring-job-queue:|group:recurring-job-){Job}:.+"),
         new("instances of a consumer group", false, $"{Stream}:(instances|handler|state|commits):.+"),

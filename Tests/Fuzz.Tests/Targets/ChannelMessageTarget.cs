@@ -24,6 +24,7 @@ internal sealed partial class ChannelMessageTarget : IFuzzTarget
         }
     }
 
+    [RedisName("order-changed")]
     internal sealed record OrderChanged(string OrderId);
 
     [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower,

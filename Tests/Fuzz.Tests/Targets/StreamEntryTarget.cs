@@ -37,9 +37,11 @@ internal sealed class StreamEntryTarget : IFuzzTarget
         }
     }
 
+    [RedisName("order-placed")]
     private sealed record OrderPlaced(string OrderId, string UserId, decimal TotalCost, IReadOnlyList<Line> Lines);
 
     private sealed record Line(string Sku, int Quantity, decimal UnitPrice);
 
+    [RedisName("email-requested")]
     private sealed record EmailRequested(string Recipient, string Subject, string Body, string? OrderId);
 }

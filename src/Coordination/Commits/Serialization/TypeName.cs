@@ -56,6 +56,7 @@ internal static class TypeName
         var derived = JsonNamingPolicy.KebabCaseLower.ConvertName(type.Name);
         return Misuse.Create(
             $"The class {type} has no name in Redis. Add this line above its declaration: [RedisName(\"{derived}\")]. "
-            + "'dotnet format analyzers --diagnostics AR0001' adds all such lines. If you cannot change the class, set its option Name.");
+            + "'dotnet format analyzers --diagnostics AR0001' adds all such lines. "
+            + "If you cannot change the class, set Name in Record, ConfigureEvent or ConfigureChannel.");
     }
 }

@@ -18,7 +18,7 @@ internal sealed record ServiceName(string Value, bool IsMissing)
         throw Misuse.Create(
             "This service stores data in Redis, so it needs a name that stays when its project is renamed. "
             + $"Add this line to appsettings.json: \"Redis\": {{ \"ApplicationName\": \"{Value}\" }}. "
-            + $"In code, that is redis.Configure(options => options.ApplicationName = \"{Value}\"). "
-            + "If the service has stored data before, use exactly this value.");
+            + $"In code, that is AddRedisCoordination().Configure(options => options.ApplicationName = \"{Value}\"). "
+            + "A service that has stored data must keep its name. Before version 0.4.0, its name was this value.");
     }
 }
