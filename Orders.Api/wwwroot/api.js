@@ -21,7 +21,12 @@ class Problem extends Error {
   get isTransient() {
     const isStillRunning = this.type.endsWith("idempotency-key-in-use");
     const isUnavailable = this.status === 503 && this.activeRegion === null;
-    return isStillRunning || isUnavailable || [0, 429, 502, 504].includes(this.status);
+    return isStillRunning || isUnavailable || [0, 408, 429, 502, 504].includes(this.status);
+  }
+
+  /** Whether the service has refused the request. After any other problem, its outcome is unknown. */
+  get isRefusal() {
+    return this.status >= 400 && this.status < 500 && !this.isTransient;
   }
 }
 
@@ -33,13 +38,16 @@ export async function request(path, options = {}) {
     throw new Problem(0, {}, null);
   }
 
-  // Some responses have no body.
   const body = await response.json().catch(() => null);
-  if (response.ok) {
-    return body;
+  if (!response.ok) {
+    throw new Problem(response.status, body ?? {}, retryAfterOf(response));
+  }
+  // Each success has a body, so the connection was lost after the headers.
+  if (body === null) {
+    throw new Problem(0, {}, null);
   }
 
-  throw new Problem(response.status, body ?? {}, retryAfterOf(response));
+  return body;
 }
 
 /** Returns the seconds in the header Retry-After, or null if the response does not contain it. */

@@ -1,8 +1,11 @@
 import { announce } from "./announce.js";
 import { placeOrder, randomHex } from "./api.js";
-import { forgetRequest, rememberedRequests, rememberRequest } from "./memory.js";
+import { forgetRequest, needsClick, rememberedRequests, rememberRequest } from "./memory.js";
 
 const waitReasons = { 0: "No answer", 409: "Still being placed", 429: "Too many orders at the moment" };
+const unconfirmedText = "We cannot confirm your order yet. Please try again; you will not get it twice.";
+// An answer can arrive in the middle of a double click, so a button ignores clicks for this time after each answer.
+const restMilliseconds = 1000;
 
 /** Places the orders of this window, and keeps the answer to the last one for each product. */
 export class Checkout {
@@ -18,30 +21,56 @@ export class Checkout {
     this.#customer = customer;
     this.#orders = orders;
     this.#onChange = onChange;
+    addEventListener("storage", () => this.#offerRetries());
   }
 
-  /** Returns whether a product is being ordered, the answer to show, and any request whose outcome is unknown. */
+  /**
+   * Returns the state of a product: its last request, whether that is being sent or is unconfirmed, whether the button
+   * ignores clicks, and the answer to show.
+   */
   stateOf(sku) {
     if (!this.#states.has(sku)) {
-      this.#states.set(sku, { isOrdering: false, answer: null, unresolved: null });
+      this.#states.set(sku, { request: null, isOrdering: false, isUnconfirmed: false, isResting: false, answer: null });
     }
 
     return this.#states.get(sku);
   }
 
-  /** Orders one item at the price that the page shows. */
+  /** Returns the last request for each product that has one. */
+  get requests() {
+    return [...this.#states.values()].map(state => state.request).filter(Boolean);
+  }
+
+  /** Orders one item at the price that the page shows. If the last order is unconfirmed, repeats that one instead. */
   buy({ sku, name, price }) {
+    const state = this.stateOf(sku);
+    if (state.isOrdering) {
+      return;
+    }
+    // The rest begins again, so that a key that is held down buys only once.
+    if (state.isResting) {
+      this.#rest(state);
+      return;
+    }
+    if (state.isUnconfirmed) {
+      this.#send(state.request);
+      return;
+    }
+
     const order = { ...this.#customer, lines: [{ sku, quantity: 1, expectedPrice: price }] };
-    // If the customer tries again after the last retry, that must not become a second order either.
-    this.#send(this.stateOf(sku).unresolved ?? { key: randomHex(16), sku, name, order });
+    this.#send({ key: randomHex(16), sku, name, order });
   }
 
   /** Repeats the requests that were under way when the page was left. Their keys find the orders that were placed. */
   resume() {
-    if (!this.#hasResumed) {
-      this.#hasResumed = true;
-      rememberedRequests().forEach(request => this.#send(request));
+    if (this.#hasResumed) {
+      return;
     }
+
+    this.#hasResumed = true;
+    const underWay = rememberedRequests().filter(request => !needsClick(request));
+    underWay.forEach(request => this.#send(request));
+    this.#offerRetries();
   }
 
   noteRestock(sku) {
@@ -51,26 +80,59 @@ export class Checkout {
     }
   }
 
+  /** Shows the unconfirmed orders of earlier visits and of other windows, so that no click replaces their keys. */
+  #offerRetries() {
+    for (const request of rememberedRequests().filter(needsClick)) {
+      const state = this.stateOf(request.sku);
+      if (!state.isOrdering && !state.isUnconfirmed) {
+        Object.assign(state, { request, isUnconfirmed: true });
+        this.#answer(request, { text: unconfirmedText, kind: "warn" });
+      }
+    }
+  }
+
   async #send(request) {
     const state = this.stateOf(request.sku);
-    Object.assign(state, { isOrdering: true, answer: null, unresolved: null, key: request.key });
+    Object.assign(state, { request, isOrdering: true, isUnconfirmed: false, answer: null });
+    rememberRequest(request, { isUnderWay: true });
     this.#onChange();
-    rememberRequest(request);
     try {
       const { orderId, total } = await placeOrder(request, (problem, seconds) => this.#wait(request, problem, seconds));
       this.#orders.add({ orderId, total, what: request.name }, reason => this.#showUnpaid(request, reason));
+      forgetRequest(request);
       this.#answer(request, { text: "Order placed. Follow it below.", kind: "good" });
     } catch (problem) {
-      const kind = problem.status === 409 || problem.isTransient ? "warn" : "bad";
-      state.unresolved = problem.isTransient ? request : null;
-      this.#answer(request, { text: explain(problem), kind, isOutOfStock: problem.isOutOfStock });
+      this.#showProblem(request, problem);
     }
 
-    if (state.unresolved !== request) {
-      forgetRequest(request);
-    }
     state.isOrdering = false;
+    this.#rest(state);
     this.#onChange();
+  }
+
+  #showProblem(request, problem) {
+    if (problem.isRefusal) {
+      forgetRequest(request);
+      const { isOutOfStock } = problem;
+      const text = isOutOfStock ? "Somebody else was faster: sold out." : problem.message;
+      this.#answer(request, { text, kind: problem.status === 409 ? "warn" : "bad", isOutOfStock });
+      return;
+    }
+
+    rememberRequest(request, { isUnderWay: false });
+    Object.assign(this.stateOf(request.sku), { request, isUnconfirmed: true });
+    this.#answer(request, { text: explainUnconfirmed(problem), kind: "warn" });
+  }
+
+  #rest(state) {
+    state.isResting = true;
+    clearTimeout(state.restTimer);
+    state.restTimer = setTimeout(() => {
+      state.isResting = false;
+      // Another window may have left a second order for this product unconfirmed.
+      this.#offerRetries();
+      this.#onChange();
+    }, restMilliseconds);
   }
 
   #wait(request, problem, seconds) {
@@ -87,7 +149,7 @@ export class Checkout {
   }
 
   #showUnpaid(request, reason) {
-    const isLatest = this.stateOf(request.sku).key === request.key;
+    const isLatest = this.stateOf(request.sku).request.key === request.key;
     if (isLatest) {
       this.#answer(request, { text: reason, kind: "bad" });
     }
@@ -102,16 +164,13 @@ export class Checkout {
   }
 }
 
-function explain(problem) {
-  if (problem.isOutOfStock) {
-    return "Somebody else was faster: sold out.";
-  }
+function explainUnconfirmed(problem) {
   if (problem.status === 429) {
-    return "Still too many orders. Please try again later.";
+    return `Still too many orders. ${unconfirmedText}`;
   }
-  if (problem.isTransient) {
-    return "We cannot confirm your order yet. Please try again on this page; you will not get it twice.";
+  if (problem.activeRegion) {
+    return `Region ${problem.activeRegion} is active now. ${unconfirmedText}`;
   }
 
-  return problem.message;
+  return unconfirmedText;
 }

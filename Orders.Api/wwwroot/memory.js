@@ -7,8 +7,8 @@ const customerKey = "shop-customer";
 const ordersKey = "shop-orders";
 const requestsKey = "shop-requests";
 const saleKey = "shop-sale";
-// Repeating a request can place its order, which nobody would expect after this time.
-const maxRequestMilliseconds = 60 * 60_000;
+// Repeating a request can place its order. After this time, nobody would expect that without a click.
+const maxResumeMilliseconds = 60 * 60_000;
 
 /** Returns the guest who uses this browser. */
 export function currentCustomer() {
@@ -39,12 +39,18 @@ export function forgetOrder(orderId) {
 
 /** Returns the requests for orders whose outcome is unknown, each with its idempotency key. */
 export function rememberedRequests() {
-  return readList(requestsKey).filter(request => Date.now() - request?.at < maxRequestMilliseconds);
+  return readList(requestsKey).filter(request => typeof request?.key === "string");
 }
 
-export function rememberRequest(request) {
-  forgetRequest(request);
-  write(requestsKey, JSON.stringify([...rememberedRequests(), { ...request, at: Date.now() }]));
+/** Returns whether only the customer may send a remembered request again. */
+export function needsClick({ isUnderWay, at }) {
+  return !isUnderWay || Date.now() - at > maxResumeMilliseconds;
+}
+
+/** isUnderWay is false once the page has stopped sending the request, and has asked the customer to try again. */
+export function rememberRequest(request, { isUnderWay }) {
+  const others = rememberedRequests().filter(other => other.key !== request.key);
+  write(requestsKey, JSON.stringify([...others, { ...request, isUnderWay, at: Date.now() }]));
 }
 
 export function forgetRequest({ key }) {

@@ -4,6 +4,8 @@ import { byId, h, render } from "./dom.js";
 import { asDuration, asMoney, asTime } from "./format.js";
 import { forgetOrder, maxOrders, rememberedOrders, rememberOrder } from "./memory.js";
 
+export const maxSimulatedOrders = 6;
+
 // The pause between two questions about the orders doubles while nothing changes.
 const minPauseMilliseconds = 100;
 const maxPauseMilliseconds = 2000;
@@ -23,7 +25,8 @@ const payments = {
  * products need the only stream of this window.
  */
 export class Orders {
-  // Newest first. Each has the order as it is stored, whether the service may know more, and a listener.
+  // The visitor's, and then the simulated buyers', both newest first. Each has the order as it is stored, whether the
+  // service may know more, and a listener.
   #cards = [];
   #isOpen = false;
   #isPolling = false;
@@ -60,7 +63,10 @@ export class Orders {
     }
 
     const card = { order, isFollowed: true };
-    this.#cards = [card, ...this.#cards].slice(0, maxOrders);
+    const all = [card, ...this.#cards];
+    const own = all.filter(other => !other.order.by).slice(0, maxOrders);
+    const simulated = all.filter(other => other.order.by).slice(0, maxSimulatedOrders);
+    this.#cards = [...own, ...simulated];
     this.#draw();
     return card;
   }

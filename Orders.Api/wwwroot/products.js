@@ -16,6 +16,7 @@ export class Products {
   #shown = pageSize;
   #next = null;
   #isDrawPending = false;
+  #isDrawn = false;
   #checkout;
   #onChange;
 
@@ -141,16 +142,20 @@ export class Products {
   }
 
   #drawAnswers() {
-    if (this.#products.size > 0) {
+    if (this.#isDrawn) {
       this.#draw();
     }
   }
 
   #draw() {
     this.#isDrawPending = false;
+    this.#isDrawn = true;
     const all = [...this.#products.values()].sort((a, b) => a.sku < b.sku ? -1 : 1);
-    const cards = all.slice(0, this.#shown).map(product => cardOf(product, this.#checkout));
-    render(byId("product-list"), cards);
+    const shown = all.slice(0, this.#shown);
+    const unlisted = this.#checkout.requests.filter(({ sku }) => !shown.some(product => product.sku === sku));
+    render(byId("product-list"),
+      shown.map(product => cardOf(product, this.#checkout)),
+      unlisted.map(ordered => unlistedCardOf(ordered, this.#checkout)));
     byId("products-more").hidden = all.length <= this.#shown && this.#next === null;
     byId("products").ariaBusy = "false";
 
@@ -163,7 +168,7 @@ export class Products {
 
 function cardOf(product, checkout) {
   const { sku, name, price, available, onHand, reserved } = product;
-  const { answer, isOrdering } = checkout.stateOf(sku);
+  const state = checkout.stateOf(sku);
   // A new key replaces the element, which restarts its animation.
   const stock = h("strong", { "data-key": available, class: product.hasChanged && "changed" }, asCount(available));
   const reservations = reserved > 0 && `(${asCount(onHand)} on hand, ${asCount(reserved)} reserved)`;
@@ -173,18 +178,35 @@ function cardOf(product, checkout) {
     h("p.code", sku),
     h("p.stock", stock, " ", h("span", "in stock"), " ", h("span", reservations)),
     h("svg.level", { "aria-hidden": "true" }, h("rect", { width: `${percent}%`, height: "100%" })),
-    buttonOf(product, isOrdering, () => checkout.buy(product)),
-    h("p.answer", { "data-kind": answer?.kind }, answer?.text));
+    buttonOf(product, state, () => checkout.buy(product)),
+    answerOf(state));
+}
+
+/** Shows the outcome of an order whose product was withdrawn or is on a later page, and lets the customer try again. */
+function unlistedCardOf(ordered, checkout) {
+  const state = checkout.stateOf(ordered.sku);
+  const isOpen = state.isOrdering || state.isUnconfirmed;
+  return h("li.product", { "data-key": ordered.sku },
+    h("h3", ordered.name),
+    h("p.code", ordered.sku),
+    isOpen && buttonOf(ordered, state, () => checkout.buy(ordered)),
+    answerOf(state));
+}
+
+function answerOf({ answer }) {
+  return h("p.answer", { "data-kind": answer?.kind }, answer?.text);
 }
 
 /** Uses aria-disabled, because the attribute disabled would remove the focus from the button. */
-function buttonOf({ name, available }, isOrdering, buy) {
+function buttonOf({ name, available }, { isOrdering, isUnconfirmed, isResting }, buy) {
   if (isOrdering) {
     return h("button", { "aria-label": `Ordering ${name}`, "aria-disabled": "true" }, "Ordering…");
   }
-  if (available <= 0) {
+  // An unconfirmed order may itself have taken the last item.
+  if (available <= 0 && !isUnconfirmed) {
     return h("button", { "aria-label": `Sold out: ${name}`, "aria-disabled": "true" }, "Sold out");
   }
 
-  return h("button", { "aria-label": `Buy one: ${name}`, onclick: buy }, "Buy one");
+  const label = isUnconfirmed ? "Try again" : "Buy one";
+  return h("button", { "aria-label": `${label}: ${name}`, "aria-disabled": isResting && "true", onclick: buy }, label);
 }

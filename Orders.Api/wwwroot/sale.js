@@ -2,8 +2,7 @@ import { request } from "./api.js";
 import { byId, h, render } from "./dom.js";
 import { asCount, asDuration } from "./format.js";
 import { rememberedSale, rememberSale } from "./memory.js";
-
-const maxShownOrders = 6;
+import { maxSimulatedOrders } from "./orders.js";
 
 const outcomes = {
   waits: { name: "waits", symbol: "…", text: "waits for the lock" },
@@ -12,6 +11,7 @@ const outcomes = {
   declined: { name: "declined", symbol: "×", text: "could not pay" },
   late: { name: "late", symbol: "–", text: "came too late" },
   failed: { name: "failed", symbol: "!" },
+  unknown: { name: "unknown", symbol: "?", text: "may have got one" },
 };
 
 /** Simulates a flash sale: many buyers want the last items of one product at the same time. */
@@ -78,7 +78,8 @@ export class Sale {
       const { onHand } = await request(`/products/${encodeURIComponent(product.sku)}/stocktake`, { method: "POST" });
       render(result, `${product.name}: ${asCount(onHand)} counted.`);
     } catch (problem) {
-      render(result, `${product.name} was not counted: ${problem.message}`);
+      const outcome = problem.isRefusal ? `${product.name} was not counted` : `The count of ${product.name} is unknown`;
+      render(result, `${outcome}: ${problem.message}`);
     }
 
     this.#isCounting = false;
@@ -99,11 +100,17 @@ export class Sale {
     render(byId("sale-result"), `${count} buyers queue for ${name} during a stocktake of 5 seconds; ${stock}.`);
     render(byId("sale-buyers-list"), Array(count).fill(outcomes.waits).map(buyerOf));
 
+    const path = `/products/${encodeURIComponent(sku)}/flash-sale?buyers=${count}`;
     const began = performance.now();
-    const purchases = await sell(sku, count);
-    render(byId("sale-result"), `${summarize(purchases, name)} It took ${asDuration(performance.now() - began)}.`);
-    render(byId("sale-buyers-list"), purchases.map(outcomeOf).map(buyerOf));
-    this.#showOrders(purchases, name);
+    try {
+      const purchases = await request(path, { method: "POST" });
+      render(byId("sale-result"), `${summarize(purchases, name)} It took ${asDuration(performance.now() - began)}.`);
+      render(byId("sale-buyers-list"), purchases.map(outcomeOf).map(buyerOf));
+      this.#showOrders(purchases, name);
+    } catch (problem) {
+      showProblem(problem, name, count);
+    }
+
     this.#isRunning = false;
     this.#drawButtons();
   }
@@ -112,18 +119,22 @@ export class Sale {
     const orders = purchases
       .map(({ orderId, total }, index) => ({ orderId, total, what: productName, by: `Buyer ${index + 1}` }))
       .filter(order => order.orderId);
-    for (const order of orders.slice(0, maxShownOrders)) {
+    for (const order of orders.slice(0, maxSimulatedOrders)) {
       this.#orders.add(order);
     }
   }
 }
 
-async function sell(sku, buyers) {
-  try {
-    return await request(`/products/${encodeURIComponent(sku)}/flash-sale?buyers=${buyers}`, { method: "POST" });
-  } catch (problem) {
-    return Array(buyers).fill({ refusal: problem.message });
+function showProblem(problem, productName, buyers) {
+  if (problem.isRefusal) {
+    render(byId("sale-result"), `The sale did not start: ${problem.message}`);
+    render(byId("sale-buyers-list"));
+    return;
   }
+
+  const advice = `Some buyers may have got ${productName}: watch its stock.`;
+  render(byId("sale-result"), `The outcome of the sale is unknown. ${problem.message} ${advice}`);
+  render(byId("sale-buyers-list"), Array(buyers).fill(outcomes.unknown).map(buyerOf));
 }
 
 function outcomeOf({ orderId, status, isOutOfStock, refusal }) {
@@ -131,7 +142,7 @@ function outcomeOf({ orderId, status, isOutOfStock, refusal }) {
     return outcomes.got;
   }
   if (orderId) {
-    return ["placed", "awaitingPayment"].includes(status) ? outcomes.unpaid : outcomes.declined;
+    return ["rejected", "cancelled", "refunded"].includes(status) ? outcomes.declined : outcomes.unpaid;
   }
 
   return isOutOfStock ? outcomes.late : { ...outcomes.failed, text: refusal };
