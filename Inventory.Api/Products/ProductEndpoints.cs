@@ -9,12 +9,23 @@ namespace AspireRedis.Inventory.Products;
 /// <summary>Maps the endpoints of the catalogue.</summary>
 internal static class ProductEndpoints
 {
+    /// <summary>The product in the examples of the API reference. The shop starts with it.</summary>
+    public const string ExampleSku = "chair";
+
+    /// <summary>The note for the endpoints at which the operator's key is refused.</summary>
+    public const string ForServices = "Only a service may call this, with the service key.";
+
+    // The examples create and withdraw a product of their own, so that the other examples keep working.
+    private const string NewExampleSku = "shelf";
+
     public static void MapProducts(this IEndpointRouteBuilder routes)
     {
-        var products = routes.MapGroup("").WithTags("Products");
+        var products = routes.MapGroup("").WithTags("Products").WithParameterExample("sku", ExampleSku);
         products.MapPut("/products/{sku}", PutAsync)
             .RequireAuthorization(Policies.Operators)
             .ProducesProblem(StatusCodes.Status412PreconditionFailed)
+            .WithParameterExample("sku", NewExampleSku)
+            .WithRequestExample(new { name = "Shelf", price = 79.90m })
             .WithSummary("Creates a product, or replaces its name and price.")
             .WithDescription("With 'If-None-Match: *', it only creates. With If-Match, it only replaces that version. "
                 + "Otherwise, the status is 412.");
@@ -22,6 +33,7 @@ internal static class ProductEndpoints
             .RequireAuthorization(Policies.Operators)
             .ProducesProblem(StatusCodes.Status404NotFound)
             .ProducesProblem(StatusCodes.Status412PreconditionFailed)
+            .WithParameterExample("sku", NewExampleSku)
             .WithSummary("Withdraws a product. Its open orders can still be paid.")
             .WithDescription("To offer the product again, create it again. It then has its former stock.");
         products.MapGet("/products", ListAsync)

@@ -19,13 +19,15 @@ internal static class StockEndpoints
 
     public static void MapStock(this IEndpointRouteBuilder routes)
     {
-        var stock = routes.MapGroup("").WithTags("Products");
+        var stock = routes.MapGroup("").WithTags("Products").WithParameterExample("sku", ProductEndpoints.ExampleSku);
         stock.MapPut("/products/{sku}/deliveries/{id}", ChangeStockAsync)
             .RequireAuthorization(Policies.Operators)
             .WithMetadata(new StockChangeKind("delivery", (onHand, quantity) => onHand + quantity))
             .ProducesProblem(StatusCodes.Status404NotFound)
             .ProducesProblem(StatusCodes.Status409Conflict)
             .ProducesProblem(StatusCodes.Status412PreconditionFailed)
+            .WithParameterExample("id", "delivery-1")
+            .WithRequestExample(new { quantity = 10 })
             .WithSummary("Adds delivered items to the stock.")
             .WithDescription(AboutIds);
         stock.MapPut("/products/{sku}/counts/{id}", ChangeStockAsync)
@@ -34,18 +36,22 @@ internal static class StockEndpoints
             .ProducesProblem(StatusCodes.Status404NotFound)
             .ProducesProblem(StatusCodes.Status409Conflict)
             .ProducesProblem(StatusCodes.Status412PreconditionFailed)
+            .WithParameterExample("id", "count-1")
+            .WithRequestExample(new { quantity = 100 })
             .WithSummary("Sets the stock to the number of counted items, including reserved ones.")
             .WithDescription($"{AboutIds} Send the product's ETag from before the count as If-Match. The status is then 412 "
                 + "if the product has changed, for example through a sale.");
         stock.MapPost("/products/{sku}/stocktake", TakeStockAsync)
             .RequireAuthorization(Policies.Services)
             .ProducesProblem(StatusCodes.Status404NotFound)
-            .WithSummary("Holds a product's lock for 5 seconds, as if its items were being counted. Orders for the product must wait.");
+            .WithSummary("Holds a product's lock for 5 seconds, as if its items were being counted. Orders for the product must wait.")
+            .WithDescription(ProductEndpoints.ForServices);
         if (routes.ServiceProvider.GetRequiredService<IHostEnvironment>().IsDevelopment())
         {
             stock.MapPost("/products/{sku}/restock", RestockAsync)
                 .RequireAuthorization(Policies.Services)
-                .WithSummary("Adds 3 items if a product is sold out, so that the flash sale can be repeated. Only in Development.");
+                .WithSummary("Adds 3 items if a product is sold out, so that the flash sale can be repeated. Only in Development.")
+                .WithDescription(ProductEndpoints.ForServices);
         }
     }
 

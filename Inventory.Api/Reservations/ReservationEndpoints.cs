@@ -18,7 +18,10 @@ internal static class ReservationEndpoints
             .WithTags("Reservations")
             .ProducesProblem(StatusCodes.Status404NotFound)
             .ProducesProblem(StatusCodes.Status409Conflict)
-            .WithSummary("Reserves either all items of an order or none. It is safe to repeat the request.");
+            .WithParameterExample("orderId", "0123456789abcdef0123456789abcdef")
+            .WithRequestExample(new { lines = new[] { new { sku = ProductEndpoints.ExampleSku, quantity = 1 } }, holder = "88" })
+            .WithSummary("Reserves either all items of an order or none. It is safe to repeat the request.")
+            .WithDescription(ProductEndpoints.ForServices);
     }
 
     private static async Task<Results<Ok<Reservation>, ValidationProblem, ProblemHttpResult>> PutAsync(

@@ -14,7 +14,7 @@ internal static class SalesEndpoints
 {
     public static void MapSales(this IEndpointRouteBuilder routes)
     {
-        var sales = routes.MapGroup("").WithTags("Products");
+        var sales = routes.MapGroup("").WithTags("Products").WithParameterExample("sku", ProductEndpoints.ExampleSku);
         sales.MapGet("/products/{sku}/sales", GetAsync)
             .AllowAnonymous()
             .WithSummary("Returns the number of items that were sold in this month and the 12 months before it.");

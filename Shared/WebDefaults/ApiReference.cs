@@ -64,6 +64,18 @@ public static class ApiReference
         });
     }
 
+    /// <summary>Sets the value with which the API reference fills in a parameter. An endpoint's example replaces its group's.</summary>
+    public static TBuilder WithParameterExample<TBuilder>(this TBuilder endpoints, string name, string value)
+        where TBuilder : IEndpointConventionBuilder
+    {
+        return endpoints.AddOpenApiOperationTransformer((operation, _, _) =>
+        {
+            var parameter = operation.Parameters?.OfType<OpenApiParameter>().FirstOrDefault(candidate => candidate.Name == name);
+            parameter?.Example = value;
+            return Task.CompletedTask;
+        });
+    }
+
     private static void DescribeCommonRules(OpenApiOperation operation, OpenApiOperationTransformerContext context)
     {
         if (operation.RequestBody is not null || operation.Parameters?.Any(parameter => parameter.In == ParameterLocation.Query) == true)
