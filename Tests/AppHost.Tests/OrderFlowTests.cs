@@ -87,7 +87,7 @@ public sealed class OrderFlowTests(StartedAppHost host)
             var shown = await host.ShownAsync(replica.Name, s => s.ResourceType == "Redis replica"
                 && StartedAppHost.Property(s, "redis.link") == "up");
             Assert.Equal(primary, StartedAppHost.Property(shown, "redis.primary"));
-            Assert.Matches(@"^\d+ bytes, acknowledged \d+ s ago$", StartedAppHost.Property(shown, "redis.lag"));
+            await host.ShownAsync(replica.Name, s => StartedAppHost.Property(s, "redis.lag") == "less than 1 MiB and 3 s");
         }
         await host.ShownAsync("redis-sentinel-1", s => StartedAppHost.Property(s, "redis.quorum") == "2 of 3 Sentinels, reached");
     }

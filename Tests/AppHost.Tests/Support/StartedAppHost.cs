@@ -197,6 +197,32 @@ public sealed class StartedAppHost : IAsyncLifetime
         return await PrimariesUntilInSyncAsync(App, resource, bound.Token);
     }
 
+    /// <summary>Waits for five seconds in which no resource is published. Each watcher runs several times meanwhile.</summary>
+    public static Task AtRestAsync(DistributedApplication app) => Eventually.HoldsAsync(
+        async () =>
+        {
+            using var period = new CancellationTokenSource(TimeSpan.FromSeconds(5));
+            Dictionary<string, CustomResourceSnapshot> first = [];
+            try
+            {
+                // The watch begins with the current snapshot of each resource.
+                await foreach (var change in app.ResourceNotifications.WatchAsync(period.Token))
+                {
+                    if (!first.TryAdd(change.ResourceId, change.Snapshot))
+                    {
+                        var properties = change.Snapshot.Properties.Except(first[change.ResourceId].Properties);
+                        Assert.Fail($"{change.ResourceId} was published again: {string.Join(", ", properties)}");
+                    }
+                }
+            }
+            catch (OperationCanceledException) when (period.IsCancellationRequested)
+            {
+                Assert.NotEmpty(first);
+            }
+        },
+        "no resource is published",
+        Bound);
+
     public static string? Property(CustomResourceSnapshot snapshot, string name)
         => snapshot.Properties.FirstOrDefault(p => p.Name == name)?.Value?.ToString();
 

@@ -81,9 +81,6 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
     {
         var standby = status.Standby;
         var sync = standby.IsInSync ? "in sync" : "not in sync";
-        var lag = standby.LagBytes is { } bytes
-            ? $"{bytes} bytes, {standby.Lag?.TotalSeconds ?? 0:0} s"
-            : "unknown";
         var canSwitch = status.LeaseHolder is not null && standby.IsInSync;
 
         var shown = new DeploymentStatus(status.LeaseHolder is null ? "No active region" : null);
@@ -93,7 +90,7 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
         shown.Show(RegionProperty.Holder, "May accept writes", status.LeaseHolder ?? "none");
         shown.Show("redis.region.epoch", "Epoch", status.Epoch);
         shown.Show(RegionProperty.Standby, "Standby", $"{standby.Name}, {sync}");
-        shown.Show("redis.region.lag", "Lag", lag);
+        shown.Show("redis.region.lag", "Lag", DashboardProperty.DescribeLag(standby.LagBytes, standby.Lag));
         shown.Show("redis.region.witnesses", "Witnesses", $"{status.WitnessesReady} of {status.Witnesses}");
         shown.Properties.Add(RegionProperty.LinkCutFlag(regions.Link.IsCut));
         shown.Properties.Add(DashboardProperty.Flag(RegionProperty.CanSwitch, "Can switch", canSwitch));

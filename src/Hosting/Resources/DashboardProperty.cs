@@ -5,12 +5,20 @@ using AspireRedis.Topology;
 namespace AspireRedis.Hosting.Resources;
 
 /// <summary>Creates the resource properties that the dashboard shows.</summary>
+/// <remarks>
+/// No value may change while a deployment is idle. Aspire publishes each snapshot that differs from the last one. The dashboard then
+/// redraws its open menu, which can lose a click.
+/// </remarks>
 internal static class DashboardProperty
 {
     public const string Role = "redis.role";
     public const string Primary = "redis.primary";
     public const string Frozen = "redis.frozen";
     public const string CutOff = "redis.cut_off";
+
+    // A healthy replica acknowledges once a second, so smaller figures differ in each reading.
+    private const long MinShownLagBytes = 1 << 20;
+    private const int MinShownLagSeconds = 3;
 
     /// <summary>Creates a property that the dashboard shows by default.</summary>
     public static ResourcePropertySnapshot Highlighted(string name, string display, object? value)
@@ -20,8 +28,24 @@ internal static class DashboardProperty
     public static ResourcePropertySnapshot Lag(RedisNode? replica, IEnumerable<ReplicaInfo> measured)
     {
         var info = measured.FirstOrDefault(r => Equals(r.Node, replica?.Address.EndPoint));
-        var text = info is null ? "unknown" : $"{info.LagBytes} bytes, acknowledged {info.Lag.TotalSeconds:0} s ago";
-        return Highlighted("redis.lag", "Lag", text);
+        return Highlighted("redis.lag", "Lag", DescribeLag(info?.LagBytes, info?.Lag));
+    }
+
+    /// <summary>Returns the exact figures only for an unusual lag.</summary>
+    public static string DescribeLag(long? bytes, TimeSpan? time)
+    {
+        if (bytes is null)
+        {
+            return "unknown";
+        }
+
+        if (time is not { TotalSeconds: var seconds })
+        {
+            return bytes < MinShownLagBytes ? "less than 1 MiB" : $"{bytes} bytes";
+        }
+
+        var isUsual = bytes < MinShownLagBytes && seconds < MinShownLagSeconds;
+        return isUsual ? $"less than 1 MiB and {MinShownLagSeconds} s" : $"{bytes} bytes, {seconds:0} s";
     }
 
     /// <summary>Returns slots in Redis format, such as <c>0-5460,5462</c>.</summary>
